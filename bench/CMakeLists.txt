@@ -17,7 +17,8 @@ target_link_libraries(filter_bench PRIVATE bench_common CLI11::CLI11 roaring::ro
 add_executable(quantization_bench quantization_bench.cc)
 target_link_libraries(quantization_bench PRIVATE bench_common CLI11::CLI11)
 
-# Benchmarks that use hnswlib as a baseline. It selects its instruction set at compile time.
+# Benchmarks that use hnswlib as a baseline. hnswlib selects its instruction set at compile time, so
+# it is built with -march=native.
 find_path(HNSWLIB_INCLUDE_DIR hnswlib/hnswlib.h)
 if(HNSWLIB_INCLUDE_DIR)
   add_library(bench_hnswlib STATIC hnswlib_index.cc)
@@ -35,7 +36,7 @@ if(HNSWLIB_INCLUDE_DIR)
   add_executable(churn_bench churn_bench.cc concurrent_searcher.cc)
   target_link_libraries(churn_bench PRIVATE bench_hnswlib CLI11::CLI11)
 
-  # Cost of a search in either index, without a server.
+  # Cost of a search in Vectron's index or hnswlib, without a server.
   add_executable(inprocess_search inprocess_search.cc search_service.cc)
   target_link_libraries(inprocess_search PRIVATE bench_contender vectron_net vectron_proto_v1)
   if(VECTRON_BUILD_TESTS)

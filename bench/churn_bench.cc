@@ -48,7 +48,7 @@ constexpr Duration kIdleSleep = std::chrono::microseconds(200);
 // Consecutive polls without work after which the index is considered idle.
 constexpr int kIdlePolls = 100;
 
-// Pass/fail limits; see Churn::Run.
+// Pass/fail limits; see ChurnBenchmark::Run.
 constexpr double kRecallLossMax = 0.003;
 constexpr double kRecallLossWhileIngestingMax = 0.005;
 constexpr double kMemoryFactorMax = 1.3;
@@ -83,9 +83,9 @@ RecallLoss ComputeRecallLoss(const IndexMeasurement& before, const IndexMeasurem
   return loss;
 }
 
-class Churn {
+class ChurnBenchmark {
  public:
-  Churn(const Arguments& arguments, const VectorFile& base, const VectorFile& queries)
+  ChurnBenchmark(const Arguments& arguments, const VectorFile& base, const VectorFile& queries)
       : arguments_(arguments), base_(base), row_(base.dimension()) {
     index_ = MakeIndex();
     queries_.resize(std::min(arguments.query_limit, queries.count()),
@@ -165,7 +165,7 @@ class Churn {
     const double start = Seconds(ClockType::kProcess);
     for (size_t i = 0; i < arguments_.count; ++i) Put(round * arguments_.count + i, index.get());
     RunInParallel("build", arguments_.threads + 1, [&](int) {
-      while (index->LinkPending(64) > 0) {
+      while (index->IndexPending(64) > 0) {
       }
     });
     const double seconds = Seconds(ClockType::kProcess) - start;
@@ -194,10 +194,11 @@ class Churn {
   }
 
   void ThrottleInserts() {
-    while (index_->Stats().unindexed_vector_count > arguments_.pending_max) index_->LinkPending(64);
+    while (index_->Stats().unindexed_vector_count > arguments_.pending_max)
+      index_->IndexPending(64);
   }
 
-  bool RunIndexingStep() { return index_->LinkPending(64) > 0 || index_->Consolidate(); }
+  bool RunIndexingStep() { return index_->IndexPending(64) > 0 || index_->Consolidate(); }
 
   void StartBackground() {
     for (int i = 0; i < arguments_.threads; ++i) {
@@ -313,7 +314,7 @@ StatusOr<bool> Run(const Arguments& arguments) {
       CheckRows(queries, arguments.queries, arguments.query_limit, Metric::kL2));
   fmt::print("{} vectors, {} dimensions, ef {}; isa: {}\n", arguments.count, base.dimension(),
              arguments.ef, index::BestKernels().name);
-  return Churn(arguments, base, queries).Run();
+  return ChurnBenchmark(arguments, base, queries).Run();
 }
 
 }  // namespace

@@ -14,9 +14,9 @@ namespace vectron::bench {
 // A thread that searches continuously, from construction until Stop, while other threads modify the
 // index. It times each search and checks the results of a sample.
 //
-// To define recall on a changing index, an exact search runs before and after the checked one.
-// Vectors that both return were live and among the nearest throughout. Each of them that is no
-// farther than the farthest hit is expected to be a hit.
+// To measure recall on a changing index, one exact search runs before the sampled search and one
+// after it. A vector that both exact searches return existed during the sampled search. The sampled
+// search is expected to return that vector, unless all of its k results are nearer to the query.
 class ConcurrentSearcher {
  public:
   // `index` and `queries` must outlive this object.

@@ -30,7 +30,7 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
   }
   result.put_seconds = Seconds(options.clock_type) - start;
   RunInParallel("build", options.threads, [&](int) {
-    while (built->LinkPending(64) > 0) {
+    while (built->IndexPending(64) > 0) {
     }
   });
   result.build_seconds = Seconds(options.clock_type) - start;

@@ -23,7 +23,7 @@ struct SweepPoint {
 struct RecallSample {
   uint32_t ef = 0;
   double recall = 0;
-  double outliers = 0;  // Fraction of outliers that are found when used as their own query.
+  double outlier_recall = 0;  // Fraction of outliers that a search for their own vector finds.
 };
 
 // Throughput scaling from one search thread to several.
@@ -59,7 +59,7 @@ struct Contender {
   std::function<void(const float* query, std::vector<uint32_t>* labels)> search;
   std::vector<SweepPoint> points;
   std::vector<RecallSample> recall_samples;
-  ThreadScaling threads;
+  ThreadScaling thread_scaling;
 };
 
 // Builds a Vectron index. `index` receives shared ownership of it.

@@ -180,8 +180,8 @@ std::vector<double> KthNeighborDistances(const DataSet& data) {
 
 size_t CountWithinDistance(const DataSet& data, const float* query,
                            const std::vector<uint32_t>& labels, double bound) {
-  constexpr double kRounding = 1e-6;  // The contenders compute distances in float.
-  const double end = bound + kRounding * std::abs(bound);
+  constexpr double kRelativeTolerance = 1e-6;  // The indexes compute distances in float.
+  const double end = bound + kRelativeTolerance * std::abs(bound);
   return static_cast<size_t>(std::count_if(labels.begin(), labels.end(), [&](uint32_t label) {
     return DistanceOf(data, query, label) <= end;
   }));

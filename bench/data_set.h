@@ -44,9 +44,9 @@ struct DataSet {
 // are no rows, a value is not finite, or a row is zero and the metric is cosine.
 Status CheckRows(const VectorFile& file, const std::string& name, size_t limit, Metric metric);
 
-// Reads a data set. For cosine, vectors and queries are normalized, because not every contender
-// supports that metric. `truth` is left empty if there is no ground truth file or only part of the
-// base is used.
+// Reads a data set. For cosine, vectors and queries are normalized, because hnswlib's C++ API has
+// no cosine metric. `truth` is left empty if there is no ground truth file or only part of the base
+// is used.
 StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric);
 
 // Generates one of the synthetic data sets of index/testing/synthetic_datasets.h. Returns
@@ -66,7 +66,8 @@ size_t CountFound(const std::vector<uint32_t>& labels, const std::vector<uint32_
 // Returns the distance to the k-th true neighbor of each query. Any result within that distance
 // counts as correct.
 std::vector<double> KthNeighborDistances(const DataSet& data);
-// Returns the distance-based recall. `found` has one row per query.
+// Returns the recall of `found`, which has one row of results per query. A result is correct if it
+// is within its query's distance in `bounds`, which comes from KthNeighborDistances.
 double RecallOf(const std::vector<std::vector<uint32_t>>& found, const std::vector<double>& bounds,
                 const DataSet& data);
 // Returns the number of `labels` within distance `bound` of `query`.

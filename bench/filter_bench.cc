@@ -1,6 +1,6 @@
 // Benchmarks filtered search. Measures the recall and latency of each plan and of the planner's
-// choice, for several selectivities and match layouts. Each combination is checked against a recall
-// and a latency limit, and the exit code is 2 if any fails.
+// choice, for several selectivities and spatial distributions of the matching vectors. Each
+// combination is checked against a recall and a latency limit. The exit code is 2 if any fails.
 
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -37,7 +37,7 @@ struct Arguments {
 constexpr index::FilterPlan kPlans[] = {index::FilterPlan::kScan, index::FilterPlan::kTwoHop,
                                         index::FilterPlan::kInline, index::FilterPlan::kAuto};
 constexpr size_t kPlanCount = std::size(kPlans);
-constexpr size_t kChosen = kPlanCount - 1;
+constexpr size_t kAutoPlanIndex = kPlanCount - 1;
 
 constexpr double kRecallMin = 0.95;
 // Limit on the ratio of the chosen plan's latency to that of the fastest plan with enough recall.
@@ -71,7 +71,7 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
     VECTRON_RETURN_IF_ERROR(index->Put({data.Row(i), data.dimension}, i).status());
   }
   RunInParallel("build", arguments.threads, [&](int) {
-    while (index->LinkPending(64) > 0) {
+    while (index->IndexPending(64) > 0) {
     }
   });
   if (!arguments.checkpoint.empty()) {
@@ -81,11 +81,11 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
   return index;
 }
 
-struct Outcome {
+struct PlanResult {
   double recall = 0;
   double microseconds = 0;
 };
-using Outcomes = std::array<Outcome, kPlanCount>;
+using PlanResults = std::array<PlanResult, kPlanCount>;
 
 // Measures one combination of match layout and selectivity.
 class Measurement {
@@ -97,23 +97,23 @@ class Measurement {
   // Each pass runs all queries with each plan. The order of the plans changes between passes so
   // that no plan always inherits its CPU cache state from the same predecessor. The fastest run of
   // each query is used.
-  Outcomes Run() const {
+  PlanResults Run() const {
     std::array<std::vector<double>, kPlanCount> seconds;
     seconds.fill(std::vector<double>(data_.query_count(), std::numeric_limits<double>::max()));
-    Outcomes outcomes;
+    PlanResults results;
     for (int pass = 0; pass < arguments_.passes; ++pass) {
       for (size_t i = 0; i < kPlanCount; ++i) {
         const size_t position = pass % 2 == 0 ? i : kPlanCount - 1 - i;
         const size_t p = (static_cast<size_t>(pass / 2) + position) % kPlanCount;
         const std::vector<std::vector<index::Hit>> found = RunPass(kPlans[p], &seconds[p]);
-        if (pass == 0) outcomes[p].recall = RecallOfPass(found);
+        if (pass == 0) results[p].recall = RecallOfPass(found);
       }
     }
     for (size_t p = 0; p < kPlanCount; ++p) {
-      for (const double elapsed : seconds[p]) outcomes[p].microseconds += elapsed * 1e6;
-      outcomes[p].microseconds /= static_cast<double>(data_.query_count());
+      for (const double elapsed : seconds[p]) results[p].microseconds += elapsed * 1e6;
+      results[p].microseconds /= static_cast<double>(data_.query_count());
     }
-    return outcomes;
+    return results;
   }
 
  private:
@@ -181,17 +181,17 @@ class Measurement {
 };
 
 // Prints one table row. Returns true if the planner's choice meets the recall and latency limits.
-bool Report(MatchLayout layout, double selectivity, const Outcomes& outcomes) {
+bool Report(MatchLayout layout, double selectivity, const PlanResults& results) {
   fmt::print("{:<10} {:>7.4f}", MatchLayoutName(layout), selectivity);
   double best = std::numeric_limits<double>::infinity();
   for (size_t p = 0; p < kPlanCount; ++p) {
-    fmt::print("  {:.3f} {:>8.1f}", outcomes[p].recall, outcomes[p].microseconds);
-    if (p != kChosen && outcomes[p].recall >= kRecallMin) {
-      best = std::min(best, outcomes[p].microseconds);
+    fmt::print("  {:.3f} {:>8.1f}", results[p].recall, results[p].microseconds);
+    if (p != kAutoPlanIndex && results[p].recall >= kRecallMin) {
+      best = std::min(best, results[p].microseconds);
     }
   }
-  const double ratio = outcomes[kChosen].microseconds / best;
-  const bool recall_ok = outcomes[kChosen].recall >= kRecallMin;
+  const double ratio = results[kAutoPlanIndex].microseconds / best;
+  const bool recall_ok = results[kAutoPlanIndex].recall >= kRecallMin;
   const bool passed = recall_ok && ratio <= kLatencyRatioMax;
   fmt::print(" {:>6.2f}x  {}\n", ratio, passed ? "ok" : recall_ok ? "SLOW" : "RECALL");
   std::fflush(stdout);

@@ -8,8 +8,8 @@
 namespace vectron::bench {
 namespace {
 
-constexpr size_t kVariedSets = 16;
-constexpr size_t kPivots = 4;
+constexpr size_t kVariedSetCount = 16;
+constexpr size_t kPivotCount = 4;
 
 Bitmap RandomRows(size_t count, size_t matches, uint64_t seed) {
   Random random(seed);
@@ -42,7 +42,7 @@ FilterSets ClusteredAroundPivots(const DataSet& data, size_t matches, bool near)
   Random random(7);
   FilterSets filters;
   std::vector<size_t> pivots;
-  for (size_t p = 0; p < kPivots; ++p) {
+  for (size_t p = 0; p < kPivotCount; ++p) {
     pivots.push_back(random.Below(data.count()));
     filters.sets.push_back(NearestRows(data, data.Row(pivots[p]), matches));
   }
@@ -53,7 +53,7 @@ FilterSets ClusteredAroundPivots(const DataSet& data, size_t matches, bool near)
       return near ? squared : -squared;
     };
     size_t best = 0;
-    for (size_t p = 1; p < kPivots; ++p) {
+    for (size_t p = 1; p < kPivotCount; ++p) {
       if (distance(p) < distance(best)) best = p;
     }
     filters.set_of_query.push_back(best);
@@ -94,7 +94,7 @@ FilterSets MakeFilterSets(MatchLayout layout, const DataSet& data, size_t matche
   }
   if (layout == MatchLayout::kCentered) return AroundEachQuery(data, matches);
   FilterSets filters;
-  const size_t sets = layout == MatchLayout::kVaried ? kVariedSets : 1;
+  const size_t sets = layout == MatchLayout::kVaried ? kVariedSetCount : 1;
   for (size_t set = 0; set < sets; ++set) {
     filters.sets.push_back(RandomRows(data.count(), matches, matches + set));
   }

@@ -24,7 +24,8 @@ struct FilterSets {
   const roaring_bitmap_t* ForQuery(size_t query) const { return sets[set_of_query[query]].get(); }
 };
 
-// How the matching vectors are distributed in space.
+// How the matching vectors are distributed in space. The pivots are a few randomly chosen vectors
+// of the data set.
 enum class MatchLayout {
   kScattered,  // Random, and the same for all queries.
   kVaried,     // Random, and different between queries to defeat caching.

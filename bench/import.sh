@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares a Parquet import by vectron-data with `vectron bench ingest`. Prints a table and writes
-# build/bench/import.json. PYTHON must have the packages of `pip install "./python[data]"`.
+# build/bench/import.json. The interpreter in $PYTHON needs `pip install "./python[data]"`.
 #
 #   [PYTHON=build/venv/bin/python] bench/import.sh VECTORS [--rows N] [--rounds N] [--binary build/release/vectron]
 set -euo pipefail

@@ -35,8 +35,8 @@ struct Arguments {
   std::vector<std::string> metrics;  // Defaults to l2.
   size_t base_limit = ~size_t{0};
   size_t query_limit = ~size_t{0};
-  std::vector<std::string> kinds;
-  size_t count = 20'000;  // Number of vectors in each synthetic data set.
+  std::vector<std::string> kinds;  // Names of synthetic data sets.
+  size_t count = 20'000;           // Number of vectors in each synthetic data set.
   uint64_t seed = 1;
   std::string quantization = "sq8";
   std::string json;
@@ -87,7 +87,7 @@ StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, index::V
   return times;
 }
 
-// Measures recall and QPS at each ef, interleaving the contenders.
+// Measures recall and QPS at each ef, alternating between the indexes.
 void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contender>* contenders) {
   const ClockType clock_type = arguments.cpu_time ? ClockType::kThread : ClockType::kWall;
   const std::vector<double> bounds = KthNeighborDistances(data);
@@ -112,7 +112,7 @@ void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contende
   }
 }
 
-// Returns the fraction of outliers that are found when used as their own query.
+// Returns the fraction of outliers that a search for their own vector finds.
 double OutlierRecall(const DataSet& data, const Contender& contender) {
   std::vector<uint32_t> labels;
   size_t found = 0;
@@ -170,10 +170,10 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
   std::vector<std::vector<double>> ratio(contenders->size());
   for (Contender& contender : *contenders) {
     for (const SweepPoint& point : contender.points) {
-      contender.threads.ef = point.ef;
+      contender.thread_scaling.ef = point.ef;
       if (point.recall >= kScalingRecall) break;
     }
-    contender.set_ef(contender.threads.ef);
+    contender.set_ef(contender.thread_scaling.ef);
   }
   for (int round = 0; round < kScalingRounds; ++round) {
     for (size_t c = 0; c < contenders->size(); ++c) {
@@ -184,7 +184,7 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
     }
   }
   for (size_t c = 0; c < contenders->size(); ++c) {
-    ThreadScaling& scaling = (*contenders)[c].threads;
+    ThreadScaling& scaling = (*contenders)[c].thread_scaling;
     scaling.single_thread_qps = Median(single_thread_qps[c]);
     scaling.multi_thread_qps = Median(multi_thread_qps[c]);
     scaling.ratio = Median(ratio[c]);

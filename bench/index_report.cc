@@ -11,7 +11,7 @@ namespace {
 
 constexpr double kRecalls[] = {0.90, 0.95, 0.99};
 
-// The recall of both contenders at the same ef.
+// The recall of Vectron (`candidate`) and hnswlib (`baseline`) at the same ef.
 struct EqualEfRecall {
   uint32_t ef = 0;
   double candidate = 0;
@@ -49,9 +49,11 @@ void PrintPoints(const IndexReport& report) {
 
 void PrintRecallSamples(const IndexReport& report) {
   for (const Contender& contender : report.contenders) {
-    for (const RecallSample& found : contender.recall_samples) {
-      fmt::print("{} at ef {}: recall {:.4f}", contender.name, found.ef, found.recall);
-      if (!std::isnan(found.outliers)) fmt::print(", outlier recall {:.3f}", found.outliers);
+    for (const RecallSample& sample : contender.recall_samples) {
+      fmt::print("{} at ef {}: recall {:.4f}", contender.name, sample.ef, sample.recall);
+      if (!std::isnan(sample.outlier_recall)) {
+        fmt::print(", outlier recall {:.3f}", sample.outlier_recall);
+      }
       fmt::print("\n");
     }
   }
@@ -91,7 +93,7 @@ std::string RatioJson(const IndexReport& report) {
                         JsonNumber(baseline.build_seconds / candidate.build_seconds),
                         JsonNumber(candidate.bytes_per_vector / baseline.bytes_per_vector));
   }
-  return text + fmt::format("\"threads\": {}}}", JsonNumber(candidate.threads.ratio));
+  return text + fmt::format("\"threads\": {}}}", JsonNumber(candidate.thread_scaling.ratio));
 }
 
 std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& rows) {
@@ -110,7 +112,7 @@ std::string ContenderJson(const Contender& contender) {
       "{{\"build_seconds\": {}, \"bytes_per_vector\": {}, \"hot_bytes_per_vector\": {}, "
       "\"threads\": {}, \"points\": [",
       JsonNumber(contender.build_seconds), JsonNumber(contender.bytes_per_vector),
-      JsonNumber(contender.hot_bytes_per_vector), ThreadsJson(contender.threads));
+      JsonNumber(contender.hot_bytes_per_vector), ThreadsJson(contender.thread_scaling));
   for (size_t i = 0; i < contender.points.size(); ++i) {
     const SweepPoint& point = contender.points[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"qps\": {}}}", i > 0 ? "," : "",
@@ -118,9 +120,9 @@ std::string ContenderJson(const Contender& contender) {
   }
   text += "], \"found\": [";
   for (size_t i = 0; i < contender.recall_samples.size(); ++i) {
-    const RecallSample& found = contender.recall_samples[i];
+    const RecallSample& sample = contender.recall_samples[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"far\": {}}}", i > 0 ? "," : "",
-                        found.ef, JsonNumber(found.recall), JsonNumber(found.outliers));
+                        sample.ef, JsonNumber(sample.recall), JsonNumber(sample.outlier_recall));
   }
   return text + "]}";
 }
@@ -184,7 +186,7 @@ void PrintTables(const IndexReport& report) {
   if (report.search_threads > 1) {
     line(
         fmt::format("QPS ratio, {} threads/1", report.search_threads),
-        [](const Contender& c) { return c.threads.ratio; }, 2, false);
+        [](const Contender& c) { return c.thread_scaling.ratio; }, 2, false);
   }
   fmt::print("\n");
   if (contenders.size() == 2) {
@@ -199,17 +201,18 @@ void PrintTables(const IndexReport& report) {
 void PrintSummary(const std::vector<IndexReport>& reports) {
   fmt::print("{:<20} {:>9} {:>4}", "recall", "vectors", "k");
   for (const Contender& contender : reports[0].contenders) {
-    for (const RecallSample& found : contender.recall_samples) {
-      fmt::print(" {:>12} {:>6}", fmt::format("{} {}", contender.name, found.ef), "far");
+    for (const RecallSample& sample : contender.recall_samples) {
+      fmt::print(" {:>12} {:>8}", fmt::format("{} {}", contender.name, sample.ef), "outliers");
     }
   }
   fmt::print("\n");
   for (const IndexReport& report : reports) {
     fmt::print("{:<20} {:>9} {:>4}", report.name, report.vectors, report.k);
     for (const Contender& contender : report.contenders) {
-      for (const RecallSample& found : contender.recall_samples) {
-        fmt::print(" {:>12.4f} {:>6}", found.recall,
-                   std::isnan(found.outliers) ? "" : fmt::format("{:.3f}", found.outliers));
+      for (const RecallSample& sample : contender.recall_samples) {
+        fmt::print(
+            " {:>12.4f} {:>8}", sample.recall,
+            std::isnan(sample.outlier_recall) ? "" : fmt::format("{:.3f}", sample.outlier_recall));
       }
     }
     fmt::print("\n");

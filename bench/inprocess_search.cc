@@ -10,7 +10,7 @@
 //
 // A command runs COUNT searches and sleeps PAUSE_US before each. Back-to-back searches (pause 0)
 // run with warm caches, trained branch predictors and an active CPU, whereas a server thread sleeps
-// until a request arrives. The command interface lets a driver alternate between this program and a
+// until a request arrives. The command interface lets a script alternate between this program and a
 // server, which cancels out drift in machine speed.
 //
 // For Vectron, the first line also has the "address" of a minimal gRPC search server

@@ -128,7 +128,7 @@ class CallRunner {
   int in_flight_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
-struct Contender {
+struct Workload {
   std::string name;
   // Issues the calls.
   std::function<void(CallRunner*)> run;
@@ -141,7 +141,7 @@ void RunGrpcClient(const std::string& address, CallRunner* calls) {
     grpc::Status status;
     std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
   };
-  grpc::GenericStub stub(net::MakeChannel(address, {.own_connection = true}));
+  grpc::GenericStub stub(net::MakeChannel(address, {.dedicated_connection = true}));
   grpc::CompletionQueue queue;
   Thread poller("poller", ThreadPriority::kNormal, [&] {
     void* tag = nullptr;
@@ -198,14 +198,14 @@ int Run(int argc, char** argv) {
   for (uint64_t i = 0; i < 100; ++i) {
     points.points.push_back({PointId(i), {{"", std::vector<float>(dimension, 0.5f)}}, ""});
   }
-  const std::vector<Contender> contenders = {
+  const std::vector<Workload> workloads = {
       {"empty, gRPC client", [&](CallRunner* calls) { RunGrpcClient(address, calls); }},
       {"empty",
        [&](CallRunner* calls) {
          calls->Run([&] {
            channel->Start(std::make_shared<net::UnaryClientCall>(
                net::ClientCall::Options{.method = "/bench/Empty", .deadline = deadline()}, "",
-               [calls](const net::CallEnd&, const std::string&) { calls->Done(); }));
+               [calls](const net::CallOutcome&, const std::string&) { calls->Done(); }));
          });
        }},
       {"search",
@@ -230,14 +230,14 @@ int Run(int argc, char** argv) {
   fmt::print("{:24}{:>12}{:>16}{:>16}\n", "CPU us per call", "in flight", "client", "server");
   for (int round = 0; round < rounds; ++round) {
     for (const int window : {1, 8, 32}) {
-      for (const Contender& contender : contenders) {
+      for (const Workload& workload : workloads) {
         CallRunner warmup(window, count / 10);
-        contender.run(&warmup);
+        workload.run(&warmup);
         const double client_begin = CpuSeconds(getpid());
         const double server_begin = CpuSeconds(server);
         CallRunner calls(window, count);
-        contender.run(&calls);
-        fmt::print("{:24}{:>12}{:>16.1f}{:>16.1f}\n", contender.name, window,
+        workload.run(&calls);
+        fmt::print("{:24}{:>12}{:>16.1f}{:>16.1f}\n", workload.name, window,
                    (CpuSeconds(getpid()) - client_begin) / count * 1e6,
                    (CpuSeconds(server) - server_begin) / count * 1e6);
       }

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Compares Vectron's RaBitQ codes with Faiss's on a data set, and prints two Markdown tables.
 
-Errors are those of squared Euclidean distances for l2, and of inner products for cosine and dot,
-over all pairs of a base vector and one of the first 100 queries. Faiss gets a dense random
-rotation, which its RaBitQ index leaves to the caller, and unquantized queries.
+The estimation error is measured between every base vector and each of the first 100 queries. It is
+the error of the squared Euclidean distance for l2, and of the inner product for cosine and dot.
+Faiss's RaBitQ index does not rotate its input, so this script applies a dense random rotation
+first. Faiss's query quantization is turned off.
 """
 
 import argparse
@@ -15,7 +16,7 @@ import numpy as np
 
 K = 10
 ESTIMATOR_QUERY_COUNT = 100  # as in quantization_bench.cc
-WIDTHS = (4, 2, 1)
+BIT_WIDTHS = (4, 2, 1)
 INDEX_COLUMNS = ("recall", "compared", "rescored", "code_bytes", "hot_bytes")
 
 
@@ -32,8 +33,8 @@ def measure_faiss(base, queries, metric, bits):
     rotation, _ = np.linalg.qr(np.random.default_rng(1).normal(size=(dimension, dimension)))
     base, queries = (rows @ rotation.astype(np.float32) for rows in (base, queries))
     # Faiss has no cosine metric. For unit vectors, the cosine distance is half the squared l2.
-    kind = faiss.METRIC_INNER_PRODUCT if metric == "dot" else faiss.METRIC_L2
-    index = faiss.IndexRaBitQ(dimension, kind, bits)
+    faiss_metric = faiss.METRIC_INNER_PRODUCT if metric == "dot" else faiss.METRIC_L2
+    index = faiss.IndexRaBitQ(dimension, faiss_metric, bits)
     index.qb = 0
     index.train(base)
     index.add(base)
@@ -82,7 +83,7 @@ def main():
     queries = read_vectors(args.queries, ESTIMATOR_QUERY_COUNT, args.metric)
     columns = ("bias", "rms_error", "estimator_recall")
     rows = []
-    for bits in WIDTHS:
+    for bits in BIT_WIDTHS:
         for name, result in (
             ("Vectron", results[f"rabitq{bits}"]),
             ("Faiss", measure_faiss(base, queries, args.metric, bits)),

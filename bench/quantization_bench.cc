@@ -1,6 +1,6 @@
 // Measures each quantization on a data set, and prints one line of JSON for each: the error and
-// recall of the bare estimator, and the recall, cost and memory of an index at default settings.
-// quantization.py compares the results with Faiss.
+// recall of the estimated distances alone (no graph search or rescoring), and the recall, cost and
+// memory of an index at default settings. quantization.py compares the results with Faiss.
 
 #include <fmt/format.h>
 
@@ -24,10 +24,10 @@ double CpuSeconds() { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC;
 std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) {
   const size_t query_count = std::min<size_t>(data.query_count(), 100);
   const index::EpochManager::Guard guard = core.epochs.Enter();
-  const index::Scorer codes(core.space, core.codes.current());
-  const index::Scorer floats = codes.WithFloats();
+  const index::Scorer code_scorer(core.space, core.codes.current());
+  const index::Scorer float_scorer = code_scorer.WithFloats();
   const double power = data.metric == Metric::kL2 ? 2 : 1;
-  index::PreparedQuery coded_query;
+  index::PreparedQuery quantized_query;
   index::PreparedQuery exact_query;
   std::vector<float> estimates(data.count());
   std::vector<uint32_t> rows(data.count());
@@ -35,12 +35,12 @@ std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) 
   double squares = 0;
   size_t found_count = 0;
   for (size_t q = 0; q < query_count; ++q) {
-    codes.Prepare(data.Query(q), &coded_query);
-    floats.Prepare(data.Query(q), &exact_query);
+    code_scorer.Prepare(data.Query(q), &quantized_query);
+    float_scorer.Prepare(data.Query(q), &exact_query);
     for (index::Slot slot = 0; slot < data.count(); ++slot) {
-      estimates[slot] = codes.Distance(coded_query, slot);
-      const double error = std::pow(codes.ToMetric(estimates[slot]), power) -
-                           std::pow(floats.Distance(exact_query, slot), power);
+      estimates[slot] = code_scorer.Distance(quantized_query, slot);
+      const double error = std::pow(code_scorer.ToMetric(estimates[slot]), power) -
+                           std::pow(float_scorer.Distance(exact_query, slot), power);
       sum += error;
       squares += error * error;
     }
@@ -86,7 +86,7 @@ Status Measure(Quantization quantization, uint32_t ef, DataSet* data) {
   // Index the vectors as they arrive, so that the quantizer is trained as it is in a server.
   for (size_t i = 0; i < data->count(); ++i) {
     VECTRON_RETURN_IF_ERROR(index->Put({data->Row(i), data->dimension}, i).status());
-    index->LinkPending(1);
+    index->IndexPending(1);
   }
   const double build_seconds = CpuSeconds() - start;
   const index::IndexStats stats = index->Stats();

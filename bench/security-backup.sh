@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Measures the cost of TLS and of a backup for searches, and the speed of a restore. Prints a table
-# and writes build/bench/security-backup.json.
+# Measures how much TLS and a running backup slow searches, and the speed of a restore. Prints a
+# table and writes build/bench/security-backup.json.
 #
 #   bench/security-backup.sh DIRECTORY [--rows N] [--binary build/release/vectron]
 set -euo pipefail

@@ -9,8 +9,9 @@ endif()
 option(VECTRON_ARCHIVES "Link libraries statically where an archive is available"
        ${VECTRON_ARCHIVES_DEFAULT})
 
-# These parse untrusted network input, so they must get security fixes through system updates.
-# Archives that call them, such as gRPC's, resolve to the same shared libraries.
+# These libraries are always linked dynamically. They parse untrusted network input, so they must
+# get security fixes through system updates. Static libraries that depend on them, such as gRPC, use
+# the same shared libraries.
 set(VECTRON_ALWAYS_SHARED "/lib(ssl|crypto|jwt|nghttp2|curl|archive|pugixml)\\.so")
 
 # Sets `result` to the static archive next to a shared library, or to `library` itself if there is
@@ -29,7 +30,8 @@ function(vectron_archive_of library result)
   endif()
 endfunction()
 
-# Switches this directory's imported targets, and their dependencies given by path, to archives.
+# Makes this directory's imported targets use static archives instead of shared libraries. Does the
+# same for their dependencies that are specified as file paths.
 function(vectron_use_archives)
   get_property(targets DIRECTORY PROPERTY IMPORTED_TARGETS)
   foreach(target IN LISTS targets)

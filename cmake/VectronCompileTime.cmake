@@ -1,4 +1,5 @@
-# Shortens gcc unity builds with precompiled headers and with less optimization for cold code.
+# Shortens gcc unity builds with precompiled headers and with less optimization for cold code,
+# which is code that does not run per request.
 #
 # Other builds use no precompiled headers, so that they find missing includes and their
 # compile_commands.json works with clang-tidy and editors.
@@ -72,7 +73,7 @@ endif()
 
 # vectron_precompile(<target> [TEST] [COLD] SOURCES a.cc ...)
 #   Compiles SOURCES, which belong to the target and have no flags of their own, with a precompiled
-#   header. TEST selects the one with GoogleTest. COLD lowers the optimization level.
+#   header. TEST selects the header that includes GoogleTest. COLD lowers the optimization level.
 function(vectron_precompile target)
   cmake_parse_arguments(ARG "TEST;COLD" "" "SOURCES" ${ARGN})
   set(kind main)
@@ -91,6 +92,6 @@ function(vectron_precompile target)
   # gcc rejects a precompiled header that was built with different spdlog and fmt macros.
   target_link_libraries(${target} PRIVATE spdlog::spdlog)
   add_dependencies(${target} pch_${variant})
-  # For tools that replay the compile commands.
+  # Tools that run the commands in compile_commands.json need the precompiled header to exist.
   add_dependencies(generated_sources pch_${variant})
 endfunction()

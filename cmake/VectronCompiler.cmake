@@ -56,8 +56,9 @@ if(VECTRON_SANITIZE)
     add_compile_options(-fno-sanitize-recover=undefined -fno-sanitize=vptr)
   endif()
   if(VECTRON_SANITIZE MATCHES "thread")
-    # With this macro, protobuf's headers add a member to map fields that the system's library
-    # lacks. libstdc++ needs the macro only to define the second one.
+    # If __SANITIZE_THREAD__ is defined, protobuf's headers add a member to map fields, which breaks
+    # the ABI of the system's protobuf library. libstdc++ uses that macro only to define
+    # _GLIBCXX_TSAN, so define _GLIBCXX_TSAN directly.
     add_compile_options(-U__SANITIZE_THREAD__ -D_GLIBCXX_TSAN=1 -Wno-tsan)
     add_compile_definitions(VECTRON_THREAD_SANITIZER=1)
   endif()

@@ -1,13 +1,15 @@
 # vectron_add_sources(<target> SOURCES a.cc ... [TEST] [COLD [directory ...]])
-#   Adds sources to a target. With VECTRON_UNITY_BUILD those of one directory are compiled together,
-#   so headers are parsed and templates instantiated once; their file-local names must differ.
+#   Adds sources to a target. With VECTRON_UNITY_BUILD, the sources of each directory are compiled
+#   as one translation unit, so that headers are parsed and templates are instantiated only once.
+#   File-local names must therefore be unique within a directory.
 #   Generated sources (absolute paths) and sources with their own compiler flags are compiled
 #   separately; set those flags before this call.
 #
 #   TEST and COLD are passed to vectron_precompile. COLD applies to the listed directories ("." is
 #   the current one, without its subdirectories), or to all if none is listed.
 #
-#   CMake's UNITY_BUILD includes sources by absolute path, which defeats a shared ccache.
+#   CMake's own UNITY_BUILD is not used, because it includes sources by absolute path, which
+#   prevents checkouts from sharing a ccache.
 function(vectron_add_sources target)
   cmake_parse_arguments(ARG "TEST" "" "SOURCES;COLD" ${ARGN})
   set(units)
@@ -61,16 +63,16 @@ function(vectron_library name)
 endfunction()
 
 # vectron_test(<name> SOURCES a_test.cc ... DEPS x ... [SHARDS n] [TIMEOUT s] [LABELS l ...]
-#              [ONE_THREAD] [OPTIMIZED])
+#              [SINGLE_THREADED] [OPTIMIZED])
 #   A GoogleTest binary with one ctest entry, or with n entries that split its tests and can run in
-#   parallel. ONE_THREAD marks single-threaded tests. They are skipped under ThreadSanitizer, which
-#   slows them down greatly and cannot find anything in them.
+#   parallel. SINGLE_THREADED tests are skipped under ThreadSanitizer, which slows them down greatly
+#   and cannot find data races in them.
 #
-#   Test sources are cold code, because most take longer to optimize than to run. OPTIMIZED is for
-#   tests that compute a lot.
+#   Test sources are compiled as COLD (with less optimization), because most take longer to optimize
+#   than to run. OPTIMIZED turns that off, for CPU-intensive tests.
 function(vectron_test name)
-  cmake_parse_arguments(ARG "ONE_THREAD;OPTIMIZED" "TIMEOUT;SHARDS" "SOURCES;DEPS;LABELS" ${ARGN})
-  if(NOT VECTRON_BUILD_TESTS OR (ARG_ONE_THREAD AND VECTRON_SANITIZE MATCHES "thread"))
+  cmake_parse_arguments(ARG "SINGLE_THREADED;OPTIMIZED" "TIMEOUT;SHARDS" "SOURCES;DEPS;LABELS" ${ARGN})
+  if(NOT VECTRON_BUILD_TESTS OR (ARG_SINGLE_THREADED AND VECTRON_SANITIZE MATCHES "thread"))
     return()
   endif()
   if(NOT ARG_TIMEOUT)

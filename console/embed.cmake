@@ -1,7 +1,8 @@
 # cmake -DOUTPUT=FILE [-DDIRECTORY=DIRECTORY] -P embed.cmake
 #
-# Writes a C++ file that defines EmbeddedConsoleFiles with the files in DIRECTORY, or with none. The
-# assembler reads the files, which is much faster than compiling them as arrays.
+# Writes a C++ file that defines EmbeddedConsoleFiles, which returns the files in DIRECTORY, or an
+# empty list if DIRECTORY is not set. The files are embedded with the assembler's .incbin, which is
+# much faster than compiling them as arrays.
 
 if(DIRECTORY)
   file(GLOB paths "${DIRECTORY}/*")
@@ -11,7 +12,8 @@ set(count 0)
 foreach(path IN LISTS paths)
   cmake_path(GET path FILENAME name)
   file(SIZE "${path}" size)
-  # The hash makes this file change whenever the data does, which compiler caches rely on.
+  # Compiler caches do not track .incbin inputs. The hash makes the generated source change whenever
+  # an embedded file does.
   file(SHA256 "${path}" hash)
   set(symbol "vectron_console_${hash}_${count}")
   string(APPEND definitions

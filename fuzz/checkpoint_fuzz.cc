@@ -24,22 +24,23 @@ using namespace vectron::index;
 
 namespace {
 
-// The bits of the byte that selects the index options. Bits 1 and 2 select the metric.
+// Layout of `option_bits`, the byte that selects the index options. Bits 1 and 2 select the metric.
 constexpr uint8_t kNotQuantized = 1;
-constexpr uint8_t kOnDisk = 8;  // Overrides kNotQuantized, as in a shard.
-constexpr int kWidthShift = 4;  // Two bits that index kWidths.
-constexpr vectron::Quantization kWidths[] = {
+constexpr uint8_t kOnDisk = 8;         // Overrides kNotQuantized, as in a shard.
+constexpr int kQuantizationShift = 4;  // Two bits that index kQuantizations.
+constexpr vectron::Quantization kQuantizations[] = {
     vectron::Quantization::kSq8, vectron::Quantization::kRabitq1, vectron::Quantization::kRabitq2,
     vectron::Quantization::kRabitq4};
 
-// An index needs this many vectors to have codes.
-constexpr size_t kTrainedCount = 1024;
+// An index trains its quantizer, and so has quantized codes, once it has this many vectors.
+constexpr size_t kTrainingVectorCount = 1024;
 
-// Generates the vector of each label. As a source it ignores fingerprints, so that an index whose
-// labels or fingerprints were mutated can still be searched.
+// Generates a deterministic vector for each label. Read ignores the fingerprint (the hash of the
+// expected vector), so that an index whose labels or fingerprints were mutated can still be
+// searched.
 class GeneratedVectors final : public VectorSource {
  public:
-  explicit GeneratedVectors(uint8_t choice) : is_integral_(choice % 4 == 0) {}
+  explicit GeneratedVectors(uint8_t option_bits) : is_integral_(option_bits % 4 == 0) {}
 
   void Generate(uint64_t label, std::span<float> vector) const {
     vectron::Random random(label);
@@ -59,15 +60,15 @@ class GeneratedVectors final : public VectorSource {
   const bool is_integral_;
 };
 
-IndexOptions OptionsOf(uint8_t choice) {
+IndexOptions OptionsOf(uint8_t option_bits) {
   IndexOptions options;
-  options.metric = vectron::kMetrics[choice / 2 % 4];
-  options.quantization = kWidths[(choice >> kWidthShift) % 4];
+  options.metric = vectron::kMetrics[option_bits / 2 % 4];
+  options.quantization = kQuantizations[(option_bits >> kQuantizationShift) % 4];
   // Low-bit codes need more than 64 dimensions.
   options.dimension = vectron::IsLowBit(options.quantization) ? 65 : 3;
-  if (choice & kOnDisk) {
-    options.vector_source = std::make_shared<GeneratedVectors>(choice);
-  } else if (choice & kNotQuantized) {
+  if (option_bits & kOnDisk) {
+    options.vector_source = std::make_shared<GeneratedVectors>(option_bits);
+  } else if (option_bits & kNotQuantized) {
     options.quantization = vectron::Quantization::kNone;
   }
   options.m = 2;
@@ -126,7 +127,7 @@ void CheckIndexWorks(VectorIndex& index) {
   index.FinishLoad();
   std::vector<float> query(index.options().dimension);
   std::iota(query.begin(), query.end(), 1.0f);
-  const auto live = [&] {
+  const auto count_live = [&] {
     uint64_t count = 0;
     index.ForEachLive([&](Slot slot, uint64_t) {
       VECTRON_CHECK(index.GetVector(slot).ok());
@@ -134,7 +135,7 @@ void CheckIndexWorks(VectorIndex& index) {
     });
     return count;
   };
-  VECTRON_CHECK(live() == index.Stats().live_count);
+  VECTRON_CHECK(count_live() == index.Stats().live_count);
   SearchOptions options;
   options.k = 10'000;
   for (const bool exact : {false, true}) {
@@ -151,7 +152,7 @@ void CheckIndexWorks(VectorIndex& index) {
     }
   }
   VECTRON_CHECK(index.Put(query, 7).ok());
-  while (index.LinkPending(100) > 0) {
+  while (index.IndexPending(100) > 0) {
   }
   for (int i = 0; i < 20 && index.Consolidate(); ++i) {
   }
@@ -165,18 +166,19 @@ void CheckIndexWorks(VectorIndex& index) {
   VECTRON_CHECK(copy.ok() && (*copy)->Stats().live_count == index.Stats().live_count);
 }
 
-// Returns the checkpoint of an index that has deleted, linked and unindexed vectors. It keeps only
-// `kept_count` of its `count` vectors, which makes a small checkpoint that still has codes.
-std::string CheckpointOf(uint8_t choice, size_t count, size_t kept_count) {
-  const auto index = VectorIndex::Create(OptionsOf(choice));
+// Returns the checkpoint of an index that has deleted, indexed and unindexed vectors. Inserts
+// `count` vectors and deletes all after the first `kept_count`, so that a small checkpoint can
+// still have quantized codes.
+std::string CheckpointOf(uint8_t option_bits, size_t count, size_t kept_count) {
+  const auto index = VectorIndex::Create(OptionsOf(option_bits));
   VECTRON_CHECK(index.ok());
   std::vector<float> vector((*index)->options().dimension);
   std::vector<Slot> slots;
   for (size_t i = 0; i < count; ++i) {
-    GeneratedVectors(choice).Generate(i, vector);
+    GeneratedVectors(option_bits).Generate(i, vector);
     slots.push_back((*index)->Put(vector, i).value());
   }
-  (*index)->LinkPending(kept_count / 2 + 1);
+  (*index)->IndexPending(kept_count / 2 + 1);
   for (size_t i = 0; i < count; ++i) {
     if (i >= kept_count || i % 5 == 4) (*index)->Delete(slots[i]);
   }
@@ -197,17 +199,18 @@ void FuzzOne(std::string_view input) {
 
 std::vector<std::string> FuzzSeeds() {
   std::vector<std::string> seeds;
-  const auto add = [&](int choice, size_t count, size_t kept_count, char variant_count) {
-    const std::string file = CheckpointOf(static_cast<uint8_t>(choice), count, kept_count);
-    for (char hashes = 0; hashes < variant_count; ++hashes) {
-      seeds.push_back(std::string{static_cast<char>(choice), hashes} + file);
+  const auto add = [&](int option_bits, size_t count, size_t kept_count, char variant_count) {
+    const std::string file = CheckpointOf(static_cast<uint8_t>(option_bits), count, kept_count);
+    for (char hash_mode = 0; hash_mode < variant_count; ++hash_mode) {
+      seeds.push_back(std::string{static_cast<char>(option_bits), hash_mode} + file);
     }
   };
-  for (int choice = 0; choice < 2 * kOnDisk; ++choice) {
-    for (const size_t count : {0, 3, 40}) add(choice, count, count, 4);
+  for (int option_bits = 0; option_bits < 2 * kOnDisk; ++option_bits) {
+    for (const size_t count : {0, 3, 40}) add(option_bits, count, count, 4);
   }
-  // Every width and metric, in memory and on disk.
-  for (int choice = 0; choice < 4 << kWidthShift; choice += 2) add(choice, kTrainedCount, 20, 4);
-  add(0, kTrainedCount, kTrainedCount, 2);
+  // Every quantization and metric, in memory and on disk.
+  for (int option_bits = 0; option_bits < 4 << kQuantizationShift; option_bits += 2)
+    add(option_bits, kTrainingVectorCount, 20, 4);
+  add(0, kTrainingVectorCount, kTrainingVectorCount, 2);
   return seeds;
 }

@@ -29,12 +29,12 @@ class Call final : public ClientCall {
         request_(std::move(request)) {}
 
  private:
-  Next TakeNext(std::string* message) override {
+  Next TakeNextMessage(std::string* message) override {
     *message = std::move(request_);
     return Next::kLastMessage;
   }
   void OnMessage(std::string) override {}
-  void OnEnd(vectron::net::CallEnd) override {}
+  void OnEnd(vectron::net::CallOutcome) override {}
 
   std::string request_;
 };
@@ -69,7 +69,7 @@ class Client {
   void DrainEvents() {
     for (const auto& event : session_.TakeEvents()) {
       VECTRON_CHECK(event.message.size() <= kMessageBytesMax);
-      if (event.end.has_value()) ++ended_count_;
+      if (event.outcome.has_value()) ++ended_count_;
     }
   }
 

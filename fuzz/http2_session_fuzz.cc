@@ -9,15 +9,15 @@
 
 // Input: the bytes a client sends to the gRPC port, delivered in chunks. The server echoes each
 // message and finishes a call when its input ends. Properties: every call is notified of its end
-// exactly once, and the count of received bytes returns to zero.
+// exactly once, and the count of buffered request bytes returns to zero.
 
 namespace {
 
 using vectron::net::CallEvent;
 using vectron::net::Http2Session;
 using vectron::net::Http2Stream;
-using vectron::testing::Framed;
 using vectron::testing::Http2Peer;
+using vectron::testing::WithGrpcPrefix;
 
 constexpr size_t kMessageBytesMax = 1 << 16;
 constexpr size_t kReceivedBytesMax = 1 << 18;
@@ -132,17 +132,18 @@ std::vector<std::string> FuzzSeeds() {
   const auto headers = Http2Peer::GrpcHeaders("/vectron.v1.Vectron/Search");
   {
     Http2Peer peer;
-    peer.Request(headers, Framed(std::string(40, 'x')));
+    peer.Request(headers, WithGrpcPrefix(std::string(40, 'x')));
     seeds.push_back(peer.TakeOutput());
   }
   {
     Http2Peer peer;
-    const int32_t id = peer.Request(headers, Framed("a") + Framed("") + Framed("b"), true);
+    const int32_t id =
+        peer.Request(headers, WithGrpcPrefix("a") + WithGrpcPrefix("") + WithGrpcPrefix("b"), true);
     std::string bytes = peer.TakeOutput();
-    peer.Send(id, Framed(std::string(2'000, 'y')));
-    peer.Request(headers, Framed("second"));
+    peer.Send(id, WithGrpcPrefix(std::string(2'000, 'y')));
+    peer.Request(headers, WithGrpcPrefix("second"));
     bytes += peer.TakeOutput();
-    const int32_t third = peer.Request(headers, Framed("third"), true);
+    const int32_t third = peer.Request(headers, WithGrpcPrefix("third"), true);
     bytes += peer.TakeOutput();
     peer.Reset(third);
     peer.OpenWindow(id, 10'000);
@@ -161,7 +162,7 @@ std::vector<std::string> FuzzSeeds() {
   }
   {
     Http2Peer peer(3);
-    const int32_t id = peer.Request(headers, Framed("a") + Framed("bc"));
+    const int32_t id = peer.Request(headers, WithGrpcPrefix("a") + WithGrpcPrefix("bc"));
     std::string bytes = peer.TakeOutput();
     for (const int window : {1, 5, 2, 100}) {
       peer.OpenWindow(id, window);

@@ -33,7 +33,7 @@ void CheckRoundTrip(std::string_view bytes) {
 }
 
 // Splits `bytes` at every 0xff and reads the parts as a stream of frames.
-void ReadFrames(std::string_view bytes) {
+void CheckFrames(std::string_view bytes) {
   cluster::FrameReader reader(1 << 16);
   while (!bytes.empty()) {
     const size_t end = bytes.find('\xff');
@@ -47,7 +47,7 @@ void ReadFrames(std::string_view bytes) {
   }
 }
 
-void ReadOffer(std::string_view bytes) {
+void CheckSnapshotOffer(std::string_view bytes) {
   const StatusOr<cluster::SnapshotOffer> offer = cluster::Decode<cluster::SnapshotOffer>(bytes);
   if (!offer.ok() || !cluster::CheckSnapshotFiles(offer->files).ok()) return;
   for (const cluster::SnapshotFile& file : offer->files) {
@@ -56,55 +56,57 @@ void ReadOffer(std::string_view bytes) {
   }
 }
 
-struct Kind {
-  void (*read)(std::string_view);
-  std::string (*seed)(uint64_t);
+// How to fuzz one type of peer message.
+struct MessageType {
+  void (*check)(std::string_view);
+  std::string (*make_seed)(uint64_t);
 };
 
 template <typename T>
-constexpr Kind KindOf() {
+constexpr MessageType MessageTypeOf() {
   return {CheckRoundTrip<T>, [](uint64_t seed) { return cluster::Encode(AnyValue<T>(seed)); }};
 }
 
-constexpr std::array kKinds = {
-    KindOf<cluster::WriteRequest>(),
-    KindOf<cluster::SearchRequest>(),
-    KindOf<cluster::GetRequest>(),
-    KindOf<cluster::ScrollRequest>(),
-    KindOf<cluster::CountRequest>(),
-    KindOf<cluster::AggregationRequest>(),
-    KindOf<cluster::SearchResponse>(),
-    KindOf<cluster::ScrollResponse>(),
-    KindOf<cluster::AggregationResponse>(),
-    KindOf<cluster::ForwardRequest>(),
-    KindOf<cluster::CollectionSettings>(),
-    KindOf<cluster::ClusterChange>(),
-    KindOf<cluster::RegisterRequest>(),
-    KindOf<cluster::HeartbeatRequest>(),
-    KindOf<cluster::ClusterMapPtr>(),
-    KindOf<cluster::ProcessHello>(),
-    KindOf<cluster::StreamHello>(),
-    KindOf<cluster::SnapshotChunk>(),
-    Kind{ReadFrames,
-         [](uint64_t seed) {
-           return cluster::Encode(AnyValue<cluster::MessageFrame>(seed)) + "\xff";
-         }},
-    Kind{ReadOffer,
-         [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::SnapshotOffer>(seed)); }},
+constexpr std::array kMessageTypes = {
+    MessageTypeOf<cluster::WriteRequest>(),
+    MessageTypeOf<cluster::SearchRequest>(),
+    MessageTypeOf<cluster::GetRequest>(),
+    MessageTypeOf<cluster::ScrollRequest>(),
+    MessageTypeOf<cluster::CountRequest>(),
+    MessageTypeOf<cluster::AggregationRequest>(),
+    MessageTypeOf<cluster::SearchResponse>(),
+    MessageTypeOf<cluster::ScrollResponse>(),
+    MessageTypeOf<cluster::AggregationResponse>(),
+    MessageTypeOf<cluster::ForwardRequest>(),
+    MessageTypeOf<cluster::CollectionSettings>(),
+    MessageTypeOf<cluster::ClusterChange>(),
+    MessageTypeOf<cluster::RegisterRequest>(),
+    MessageTypeOf<cluster::HeartbeatRequest>(),
+    MessageTypeOf<cluster::ClusterMapPtr>(),
+    MessageTypeOf<cluster::ProcessHello>(),
+    MessageTypeOf<cluster::StreamHello>(),
+    MessageTypeOf<cluster::SnapshotChunk>(),
+    MessageType{CheckFrames,
+                [](uint64_t seed) {
+                  return cluster::Encode(AnyValue<cluster::MessageFrame>(seed)) + "\xff";
+                }},
+    MessageType{
+        CheckSnapshotOffer,
+        [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::SnapshotOffer>(seed)); }},
 };
 
 }  // namespace
 
 void FuzzOne(std::string_view input) {
   if (input.empty()) return;
-  kKinds[static_cast<unsigned char>(input[0]) % kKinds.size()].read(input.substr(1));
+  kMessageTypes[static_cast<unsigned char>(input[0]) % kMessageTypes.size()].check(input.substr(1));
 }
 
 std::vector<std::string> FuzzSeeds() {
   std::vector<std::string> seeds;
-  for (size_t kind = 0; kind < kKinds.size(); ++kind) {
+  for (size_t type = 0; type < kMessageTypes.size(); ++type) {
     for (uint64_t seed = 0; seed < 4; ++seed) {
-      seeds.push_back(static_cast<char>(kind) + kKinds[kind].seed(seed));
+      seeds.push_back(static_cast<char>(type) + kMessageTypes[type].make_seed(seed));
     }
   }
   return seeds;

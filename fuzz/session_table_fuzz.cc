@@ -2,8 +2,8 @@
 #include "consensus/session_table.h"
 #include "fuzz_target.h"
 
-// Property: a stored table that loads is usable. Every later write is either new or has a recorded
-// outcome, and a dump of the table loads again.
+// Property: any stored session table (the record of write outcomes that deduplicates retries) that
+// loads is usable. It can record the outcome of a new write, and a dump of it loads again.
 //
 // Input: alternating keys and values, each prefixed with a length byte.
 

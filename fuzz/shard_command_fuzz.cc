@@ -39,7 +39,7 @@ void FuzzOne(std::string_view input) {
     VECTRON_CHECK(!round_trip->op.has_value() || round_trip->op->index() == command->op->index());
     VECTRON_CHECK(Encode(*round_trip) == encoded);
   }
-  // Returns a value or an error; either is fine.
+  // Decoding the input as a write result may fail, but the error must have a message.
   const auto outcome = vectron::shard::DecodeWriteResult(input);
   VECTRON_CHECK(outcome.ok() || !outcome.status().message().empty());
 }

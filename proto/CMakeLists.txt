@@ -5,8 +5,8 @@
 #   without Vectron's warning flags. Include paths mirror the .proto paths:
 #   "vectron/v1/vectron.pb.h", "vectron/v1/vectron.grpc.pb.h".
 #
-#   COLD marks the listed files, or all if none is listed, as cold code (see vectron_library). The
-#   generated services are always cold, because the server does not use them.
+#   COLD marks the listed files, or all if none is listed, as cold code, which is compiled with less
+#   optimization. The generated services are always cold, because the server does not use them.
 #
 #   FROM takes PROTOS from another directory. Their include paths then start with INTO.
 set(VECTRON_PROTO_OUT "${CMAKE_CURRENT_BINARY_DIR}/generated")
@@ -47,7 +47,7 @@ function(vectron_proto name)
     add_custom_command(
       OUTPUT ${outputs}
       COMMAND protobuf::protoc "--proto_path=${from}" ${arguments} "${from}/${proto}"
-      # Depend on all of them, because they may import each other.
+      # Depend on all of the .proto files, because they may import each other.
       DEPENDS ${inputs} protobuf::protoc
       COMMENT "protoc ${proto}"
       VERBATIM)
@@ -71,7 +71,8 @@ vectron_proto(vectron_proto_model PROTOS vectron/internal/payload_index.proto
                                          vectron/model/search.proto)
 # The public API.
 vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
-# Qdrant's gRPC API. The service files have only descriptors, which reflection serves.
+# Qdrant's gRPC API. The service files are compiled only for their descriptors, which gRPC server
+# reflection returns.
 vectron_proto(vectron_proto_qdrant FROM "${VECTRON_QDRANT_PROTO_DIR}" INTO qdrant
               PROTOS collections.proto collections_service.proto json_with_int.proto points.proto
                      points_service.proto qdrant.proto qdrant_common.proto snapshots_service.proto

@@ -7,7 +7,7 @@ set_tests_properties(style_layers style_format style_clang PROPERTIES LABELS sty
 # lint-clang runs parallel jobs, so reserve two processors for it.
 set_tests_properties(style_clang PROPERTIES PROCESSORS 2)
 
-# Tests placement, workers and consensus together in one process, without the gateway.
+# Tests the placement driver, workers and consensus together in one process, without the gateway.
 vectron_test(roles_test
   SOURCES integration/roles_test.cc
   DEPS vectron_placement vectron_worker vectron_storage_testing

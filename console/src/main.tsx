@@ -25,7 +25,8 @@ const theme = createTheme({
 });
 
 // The router applies decodeURI, which decodes "%25" but not "%2B", so its result is ambiguous. This
-// cancels that step, and the routes decode their parameters themselves.
+// hook escapes each "%" first, so that decodeURI returns the original location. The routes then
+// decode their own parameters.
 function useEncodedLocation(): ReturnType<typeof useHashLocation> {
   const [location, navigate] = useHashLocation();
   return [location.replaceAll("%", "%25"), navigate];

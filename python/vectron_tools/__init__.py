@@ -4,6 +4,7 @@ import pathlib
 
 _CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 
-# Base of default paths: the checkout that contains this package, else the working directory.
+# Default paths are relative to the checkout that contains this package or, if there is none, to the
+# working directory.
 ROOT = _CHECKOUT if (_CHECKOUT / "CMakeLists.txt").exists() else pathlib.Path.cwd()
 BUILD_DIR = ROOT / "build"

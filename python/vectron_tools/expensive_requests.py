@@ -1,8 +1,8 @@
 """Generates REST requests that are legal and small, but expensive to execute.
 
-Each cost grows with request size times the size of the data that `load` stores (for example, filter
-conditions times payload values).
-While they run, `Probe` checks that another collection and the placement group keep responding.
+The cost of each request grows with its size multiplied by the size of the data that `load` stores
+(for example, the number of filter conditions times the number of payload values). While the
+requests run, `Probe` checks that another collection and the placement driver keep responding.
 """
 
 import concurrent.futures
@@ -11,8 +11,8 @@ import threading
 import typing
 
 COLLECTION = "/collections/expensive"
-PLAIN_IDS = list(range(100, 500))
-LARGE_IDS = list(range(8))
+SMALL_IDS = list(range(100, 500))
+LARGE_IDS = list(range(8))  # points with very large payloads
 
 
 class Request(typing.NamedTuple):
@@ -42,7 +42,7 @@ def load(node, **settings):
     )
     points = [
         {"id": i, "vector": {"dense": [i % 7 + 1] * 64}, "payload": {"blob": "x" * 10_000}}
-        for i in PLAIN_IDS
+        for i in SMALL_IDS
     ]
     points += [
         {
@@ -115,7 +115,7 @@ def _requests_using_filter(condition):
 
 
 def filtered(rng):
-    """Every expensive filter in every kind of request that takes one."""
+    """Returns a request for each expensive filter and each kind of request that takes a filter."""
     return [
         Request(f"{name} filter", method, COLLECTION + path, body)
         for name, condition in filters(rng).items()
@@ -178,7 +178,7 @@ def unfiltered(rng):
         ),
         "delete keys": (
             "/points/payload/delete",
-            {"points": PLAIN_IDS, "keys": [f"k{i}" + ".a" * 20 for i in range(2_000)]},
+            {"points": SMALL_IDS, "keys": [f"k{i}" + ".a" * 20 for i in range(2_000)]},
         ),
     }
     return [

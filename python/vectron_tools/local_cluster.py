@@ -15,7 +15,7 @@ from vectron_tools import vectron_process
 STATE_FILE = "cluster.json"
 
 
-class _AttachedProcess:
+class _ExternalProcess:
     """A Popen-like handle for a server that another program started."""
 
     def __init__(self, pid, data_dir):
@@ -152,7 +152,7 @@ class Cluster:
         node.wipe()
         others = ",".join(other.internal_address for other in self.nodes if other is not node)
         if others and not {"--peers", "--join"} & set(node.cluster_args):
-            # It was started as a single node, and without --join would bootstrap a new cluster.
+            # This node was first started alone. Without --join it would bootstrap a new cluster.
             node.cluster_args += ["--join", others]
             node.args += ["--join", others]
         self.up()
@@ -273,7 +273,7 @@ class Cluster:
                 self.env,
             )
             if entry["pid"] is not None:
-                process = _AttachedProcess(entry["pid"], node.data_dir)
+                process = _ExternalProcess(entry["pid"], node.data_dir)
                 if process.poll() is None:
                     node.process = process
                     node.wait_ports()

@@ -28,8 +28,8 @@ class Server:
     `launcher` is a command prefix that execs the server, such as `ip netns exec NAME`. `data_dir`
     is kept when the server exits. Output is appended to `log_path` across restarts.
 
-    Requests and commands use TLS if `env` has VECTRON_CA_CERT, and send its VECTRON_API_KEY. See
-    credentials.Credentials.
+    Requests and commands use TLS if `env` has VECTRON_CA_CERT, and authenticate if it has
+    VECTRON_API_KEY. See credentials.Credentials.
     """
 
     def __init__(
@@ -200,7 +200,7 @@ class Server:
                 return error.code, _decode(error)
 
     def _open(self, request, timeout_s):
-        # The CA bundle is read every time, because it changes during a rotation.
+        # The CA bundle is read every time, because it changes during a certificate rotation.
         ca_cert = self.env.get("VECTRON_CA_CERT")
         context = ca_cert and ssl.create_default_context(cafile=ca_cert)
         return urllib.request.urlopen(request, timeout=timeout_s, context=context)

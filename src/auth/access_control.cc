@@ -69,11 +69,11 @@ StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestHead
 Status AccessControl::Identify(std::string_view credential, Principal* principal) {
   const auto grant = [principal](const char* name, Access access) {
     principal->name = name;
-    principal->rights.global = access;
+    principal->permissions.global = access;
     return OkStatus();
   };
-  // A named API key is verified even if the node allows anonymous access. Otherwise a tenant's key
-  // would give access to all points.
+  // A named API key (one stored in the cluster map) is verified even if the node allows anonymous
+  // access. Otherwise, a request with a tenant's key would count as anonymous and get full access.
   const bool is_named_key = credential.starts_with(kApiKeySecretPrefix);
   if (!requires_credentials() && !is_named_key) {
     principal->is_anonymous = true;
@@ -109,7 +109,7 @@ Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* princ
     VECTRON_RETURN_IF_ERROR(key_rate_limiter_.Admit(
         hash, key.requests_per_minute_max, "the API key's rate limit", options_.clock->Now()));
   }
-  principal->rights = key.rights;
+  principal->permissions = key.permissions;
   return OkStatus();
 }
 

@@ -24,7 +24,7 @@ struct AccessControlOptions {
   MetricsRegistry* metrics = nullptr;  // May be null.
   AuditLog* audit = nullptr;           // May be null.
   // If both keys are empty, a request without a named API key (one stored in the cluster map) is
-  // anonymous and has manage access until RequireCredentials is called.
+  // anonymous and has full access (Access::kManage) until RequireCredentials is called.
   std::string api_key = {};
   std::string read_only_api_key = {};
 };
@@ -40,9 +40,9 @@ struct RequestHead {
 // Whether the reason is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.
 bool IsDenial(const Status& status);
 
-// Authenticates client requests. Front ends can reach the gateway only through the returned
-// Session, so they cannot skip authorization (docs/adr/0062). Thread-safe. Must outlive all gateway
-// calls that its sessions have started.
+// Authenticates client requests. The REST and gRPC handlers can reach the gateway only through the
+// returned Session, so they cannot skip authorization (docs/adr/0062). Thread-safe. Must outlive
+// all gateway calls that its sessions have started.
 class AccessControl {
  public:
   explicit AccessControl(AccessControlOptions options);

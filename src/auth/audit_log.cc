@@ -21,7 +21,8 @@ namespace {
 constexpr int kDenialsPerSecondMax = 30;  // Per reason.
 constexpr size_t kAuditFieldBytesMax = 1'024;
 
-// A client may mistakenly send a named key's secret instead of its name, typically to revoke it.
+// Replaces API key secrets in `text` with "***". A client may mistakenly send a key's secret where
+// the key's name is expected, typically when revoking the key.
 void MaskSecrets(std::string* text) {
   constexpr size_t kSecretDigitsMin = 32;
   constexpr std::string_view kPrefix = kApiKeySecretPrefix;

@@ -13,10 +13,10 @@
 
 namespace vectron::auth {
 
-// Records denials and administrative changes, one JSON object per line. Any client can cause a
-// denial, so denial records are rate-limited, and the next record reports how many were dropped.
-// Each reason has its own limit, so an unauthenticated flood cannot hide the denials of
-// authenticated clients. Thread-safe.
+// Records denied requests and administrative changes, one JSON object per line. Any client can
+// cause a denial, so denial records are rate-limited, and the next record reports how many were
+// dropped. Each error reason has its own limit, so a flood of unauthenticated requests cannot hide
+// the denials of authenticated clients. Thread-safe.
 class AuditLog {
  public:
   struct Event {
@@ -40,7 +40,7 @@ class AuditLog {
   void Write(std::string_view kind, const Event& event, const Status& status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  std::FILE* const file_;  // Null selects the server's log.
+  std::FILE* const file_;  // If null, records go to the server's log.
   const Clock& clock_;
 
   Mutex mutex_;

@@ -37,7 +37,7 @@ TEST_F(AuditLogTest, RateLimitsDenialsPerReason) {
   EXPECT_NE(text.find(R"("dropped_denials":970)"), std::string::npos);
 }
 
-TEST_F(AuditLogTest, MasksASecretThatWasSentAsAName) {
+TEST_F(AuditLogTest, MasksApiKeySecretSentAsKeyName) {
   const std::string secret = GenerateApiKeySecret();
   log_->RecordChange({"key:vk_app", "", "DELETE /cluster/keys/" + secret, "revoke " + secret},
                      InvalidArgument(secret));

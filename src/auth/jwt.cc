@@ -30,7 +30,7 @@ StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret)
   ERR_clear_error();
   // The token's header specifies the algorithm and is attacker-controlled, so accept only HS256.
   if (error != 0 || jwt_get_alg(jwt.get()) != JWT_ALG_HS256) {
-    return InvalidArgument("it is not signed with the API key and HS256");
+    return InvalidArgument("it is not signed with the API key using HS256");
   }
   const std::unique_ptr<char, decltype(&std::free)> claims(jwt_get_grants_json(jwt.get(), nullptr),
                                                            &std::free);
@@ -69,23 +69,25 @@ Status ReadCollectionAccess(Claim entry, Principal* principal) {
     return InvalidArgument(
         "each entry of 'access' needs a 'collection' and an 'access' of r, rw or prw");
   }
-  // Ignoring a restriction, such as Qdrant's former 'payload', would grant more than was intended.
+  // Reject unknown members. One might be a restriction, such as 'payload' in older Qdrant versions,
+  // and ignoring it would grant more access than the issuer intended.
   for (const auto [key, value] : members) {
     if (key == "collection" || key == "access" || value.is_null()) continue;
     return InvalidArgument(fmt::format("'{}' is not supported in an entry of 'access'", key));
   }
+  // "prw" allows reading and writing points. "rw" also allows changing payload indexes.
   const Access access = level == "r" ? Access::kRead : Access::kWrite;
-  if (!principal->rights.collections.emplace(name, access).second) {
+  if (!principal->permissions.collections.emplace(name, access).second) {
     return InvalidArgument(fmt::format("'access' lists the collection '{}' twice", name));
   }
-  if (level == "rw") principal->indexable_collections.emplace(name);
+  if (level == "rw") principal->index_admin_collections.emplace(name);
   return OkStatus();
 }
 
 Status ReadAccess(Claim claim, Principal* principal) {
   if (std::string_view level; claim.get(level) == simdjson::SUCCESS) {
     if (level == "r" || level == "m") {
-      principal->rights.global = level == "r" ? Access::kRead : Access::kManage;
+      principal->permissions.global = level == "r" ? Access::kRead : Access::kManage;
       return OkStatus();
     }
   }
@@ -130,16 +132,16 @@ StatusOr<Principal::RequiredPoint> ReadRequiredPoint(Claim claim) {
 
 Status ReadTenant(Claim claim, Principal* principal) {
   VECTRON_ASSIGN_OR_RETURN(const auto pair, ReadKeyAndValue(claim));
-  TenantBinding& tenant = principal->rights.tenant.emplace();
+  TenantBinding& tenant = principal->permissions.tenant.emplace();
   tenant.field = pair.first;
   if (const auto* text = std::get_if<std::string>(&pair.second)) tenant.value = *text;
   if (const auto* number = std::get_if<int64_t>(&pair.second)) tenant.value = *number;
-  principal->indexable_collections.clear();
-  // Validate the rights with the rules for named API keys. A boolean leaves the value empty, which
-  // validation rejects.
+  principal->index_admin_collections.clear();
+  // Validate the permissions with the same rules as an API key's. If the claim's value is a
+  // boolean, `tenant.value` stays empty, which the validation rejects.
   return ValidateApiKey({.name = "jwt",
                          .secret_hash = std::string(kApiKeyHashBytes, '\0'),
-                         .rights = principal->rights});
+                         .permissions = principal->permissions});
 }
 
 StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int64_t now_ms) {
@@ -160,7 +162,7 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int
   if (claims["access"].get(claim) == simdjson::SUCCESS) {
     VECTRON_RETURN_IF_ERROR(ReadAccess(claim, &principal));
   } else {
-    principal.rights.global = Access::kManage;  // As in Qdrant.
+    principal.permissions.global = Access::kManage;  // As in Qdrant.
   }
   if (FindClaim(claims, "value_exists", &claim)) {
     StatusOr<Principal::RequiredPoint> required_point = ReadRequiredPoint(claim);

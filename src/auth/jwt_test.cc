@@ -29,8 +29,8 @@ StatusOr<Principal> Verify(const std::string& token) {
 }
 
 TEST(JwtTest, ConvertsTheClaims) {
-  EXPECT_EQ(Verify(SignJwt("{}")).value().rights.global, Access::kManage);
-  EXPECT_EQ(Verify(SignJwt(R"({"access":"r"})")).value().rights.global, Access::kRead);
+  EXPECT_EQ(Verify(SignJwt("{}")).value().permissions.global, Access::kManage);
+  EXPECT_EQ(Verify(SignJwt(R"({"access":"r"})")).value().permissions.global, Access::kRead);
   const StatusOr<Principal> principal = Verify(SignJwt(R"({"sub":"ada","exp":1001,"nbf":1000,
       "access":[{"collection":"a","access":"r"},{"collection":"b","access":"rw"},
                 {"collection":"c","access":"prw"}],
@@ -41,7 +41,7 @@ TEST(JwtTest, ConvertsTheClaims) {
   EXPECT_EQ(principal->AccessTo("b"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("c"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("d"), Access::kNone);
-  EXPECT_THAT(principal->indexable_collections, ::testing::ElementsAre("b"));
+  EXPECT_THAT(principal->index_admin_collections, ::testing::ElementsAre("b"));
   EXPECT_EQ(principal->required_point.value().collection, "users");
 }
 
@@ -82,7 +82,7 @@ TEST(JwtTest, RejectsInvalidAndUnsupportedClaims) {
            R"({"access":[{"collection":"a"}]})",
            R"({"access":[{"collection":"a","access":"r","payload":{"user":1}}]})",
            R"({"value_exists":{"collection":"users"}})",
-           R"({"tenant":{"key":"t","value":"a"}})",  // It would have manage access.
+           R"({"tenant":{"key":"t","value":"a"}})",  // Implies manage access, invalid for a tenant.
            R"({"access":"r","tenant":null})",
            R"({"access":"r","tenant":{"key":"t","value":true}})",
            R"({"access":"r","tenant":{"key":"a.b","value":1}})",

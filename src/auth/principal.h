@@ -10,29 +10,32 @@
 
 namespace vectron::auth {
 
-// The identity and rights of a request's sender. The default value has no rights.
+// The identity and permissions of a request's sender. The default value has no permissions.
 struct Principal {
   std::string name;  // For the audit log. Never a secret.
-  Rights rights = {};
-  bool is_anonymous = false;  // If set, the rights end once the node requires credentials.
+  Permissions permissions = {};
+  // An anonymous principal loses its permissions once the node starts to require credentials.
+  bool is_anonymous = false;
   // Collections whose payload indexes may be changed without manage access.
-  std::set<std::string> indexable_collections = {};
-  // If set, the credential is valid only while a point in `collection` matches `filter`.
+  std::set<std::string> index_admin_collections = {};
+  // A JWT's `value_exists` claim: the token is valid only while a point in `collection` matches
+  // `filter`.
   struct RequiredPoint {
     std::string collection;
     FilterRef filter;
   };
   std::optional<RequiredPoint> required_point = std::nullopt;
 
-  // `collection` must be the resolved name. Rights are never granted by alias.
+  // `collection` must be the resolved name. Permissions are never granted by alias.
   Access AccessTo(const std::string& collection) const {
-    const auto found = rights.collections.find(collection);
-    return found == rights.collections.end() ? rights.global
-                                             : std::max(rights.global, found->second);
+    const auto found = permissions.collections.find(collection);
+    return found == permissions.collections.end() ? permissions.global
+                                                  : std::max(permissions.global, found->second);
   }
   Access HighestAccess() const {
-    Access highest = rights.global;
-    for (const auto& [collection, access] : rights.collections) highest = std::max(highest, access);
+    Access highest = permissions.global;
+    for (const auto& [collection, access] : permissions.collections)
+      highest = std::max(highest, access);
     return highest;
   }
 };

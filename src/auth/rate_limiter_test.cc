@@ -24,7 +24,7 @@ TEST(RateLimiterTest, AllowsBurstThenRefillsEvenly) {
   EXPECT_FALSE(limiter.Admit("a", 6, "the limit", start + seconds(10)).ok());
 }
 
-TEST(RateLimiterTest, IdleTimeDoesNotAccumulate) {
+TEST(RateLimiterTest, IdleTimeDoesNotRaiseTheBurstLimit) {
   RateLimiter limiter;
   const TimePoint start{seconds(1'000)};
   ASSERT_TRUE(limiter.Admit("a", 1, "the limit", start).ok());

@@ -20,7 +20,7 @@ using gateway::RequestOptions;
 
 namespace {
 
-Status ValueExistsError() {
+Status ValueExistsClaimError() {
   return MakeError(Reason::kUnauthenticated, "invalid JWT: no point matches 'value_exists'");
 }
 
@@ -35,8 +35,8 @@ size_t RequiredChangeCount(const WriteOp& op) {
   return is_unconditional ? gateway::DeduplicateIds(gateway::IdsOf(op)).size() : 0;
 }
 
-// A shard skips the points that fail the tenant's condition. Report that as PERMISSION_DENIED
-// instead of success.
+// A shard skips the points that do not match the tenant filter. Wraps `done` to report such a write
+// as PERMISSION_DENIED instead of success.
 Callback<gateway::WriteReport> FailOnSkippedPoints(size_t required_count,
                                                    Callback<gateway::WriteReport> done) {
   return [required_count, done = std::move(done)](StatusOr<gateway::WriteReport> report) mutable {
@@ -61,7 +61,7 @@ Session::Session(AccessControl* control, Principal principal, const RequestHead&
       gateway_(*control->options_.gateway),
       principal_(std::move(principal)),
       is_authenticated_(!principal_.required_point.has_value()) {
-  if (principal_.rights.tenant.has_value()) tenant_.emplace(*principal_.rights.tenant);
+  if (principal_.permissions.tenant.has_value()) tenant_.emplace(*principal_.permissions.tenant);
   if (control_.options_.audit == nullptr) return;
   operation_ = head.operation;
   peer_ = head.peer;
@@ -69,7 +69,7 @@ Session::Session(AccessControl* control, Principal principal, const RequestHead&
 
 void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
   if (is_authenticated()) return done(OkStatus());
-  // Origin::kQuery exempts this read from strict mode.
+  // Origin::kQuery exempts this read from the collection's strict mode limits.
   gateway_.Scroll(
       principal_.required_point->collection,
       {.limit = 1, .filter = principal_.required_point->filter}, {},
@@ -78,7 +78,7 @@ void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(St
        done = std::move(done)](const StatusOr<gateway::RecordsReport>& page) mutable {
         Status status = page.status();
         if (page.ok() ? page->records.empty() : ReasonOf(status) == Reason::kCollectionNotFound) {
-          status = ValueExistsError();
+          status = ValueExistsClaimError();
         }
         self->is_authenticated_ = status.ok();
         self->RecordDenial("", status);
@@ -92,12 +92,12 @@ Status Session::CheckIdentity() const {
   if (principal_.is_anonymous && control_.requires_credentials()) {
     return MakeError(Reason::kUnauthenticated, "the request needs an API key");
   }
-  return is_authenticated() ? OkStatus() : ValueExistsError();
+  return is_authenticated() ? OkStatus() : ValueExistsClaimError();
 }
 
 Status Session::CheckGlobal(Access access) const {
   VECTRON_RETURN_IF_ERROR(CheckIdentity());
-  if (principal_.rights.global >= access && !tenant_.has_value()) return OkStatus();
+  if (principal_.permissions.global >= access && !tenant_.has_value()) return OkStatus();
   return MakeError(Reason::kPermissionDenied,
                    fmt::format("the operation needs global {} access", AccessName(access)));
 }
@@ -117,7 +117,7 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
   };
   if (const auto* index = std::get_if<cluster::SetPayloadIndex>(&change)) {
     const bool is_granted =
-        is_authenticated() && principal_.indexable_collections.contains(index->collection);
+        is_authenticated() && principal_.index_admin_collections.contains(index->collection);
     return is_granted ? OkStatus() : check_manage(index->collection);
   }
   if (const auto* settings = std::get_if<cluster::ChangeSettings>(&change)) {
@@ -127,8 +127,8 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
   return CheckGlobal(Access::kManage);
 }
 
-// A missing collection is authorized by the requested name, so a denial does not reveal whether it
-// exists.
+// If the collection does not exist, access is checked against the requested name, so that a denial
+// does not reveal whether the collection exists.
 Status Session::Guard::Admit(const std::string& name, const cluster::CollectionInfo* info) {
   VECTRON_RETURN_IF_ERROR(
       session_.CheckCollection(access_, info != nullptr ? info->config.name : name, name));
@@ -163,7 +163,7 @@ Status Session::RequireGlobal(Access access) {
 template <typename T>
 void Session::AttachGuard(Access access, const std::string& collection, RequestOptions* options,
                           Callback<T>* done) {
-  // The reads that select the points of a write are part of that write.
+  // A write by filter first reads the matching points. Authorize those reads as writes.
   const bool is_write =
       access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
   options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
@@ -283,9 +283,9 @@ void Session::CountTenantPoints(gateway::CollectionReport report, Deadline deadl
       .deadline = deadline, .origin = RequestOptions::Origin::kQuery, .catalog = report.catalog};
   Count(std::move(name), {}, std::move(options),
         [report = std::move(report),
-         done = std::move(done)](const StatusOr<gateway::CountReport>& own) mutable {
-          if (!own.ok()) return done(own.status());
-          report.stats = {.point_count = own->count};
+         done = std::move(done)](const StatusOr<gateway::CountReport>& count_report) mutable {
+          if (!count_report.ok()) return done(count_report.status());
+          report.stats = {.point_count = count_report->count};
           done(std::move(report));
         });
 }
@@ -302,7 +302,7 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
                     Callback<gateway::WriteReport> done) {
   AttachGuard(Access::kWrite, collection, &options, &done);
   // The guard would deny this too, but only after looking up the collection, which may need a
-  // request to the placement group.
+  // request to the placement driver.
   if (principal_.HighestAccess() < Access::kWrite) {
     return done(CheckCollection(Access::kWrite, collection, collection));
   }
@@ -318,7 +318,7 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
   if (Status status = tenant_->RestrictWrite(&op); !status.ok()) return done(status);
   const bool has_condition =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
-  // If `options.versions` is set, this write is one page of a write by filter. Its ids come from
+  // If `options.versions` is set, this write is one batch of a write by filter. Its ids come from
   // this session's Scroll, and the shards skip the points that have changed since.
   if (!has_condition && options.versions == nullptr) {
     const std::vector<PointId> ids = gateway::IdsOf(op);
@@ -331,8 +331,8 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
                  FailOnSkippedPoints(required_count, std::move(done)));
 }
 
-// Runs a write by id as a write by filter. Other tenants' points behave like missing ones: a delete
-// ignores them, and the other operations fail.
+// Converts a write by id into a write by filter, so that the tenant filter applies to it. Other
+// tenants' points are treated as missing: a delete ignores them, and the other operations fail.
 void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
                                 RequestOptions options, Callback<gateway::WriteReport> done) {
   if (options.write_session.session != 0) {
@@ -342,16 +342,16 @@ void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::v
   options.origin = RequestOptions::Origin::kFilteredWrite;
   gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   auto write = [self = shared_from_this(), collection, op = std::move(op), ids, options,
-                done = std::move(done)](const StatusOr<gateway::RecordsReport>& own) mutable {
-    if (!own.ok()) return done(own.status());
+                done = std::move(done)](const StatusOr<gateway::RecordsReport>& report) mutable {
+    if (!report.ok()) return done(report.status());
     std::vector<PointId> found;
-    for (const Record& record : own->records) found.push_back(record.id);
+    for (const Record& record : report->records) found.push_back(record.id);
     std::sort(found.begin(), found.end());
     for (const PointId& id : ids) {
       if (std::holds_alternative<DeletePoints>(op)) break;
       if (!std::binary_search(found.begin(), found.end(), id)) return done(PointNotFound(id));
     }
-    if (found.empty()) return done(gateway::WriteReport{.token = own->token});
+    if (found.empty()) return done(gateway::WriteReport{.token = report->token});
     gateway::RunWrite(self.get(), std::move(collection), {std::move(op), WithIds(found)},
                       std::move(options), std::move(done));
   };
@@ -384,10 +384,10 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
   // tenant could pad the response with its own points and use the response size limit to infer the
   // length of any field of another tenant's point.
   auto fetch = [self = shared_from_this(), collection, select = std::move(select), options,
-                done = std::move(done)](StatusOr<gateway::RecordsReport> own) mutable {
-    if (!own.ok() || own->records.empty()) return done(std::move(own));
+                done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
+    if (!report.ok() || report->records.empty()) return done(std::move(report));
     std::vector<PointId> found;
-    for (const Record& record : own->records) found.push_back(record.id);
+    for (const Record& record : report->records) found.push_back(record.id);
     options.must_offload = true;
     self->GetTenantPoints(std::move(collection), std::move(found), std::move(select),
                           std::move(options), std::move(done));
@@ -399,8 +399,9 @@ void Session::GetTenantPoints(std::string collection, std::vector<PointId> ids, 
                               RequestOptions options, Callback<gateway::RecordsReport> done) {
   auto drop_other_tenants = [self = shared_from_this(), select, done = std::move(done)](
                                 StatusOr<gateway::RecordsReport> report) mutable {
-    const Status status =
-        report.ok() ? self->tenant_->DropOtherTenants(select, &report->records) : report.status();
+    const Status status = report.ok()
+                              ? self->tenant_->DropOtherTenantsRecords(select, &report->records)
+                              : report.status();
     status.ok() ? done(std::move(report)) : done(status);
   };
   gateway_.Get(std::move(collection), std::move(ids), tenant_->WithTenantField(std::move(select)),

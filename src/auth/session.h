@@ -25,7 +25,7 @@ namespace vectron::auth {
 // Thread-safe. Pending calls keep the session alive.
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
  public:
-  // Use AccessControl::Authenticate.
+  // Do not call this directly. Use AccessControl::Authenticate.
   Session(AccessControl* control, Principal principal, const RequestHead& head);
 
   // Completes the authentication of a JWT with a `value_exists` claim by looking up a matching
@@ -101,7 +101,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Status CheckRateLimit(Access access, const cluster::CollectionInfo& info);
 
   // Sets the Guard through which the gateway authorizes the call, and wraps `done` to audit a
-  // denial. For a tenant, also routes the stages of a query through this session.
+  // denial. For a tenant, also routes a query's internal reads through this session, which adds
+  // the tenant filter to them.
   template <typename T>
   void AttachGuard(Access access, const std::string& collection, gateway::RequestOptions* options,
                    Callback<T>* done);
@@ -110,8 +111,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Callback<T> WithDenialAudit(std::string subject, Callback<T> done);
   template <typename T>
   Callback<T> WithChangeAudit(std::string subject, Callback<T> done);
-  // Returns whether `status` is a denial. Only the session's first denial is audited, because every
-  // enclosing stage of the request reports the same error again.
+  // Returns whether `status` is a denial. Only the session's first denial is audited, because the
+  // same error is reported again by each enclosing call as it propagates.
   bool RecordDenial(std::string_view subject, const Status& status);
 
   void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,
@@ -139,7 +140,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   std::atomic<bool> is_authenticated_;
   std::atomic<bool> was_denied_{false};
   Mutex mutex_;
-  // The rate limits that have already counted this request.
+  // The rate limits toward which this request has already been counted.
   std::vector<std::pair<CollectionId, Access>> counted_limits_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -49,12 +49,14 @@ Select TenantScope::WithTenantField(Select select) const {
   return select;
 }
 
-Status TenantScope::DropOtherTenants(const Select& select, std::vector<Record>* records) const {
+Status TenantScope::DropOtherTenantsRecords(const Select& select,
+                                            std::vector<Record>* records) const {
   VECTRON_ASSIGN_OR_RETURN(const Filter filter, CompileFilter(filter_));
   std::vector<Record> own;
   for (Record& record : *records) {
-    VECTRON_ASSIGN_OR_RETURN(const bool is_own, Matches(filter, {.payload = record.payload}));
-    if (!is_own) continue;
+    VECTRON_ASSIGN_OR_RETURN(const bool belongs_to_tenant,
+                             Matches(filter, {.payload = record.payload}));
+    if (!belongs_to_tenant) continue;
     if (!select.payload) record.payload.clear();
     own.push_back(std::move(record));
   }
@@ -100,14 +102,15 @@ Status TenantScope::RestrictOp(ChangeIdSet*) const { return IdSetAccessDenied();
 
 Status TenantScope::CheckPayload(std::string_view payload) const {
   if (payload.empty()) return OkStatus();
-  // The gateway applies the configured limits later.
+  // Only the syntax matters here. The gateway applies the configured payload limits later.
   constexpr JsonLimits kPermissiveLimits{.bytes_max = std::numeric_limits<size_t>::max(),
                                          .depth_max = 1'000};
   VECTRON_RETURN_IF_ERROR(Annotate(ValidateJsonObject(payload, kPermissiveLimits), "payload"));
   VECTRON_ASSIGN_OR_RETURN(const std::string tenant_members,
                            KeepJsonKeys(payload, {tenant_.field}));
   if (tenant_members == "{}") return OkStatus();
-  // Bounds the parser's memory. Even a fully escaped field and value are far shorter.
+  // Bounds the parser's memory. A valid tenant field and value are far shorter than this, even if
+  // every character is escaped.
   constexpr size_t kMemberBytesMax = 16 << 10;
   simdjson::dom::parser parser(kMemberBytesMax);
   simdjson::dom::object members;

@@ -11,21 +11,22 @@
 
 namespace vectron::auth {
 
-// Rewrites requests so that they concern only one tenant's points. Immutable.
+// Rewrites requests so that they access only one tenant's points: those whose tenant field (a
+// payload field) has the tenant's value. Immutable.
 class TenantScope {
  public:
   explicit TenantScope(TenantBinding tenant);
 
   // Returns `filter` restricted to the tenant's points. The tenant's condition comes first, so that
-  // `filter` never runs on other tenants' payloads. Otherwise, whether the request exceeds its work
-  // budget would leak their contents.
+  // `filter` never runs on other tenants' payloads. Otherwise, a tenant could infer their contents
+  // from whether the request exceeds its work budget.
   FilterRef Restrict(FilterRef filter) const { return AllOf(filter_, std::move(filter)); }
 
   // A read by id takes no filter, so its result is filtered afterwards: read with
-  // WithTenantField(select), which adds the tenant field, and then call DropOtherTenants with the
-  // original `select`.
+  // WithTenantField(select), which adds the tenant field, and then call DropOtherTenantsRecords
+  // with the original `select`.
   Select WithTenantField(Select select) const;
-  Status DropOtherTenants(const Select& select, std::vector<Record>* records) const;
+  Status DropOtherTenantsRecords(const Select& select, std::vector<Record>* records) const;
 
   // Ensures that every point written by `op` belongs to the tenant afterwards, and adds the tenant
   // filter to the condition of an upsert or vector update. For other operations, the caller must

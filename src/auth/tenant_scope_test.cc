@@ -26,7 +26,7 @@ TEST(TenantScopeTest, SetsTheTenantField) {
   EXPECT_EQ(StoredPayload({"t", 7}, R"({"u":{"t":8}})"), R"({"u":{"t":8},"t":7})");
 }
 
-TEST(TenantScopeTest, RejectsEveryEncodingOfAnotherTenant) {
+TEST(TenantScopeTest, RejectsPayloadWithAnotherTenantValueInAnyJsonForm) {
   for (const char* payload :
        {R"({"t":"b"})", R"({"t":null})", R"({"t":["a","b"]})", R"({"t":"a","t":"b"})",
         R"({"t":"b","t":"a"})", R"({"\u0074":"b"})"}) {
@@ -36,7 +36,7 @@ TEST(TenantScopeTest, RejectsEveryEncodingOfAnotherTenant) {
   EXPECT_EQ(StoredPayload({"t", "a"}, R"({"t":)"), "INVALID_ARGUMENT");
 }
 
-TEST(TenantScopeTest, WorkOnAnotherTenantsPointDoesNotRevealItsPayload) {
+TEST(TenantScopeTest, WorkBudgetUsageDoesNotLeakAnotherTenantsPayload) {
   const auto work_used_for = [](const std::string& guess) {
     const StatusOr<Filter> filter = CompileFilter(
         TenantScope({"t", "a"})
@@ -57,7 +57,7 @@ TEST(TenantScopeTest, DropsOtherTenantsRecordsAndUnselectedPayload) {
   std::vector<Record> records = {{.id = PointId(1), .payload = R"({"t":"b"})"},
                                  {.id = PointId(2), .payload = R"({"t":"a"})"},
                                  {.id = PointId(3)}};
-  ASSERT_TRUE(scope.DropOtherTenants({}, &records).ok());
+  ASSERT_TRUE(scope.DropOtherTenantsRecords({}, &records).ok());
   ASSERT_EQ(records.size(), 1u);
   EXPECT_EQ(records[0].id, PointId(2));
   EXPECT_EQ(records[0].payload, "");

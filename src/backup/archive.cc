@@ -36,7 +36,8 @@ std::string_view TarErrorText(archive* tar) {
 class TarWriter {
  public:
   explicit TarWriter(const ArchiveSink& sink) : sink_(sink) {}
-  // Keeps libarchive from padding an unfinished entry and appending the end marker.
+  // Makes OnWrite fail, so that libarchive cannot pad an unfinished entry and append the end marker
+  // when `tar_` is freed.
   ~TarWriter() { status_ = absl::CancelledError(); }
 
   Status Open() {
@@ -174,7 +175,7 @@ StatusOr<Manifest> ReadTarManifest(TarReader* tar) {
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string bytes, ReadAll(tar, kManifestBytesMax));
   VECTRON_ASSIGN_OR_RETURN(Manifest manifest, DecodeManifest(bytes));
-  manifest.archive_sha256.clear();  // Only a forged archive has one.
+  manifest.archive_sha256.clear();  // WriteArchive never sets it, so it could only be forged.
   return manifest;
 }
 
@@ -212,7 +213,7 @@ StatusOr<std::string> HashArchive(const Manifest& manifest, const ArchiveFileOpe
 }
 
 StatusOr<std::unique_ptr<BackupImport>> ReadArchive(ByteSource* source,
-                                                    const ArchiveImporter& begin) {
+                                                    const BackupImportFactory& begin) {
   TarReader tar(source);
   VECTRON_RETURN_IF_ERROR(tar.Open());
   VECTRON_ASSIGN_OR_RETURN(Manifest manifest, ReadTarManifest(&tar));
@@ -229,7 +230,7 @@ StatusOr<std::unique_ptr<BackupImport>> ReadArchive(ByteSource* source,
     }
     VECTRON_RETURN_IF_ERROR(import->AddFile(expected.mapped().sha256, &tar));
   }
-  if (!missing.empty()) return Corruption("the archive lacks " + missing.begin()->first);
+  if (!missing.empty()) return Corruption("the archive is missing " + missing.begin()->first);
   VECTRON_RETURN_IF_ERROR(tar.Finish());
   return import;
 }

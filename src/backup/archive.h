@@ -33,15 +33,16 @@ Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
 StatusOr<std::string> HashArchive(const Manifest& manifest, const ArchiveFileOpener& open,
                                   const std::function<Status()>& check);
 
-using ArchiveImporter = std::function<StatusOr<std::unique_ptr<BackupImport>>(Manifest)>;
+using BackupImportFactory = std::function<StatusOr<std::unique_ptr<BackupImport>>(Manifest)>;
 
 // Reads `source` to its end, and adds the files to the import that `begin` returns for the
 // manifest. The caller commits the import.
 //
 // The archive is untrusted. No name in it is used as a path, and it cannot expand to more than its
-// own size. Returns CORRUPTION for anything but the entries described above, INCOMPATIBLE_FORMAT,
-// or the error of `source`, `begin` or the import.
+// own size. Returns CORRUPTION if its entries differ from those described above, and
+// INCOMPATIBLE_FORMAT for an unsupported manifest version. Propagates errors from `source`, `begin`
+// and the import.
 StatusOr<std::unique_ptr<BackupImport>> ReadArchive(ByteSource* source,
-                                                    const ArchiveImporter& begin);
+                                                    const BackupImportFactory& begin);
 
 }  // namespace vectron::backup

@@ -67,8 +67,8 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
     corruption.Update(status);
     ++corrupt_count;
   }
-  return Annotate(corruption, fmt::format("backup '{}' has {} corrupt or missing of {} files", name,
-                                          corrupt_count, files.size()));
+  return Annotate(corruption, fmt::format("backup '{}': {} of {} files are corrupt or missing",
+                                          name, corrupt_count, files.size()));
 }
 
 // The job's outcome is already determined, so a failure here is only a warning.
@@ -116,7 +116,7 @@ class BackupEngineImpl final : public BackupEngine {
     VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
     if (!options.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(options.label));
     if (options.keep_count > 0 && options.label.empty()) {
-      return InvalidArgument("'keep' needs a label, or it would delete backups made by hand");
+      return InvalidArgument("'keep' needs a label, or it would delete manual backups");
     }
     for (const std::string& name : options.collections) {
       VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
@@ -227,7 +227,7 @@ class BackupEngineImpl final : public BackupEngine {
     const auto found = repositories_.find(name);
     if (found != repositories_.end()) return found->second.get();
     return InvalidArgument(fmt::format(
-        "this node has no backup target {}: its targets, which --backup-target defines, are [{}]",
+        "this node has no backup target {}; the configured targets (--backup-target) are [{}]",
         IsPortableFileName(name) ? "'" + name + "'" : "of that name", fmt::join(Targets(), ", ")));
   }
 

@@ -14,12 +14,13 @@
 namespace vectron::backup {
 
 struct EngineOptions {
-  std::map<std::string, std::string> targets;  // URLs for OpenObjectStore, by name.
+  // The backup targets (storage locations), as a map from name to a URL for OpenObjectStore.
+  std::map<std::string, std::string> targets;
   // Directory of the default target. Ignored if it is empty or `targets` defines kDefaultTarget.
   std::string default_dir;
   uint64_t default_dir_reserve_bytes = 0;  // Free space that backups must leave in `default_dir`.
-  // Lease duration of target locks and staging collections. They expire this long after their owner
-  // crashes.
+  // Lease duration of a TargetLock and of a restore's StagingCollection. They expire this long
+  // after their owner crashes.
   std::chrono::milliseconds lease{60'000};
   // How often each target is checked for unreferenced files left by a failed job or a crash.
   std::chrono::milliseconds gc_period{600'000};

@@ -13,7 +13,8 @@
 
 namespace vectron::backup {
 
-// The target that an empty target name selects.
+// A target is a named storage location for backups: a directory or an S3 bucket. This target is
+// used if the target name is empty.
 inline constexpr char kDefaultTarget[] = "default";
 
 struct BackupRef {
@@ -94,12 +95,12 @@ class BackupImport {
   virtual Status Commit() = 0;
 };
 
-// Creates, restores and manages backups (ADR 61). The node that receives a request does all the
-// work with the target, and only that node tracks the job. Performs no authorization. Thread-safe.
+// Creates, restores and manages backups (ADR 61). Only the node that receives a request accesses
+// the target and tracks the job. Performs no authorization. Thread-safe.
 //
 // Errors of all methods: STARTING, SHUTTING_DOWN, and INVALID_ARGUMENT for an unknown target or an
-// invalid name. Those that use a target add BACKUP_NOT_FOUND, CORRUPTION, INCOMPATIBLE_FORMAT,
-// UNAVAILABLE and DISK_FULL.
+// invalid name. Methods that access a target can also return BACKUP_NOT_FOUND, CORRUPTION,
+// INCOMPATIBLE_FORMAT, UNAVAILABLE and DISK_FULL.
 class BackupService {
  public:
   virtual ~BackupService() = default;
@@ -108,10 +109,10 @@ class BackupService {
 
   virtual std::vector<std::string> Targets() const = 0;
 
-  // Each of these queues a job and returns its initial state, or OVERLOADED if too many are queued.
-  // If a job was queued and `done` is not null, `done` receives the job's final state, also when
-  // the job fails.
-  //
+  // Create, Restore, Verify and Delete queue a job and return its initial state, or OVERLOADED if
+  // too many jobs are queued. If a job was queued and `done` is not null, `done` receives the job's
+  // final state, even if the job fails.
+
   // The backup contains every write that was acknowledged before the call. The job fails with
   // BACKUP_EXISTS if the name is in use.
   virtual StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) = 0;

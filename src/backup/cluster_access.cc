@@ -14,8 +14,8 @@ namespace {
 
 using TransferStep = cluster::TransferRequest::Step;
 
-// Timeout of the transfer steps that process a whole shard. A dead node is detected earlier, when
-// its connection fails.
+// Timeout of the transfer steps that process a whole shard. It can be long, because a dead node is
+// detected as soon as its connection fails.
 constexpr std::chrono::hours kWholeShardTimeout{2};
 // A chunk may queue behind other transfers' steps on the worker.
 constexpr std::chrono::minutes kChunkTimeout{2};
@@ -35,10 +35,10 @@ StatusOr<cluster::ClusterMapPtr> ClusterAccess::ReadMap(Job* job) const {
   return map;
 }
 
-TransferRetries::TransferRetries(const Clock* clock, const Job* job)
+TransferBackoff::TransferBackoff(const Clock* clock, const Job* job)
     : clock_(*clock), job_(*job), end_(clock->Now() + kTransferRetryWindow) {}
 
-Status TransferRetries::PauseOrFail(const Status& last_error) const {
+Status TransferBackoff::BackOffOrFail(const Status& last_error) const {
   return clock_.Now() >= end_ ? last_error : job_.Sleep(kTransferRetryDelay);
 }
 
@@ -70,11 +70,11 @@ StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offs
 }
 
 Status ShardTransfer::BeginImport() {
-  const TransferRetries retries(cluster_.clock, &job_);
+  const TransferBackoff backoff(cluster_.clock, &job_);
   while (true) {
     const Status status = Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
     if (!absl::IsUnavailable(status)) return status;
-    VECTRON_RETURN_IF_ERROR(retries.PauseOrFail(status));
+    VECTRON_RETURN_IF_ERROR(backoff.BackOffOrFail(status));
   }
 }
 

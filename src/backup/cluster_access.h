@@ -28,13 +28,14 @@ struct ClusterAccess {
   const Clock* clock = nullptr;
   cluster::PlacementApi* placement = nullptr;
   std::function<cluster::WorkerApi*(NodeId)> find_worker;  // Returns null for an unknown node.
-  // Returns this node's latest map without blocking, or null if it has none.
+  // Returns this node's latest cluster map without blocking, or null if it has none.
   std::function<cluster::ClusterMapPtr()> cached_map;
 
   // The remaining fields are for restores that change the shard count.
   gateway::Gateway* gateway = nullptr;
-  Limits limits;            // The gateway's request limits.
-  std::string scratch_dir;  // Holds one shard's store at a time. Its contents may be deleted.
+  Limits limits;  // The gateway's request limits.
+  // Holds one shard's RocksDB files at a time. Its contents are deleted at startup and by restores.
+  std::string scratch_dir;
   uint64_t disk_reserve_bytes = 0;
 
   Deadline CallDeadline() const { return clock->Now() + kCallTimeout; }
@@ -42,15 +43,15 @@ struct ClusterAccess {
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };
 
-// Paces and bounds the attempts to start a transfer. The time limit starts at construction.
-class TransferRetries {
+// The retry delay and timeout for starting a transfer. The timeout starts at construction.
+class TransferBackoff {
  public:
   // `clock` and `job` must outlive this object.
-  TransferRetries(const Clock* clock, const Job* job);
+  TransferBackoff(const Clock* clock, const Job* job);
 
-  // Pauses before the next attempt. Returns `last_error` instead once the time is up, and
+  // Sleeps before the next attempt. Returns `last_error` instead once the timeout has expired, and
   // CANCELLED if the job is cancelled.
-  Status PauseOrFail(const Status& last_error) const;
+  Status BackOffOrFail(const Status& last_error) const;
 
  private:
   const Clock& clock_;

@@ -46,8 +46,8 @@ struct ShardExport {
   cluster::TransferResponse snapshot;
 };
 
-// Replicas have different files, so they are always tried in the same order. Otherwise, a backup
-// could not reuse the files of the previous one.
+// Always tries the replicas in the same order. Each replica has different files, so a backup can
+// reuse the previous backup's files only if both come from the same replica.
 StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
                                            const CollectionConfig& config,
                                            const cluster::ShardInfo& shard, Job* job) {
@@ -62,10 +62,10 @@ StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
   return error;
 }
 
-// Fails if a named vector was added to or removed from the collection. Shard snapshots from before
+// Fails if a vector field was added to or removed from the collection. Shard snapshots from before
 // and after such a change could not be restored together.
-Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
-                             Job* job) {
+Status CheckVectorFieldsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
+                                  Job* job) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
   const auto current = map->collections.find(info.config.name);
   if (current == map->collections.end() || current->second.id != info.id) return OkStatus();
@@ -77,7 +77,7 @@ Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::Collec
   if (std::equal(before.begin(), before.end(), now.begin(), now.end(), is_same)) return OkStatus();
   return MakeError(
       Reason::kUnavailable,
-      fmt::format("the vectors of collection '{}' changed during the backup; repeat it",
+      fmt::format("the vector fields of collection '{}' changed during the backup; retry it",
                   info.config.name));
 }
 
@@ -85,11 +85,11 @@ Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::Collec
 StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
                                   const cluster::CollectionInfo& collection, size_t position,
                                   Job* job) {
-  const TransferRetries retries(cluster.clock, job);
+  const TransferBackoff backoff(cluster.clock, job);
   cluster::ShardInfo shard = collection.shards[position];
   while (true) {
     StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, shard, job);
-    VECTRON_RETURN_IF_ERROR(CheckVectorsUnchanged(cluster, collection, job));
+    VECTRON_RETURN_IF_ERROR(CheckVectorFieldsUnchanged(cluster, collection, job));
     if (exported.ok()) return exported;
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
     const auto current = map->collections.find(collection.config.name);
@@ -97,7 +97,7 @@ StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
       return CollectionNotFound(collection.config.name);
     }
     shard = current->second.shards[position];
-    VECTRON_RETURN_IF_ERROR(retries.PauseOrFail(exported.status()));
+    VECTRON_RETURN_IF_ERROR(backoff.BackOffOrFail(exported.status()));
   }
 }
 
@@ -179,7 +179,7 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
     StatusOr<CollectionBackup> backup = BackUpCollection(cluster, *entry.second, writer.get(), job);
     if (options.collections.empty() && ReasonOf(backup.status()) == Reason::kCollectionNotFound) {
       job->Warn(fmt::format("collection '{}' was dropped during the backup", name));
-      repository->MarkGarbage();
+      repository->RequestGc();
       continue;
     }
     if (!backup.ok()) return Annotate(backup.status(), fmt::format("collection '{}'", name));

@@ -8,7 +8,8 @@
 namespace vectron::backup {
 
 // Writes the backup `options.backup`, one shard at a time: a replica exports a snapshot, and the
-// files that the target lacks are copied to it. Blocks. Does not apply the retention policy.
+// files that are not yet in the backup target are uploaded. Blocks. Does not apply the retention
+// policy.
 Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
                     Repository* repository, Job* job);
 

@@ -48,12 +48,12 @@ class DirectoryStore final : public ObjectStore {
       : dir_(std::move(dir)), reserve_bytes_(reserve_bytes) {}
 
   Status Put(const std::string& key, uint64_t size_bytes, ByteSource* source) override {
-    const std::string folder = std::filesystem::path(PathOf(key)).parent_path();
+    const std::string directory = std::filesystem::path(PathOf(key)).parent_path();
     const std::string temporary =
-        fmt::format("{}/{}{:016x}", folder, kIncompletePrefix, RandomSeed());
-    Status status = MakeDirectories(folder);
+        fmt::format("{}/{}{:016x}", directory, kIncompletePrefix, RandomSeed());
+    Status status = MakeDirectories(directory);
     if (status.ok() && size_bytes > 0)
-      status = storage::RequireFreeSpace(folder, size_bytes + reserve_bytes_);
+      status = storage::RequireFreeSpace(directory, size_bytes + reserve_bytes_);
     if (status.ok()) status = WriteDurably(temporary, source);
     if (status.ok()) status = storage::RenameDurably(temporary, PathOf(key));
     if (!status.ok()) storage::RemoveTree(temporary).IgnoreError();

@@ -15,7 +15,7 @@ namespace vectron::backup {
 
 inline constexpr size_t kManifestBytesMax = 64 << 20;
 
-// One file of a shard. Its contents are stored once per target, under their hash.
+// One file of a shard. Its contents are stored once per backup target, under their hash.
 using BackupFile = ShardFile;
 
 struct ShardBackup {
@@ -34,13 +34,14 @@ struct CollectionBackup {
   cluster::CollectionSettings settings;
   PayloadSchema payload_schema;
   std::vector<std::string> aliases;
-  std::vector<ShardBackup> shards;  // Sorted by range. Their files include the id sets.
+  // Sorted by hash range. The shards' files also contain the collection's named sets of point ids.
+  std::vector<ShardBackup> shards;
 
   bool operator==(const CollectionBackup&) const = default;
 };
 
-// Describes the contents of a backup. It contains neither node, shard or cluster ids nor the
-// backup's name.
+// Describes the contents of a backup. It does not contain the backup's name or any node, shard or
+// cluster id.
 struct Manifest {
   int64_t created_at_ms = 0;  // Unix time at which the backup began.
   std::string label;          // See CreateOptions::label.

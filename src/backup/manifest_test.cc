@@ -42,7 +42,7 @@ TEST(ManifestTest, DetectsEveryTruncationAndBitFlip) {
   }
 }
 
-TEST(ManifestTest, RejectsPathsThatLeaveTheShardDirectory) {
+TEST(ManifestTest, RejectsPathTraversal) {
   for (const char* path :
        {"", "/etc/passwd", "../x", "store/../../x", "store/", "a//b", "a/b/c/d"}) {
     Manifest manifest = SampleManifest();

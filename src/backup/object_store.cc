@@ -11,7 +11,7 @@ StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url) {
   if (url.starts_with(kFileScheme)) url.remove_prefix(kFileScheme.size());
   if (url.starts_with('/')) return MakeDirectoryStore(std::string(url));
   // The error omits the URL, because it might contain credentials.
-  return InvalidArgument("the URL is neither an absolute path nor of a supported scheme");
+  return InvalidArgument("the URL must be an absolute path, or a file:/// or s3:// URL");
 }
 
 }  // namespace vectron::backup

@@ -27,9 +27,9 @@ struct ObjectInfo {
 };
 
 // The storage behind a backup target: a directory or an S3 bucket. A key has the form
-// "<folder>/<name>", and both parts consist of [A-Za-z0-9._-] and do not start with a dot.
+// "<directory>/<name>", and both parts consist of [A-Za-z0-9._-] and do not start with a dot.
 //
-// All methods block, give up after a bounded time without progress, and use bounded memory for
+// All methods block, time out if they make no progress, and use bounded memory for
 // object contents. A completed Put or Delete is visible to every later Get and List. Thread-safe.
 //
 // Errors: UNAVAILABLE if the store is unreachable or denies access, DISK_FULL if it is full.
@@ -37,13 +37,13 @@ class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
 
-  // Creates or replaces an object atomically and durably. `source` yields exactly `size_bytes`
-  // bytes or fails, at the latest in the Read that would return the last byte. If it fails, Put
-  // returns that error and the object is unchanged.
+  // Creates or replaces an object atomically and durably. `source` must either yield exactly
+  // `size_bytes` bytes or fail before it yields the last byte. If it fails, Put returns that error
+  // and the object is unchanged.
   virtual Status Put(const std::string& key, uint64_t size_bytes, ByteSource* source) = 0;
   // Returns BACKUP_NOT_FOUND if the object does not exist. The store must outlive the stream.
   virtual StatusOr<std::unique_ptr<ByteSource>> Get(const std::string& key) = 0;
-  // Returns the objects whose keys start with `prefix`, which is "<folder>/", in any order.
+  // Returns the objects whose keys start with `prefix`, which is "<directory>/", in any order.
   virtual StatusOr<std::vector<ObjectInfo>> List(const std::string& prefix) = 0;
   // Succeeds if the object does not exist.
   virtual Status Delete(const std::string& key) = 0;

@@ -15,9 +15,9 @@
 namespace vectron::backup {
 namespace {
 
-constexpr char kManifestsFolder[] = "manifests/";
-constexpr char kFilesFolder[] = "files/";
-constexpr char kCorruptFolder[] = "corrupt/";
+constexpr char kManifestsPrefix[] = "manifests/";
+constexpr char kFilesPrefix[] = "files/";
+constexpr char kCorruptPrefix[] = "corrupt/";
 
 constexpr std::chrono::milliseconds kLockRetryDelay{250};
 constexpr std::chrono::minutes kLockWaitMax{15};
@@ -42,7 +42,7 @@ class Repository::FileReader final : public ByteSource {
     const StatusOr<size_t> count = verified_.Read(buffer);
     if (count.ok()) return *count;
     if (ReasonOf(count.status()) == Reason::kCorruption) {
-      repository_.PutMarker(kCorruptFolder + sha256_);
+      repository_.PutMarker(kCorruptPrefix + sha256_);
     }
     return repository_.AnnotateWithTarget(count.status());
   }
@@ -59,7 +59,7 @@ Repository::Writer::Writer(Repository* repository, std::string name,
     : repository_(*repository), name_(std::move(name)), lock_(std::move(lock)) {}
 
 Repository::Writer::~Writer() {
-  if (has_uncommitted_files_) repository_.MarkGarbage();
+  if (has_uncommitted_files_) repository_.RequestGc();
 }
 
 bool Repository::Writer::Has(const BackupFile& file) const {
@@ -77,30 +77,30 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
   has_uncommitted_files_ = true;
   ObjectStore& store = *repository_.store_;
   VECTRON_RETURN_IF_ERROR(
-      Annotate(store.Put(kFilesFolder + file.sha256, file.size_bytes, &verified),
+      Annotate(store.Put(kFilesPrefix + file.sha256, file.size_bytes, &verified),
                fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
   stored_sizes_[file.sha256] = file.size_bytes;
   if (corrupt_hashes_.erase(file.sha256) == 0) return OkStatus();
-  return repository_.AnnotateWithTarget(store.Delete(kCorruptFolder + file.sha256));
+  return repository_.AnnotateWithTarget(store.Delete(kCorruptPrefix + file.sha256));
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
   // List the files again. If the store's clock jumped or this machine was suspended, a garbage
   // collection may have treated the lock as expired while this process still considers it valid.
-  VECTRON_ASSIGN_OR_RETURN(stored_sizes_, repository_.ListFolder(kFilesFolder));
+  VECTRON_ASSIGN_OR_RETURN(stored_sizes_, repository_.ListObjects(kFilesPrefix));
   for (const BackupFile& file : DistinctFiles(manifest)) {
     if (Has(file)) continue;
-    return Corruption(fmt::format("the backup lacks file {} ({})", file.sha256, file.path));
+    return Corruption(fmt::format("the backup is missing file {} ({})", file.sha256, file.path));
   }
   std::string bytes = EncodeManifest(manifest);
-  // Never report a backup as complete that a restore would reject.
+  // Do not commit a manifest that a restore would reject.
   VECTRON_RETURN_IF_ERROR(DecodeManifest(bytes).status());
   VECTRON_RETURN_IF_ERROR(repository_.CheckNameUnused(name_));
   VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->CheckLease()));
   const size_t size_bytes = bytes.size();
   StringSource source(std::move(bytes));
   VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(
-      repository_.store_->Put(kManifestsFolder + name_, size_bytes, &source)));
+      repository_.store_->Put(kManifestsPrefix + name_, size_bytes, &source)));
   // If the lease expired during the Put, a garbage collection may have missed the manifest.
   if (const Status held = lock_->CheckLease(); !held.ok()) {
     repository_.Delete(name_).IgnoreError();
@@ -115,7 +115,7 @@ Repository::Repository(std::string target, std::unique_ptr<ObjectStore> store, c
     : target_(std::move(target)), store_(std::move(store)), clock_(*clock), lease_(lease) {}
 
 StatusOr<std::vector<BackupInfo>> Repository::List() {
-  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListFolder(kManifestsFolder));
+  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
   std::vector<BackupInfo> backups;
   for (const auto& [name, size_bytes] : manifests) {
     StatusOr<BackupInfo> info = Describe(name);
@@ -150,7 +150,7 @@ StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
 }
 
 StatusOr<Manifest> Repository::ReadManifest(const std::string& name) {
-  const StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kManifestsFolder + name);
+  const StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kManifestsPrefix + name);
   if (ReasonOf(object.status()) == Reason::kBackupNotFound) return NotFound(name);
   if (!object.ok()) return AnnotateWithTarget(object.status());
   const StatusOr<std::string> bytes = ReadAll(object->get(), kManifestBytesMax);
@@ -160,7 +160,7 @@ StatusOr<Manifest> Repository::ReadManifest(const std::string& name) {
 }
 
 StatusOr<std::unique_ptr<ByteSource>> Repository::OpenFile(const BackupFile& file) {
-  StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kFilesFolder + file.sha256);
+  StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kFilesPrefix + file.sha256);
   if (ReasonOf(object.status()) == Reason::kBackupNotFound) {
     return AnnotateWithTarget(
         Corruption(fmt::format("file {} ({}) is missing", file.sha256, file.path)));
@@ -182,8 +182,8 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
     }
     // No file is deleted while the lock is held, so the listing stays valid.
     std::unique_ptr<Writer> writer(new Writer(this, name, *std::move(lock)));
-    VECTRON_ASSIGN_OR_RETURN(writer->stored_sizes_, ListFolder(kFilesFolder));
-    VECTRON_ASSIGN_OR_RETURN(const auto corrupt, ListFolder(kCorruptFolder));
+    VECTRON_ASSIGN_OR_RETURN(writer->stored_sizes_, ListObjects(kFilesPrefix));
+    VECTRON_ASSIGN_OR_RETURN(const auto corrupt, ListObjects(kCorruptPrefix));
     for (const auto& [hash, size_bytes] : corrupt) writer->corrupt_hashes_.insert(hash);
     return writer;
   }
@@ -194,11 +194,12 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
 Status Repository::Delete(const std::string& name) {
   VECTRON_ASSIGN_OR_RETURN(const bool exists, Exists(name));
   if (!exists) return NotFound(name);
-  // The first marker covers a crash. The second is needed because a concurrent garbage collection
-  // may consume the first before the manifest is deleted.
-  MarkGarbage();
-  VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(kManifestsFolder + name)));
-  MarkGarbage();
+  // Request a garbage collection before the deletion, in case this process crashes right after it.
+  // Request another one afterwards, because a concurrent garbage collection may have handled the
+  // first request while the manifest still existed.
+  RequestGc();
+  VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(kManifestsPrefix + name)));
+  RequestGc();
   return OkStatus();
 }
 
@@ -216,9 +217,10 @@ Status Repository::ApplyRetention(const std::string& name, uint32_t keep_count) 
 }
 
 Status Repository::CollectGarbage(const CancellationCheck& check) {
-  if (has_unmarked_garbage_.exchange(false)) MarkGarbage();
-  // Every operation that may leave garbage also leaves a marker or, after a crash, a lock.
-  VECTRON_ASSIGN_OR_RETURN(const auto markers, ListFolder(kLocksFolder));
+  if (is_gc_marker_missing_.exchange(false)) RequestGc();
+  // Every operation that may leave garbage also leaves an object under locks/: the marker from
+  // RequestGc or, after a crash, its lock.
+  VECTRON_ASSIGN_OR_RETURN(const auto markers, ListObjects(kLocksPrefix));
   if (markers.empty()) return OkStatus();
   const auto lock =
       TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &clock_, lease_);
@@ -232,7 +234,7 @@ Status Repository::CollectGarbage(const CancellationCheck& check) {
 }
 
 Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check) {
-  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListFolder(kManifestsFolder));
+  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
   std::set<std::string> used;
   for (const auto& [name, size_bytes] : manifests) {
     VECTRON_RETURN_IF_ERROR(check());
@@ -244,19 +246,19 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
     if (!manifest.ok()) return manifest.status();
     for (BackupFile& file : DistinctFiles(*manifest)) used.insert(std::move(file.sha256));
   }
-  for (const std::string folder : {kFilesFolder, kCorruptFolder}) {
-    VECTRON_ASSIGN_OR_RETURN(const auto objects, ListFolder(folder));
+  for (const std::string prefix : {kFilesPrefix, kCorruptPrefix}) {
+    VECTRON_ASSIGN_OR_RETURN(const auto objects, ListObjects(prefix));
     for (const auto& [hash, size_bytes] : objects) {
-      // The folder might also hold unrelated files.
+      // There may also be unrelated files under the prefix.
       if (!IsSha256Hex(hash) || used.contains(hash)) continue;
       VECTRON_RETURN_IF_ERROR(check());
       VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.CheckLease()));
-      VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(folder + hash)));
+      VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(prefix + hash)));
     }
   }
-  for (const char* folder : {kFilesFolder, kManifestsFolder}) {
+  for (const char* prefix : {kFilesPrefix, kManifestsPrefix}) {
     VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.CheckLease()));
-    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->DeleteIncomplete(folder)));
+    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->DeleteIncomplete(prefix)));
   }
   return OkStatus();
 }
@@ -269,17 +271,17 @@ Status Repository::CheckNameUnused(const std::string& name) {
 }
 
 StatusOr<bool> Repository::Exists(const std::string& name) {
-  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListFolder(kManifestsFolder));
+  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
   return manifests.contains(name);
 }
 
-StatusOr<std::map<std::string, uint64_t>> Repository::ListFolder(const std::string& folder) {
-  const StatusOr<std::vector<ObjectInfo>> objects = store_->List(folder);
+StatusOr<std::map<std::string, uint64_t>> Repository::ListObjects(const std::string& prefix) {
+  const StatusOr<std::vector<ObjectInfo>> objects = store_->List(prefix);
   if (!objects.ok()) return AnnotateWithTarget(objects.status());
   std::map<std::string, uint64_t> sizes;
   for (const ObjectInfo& object : *objects) {
-    if (!object.key.starts_with(folder)) continue;
-    std::string name = object.key.substr(folder.size());
+    if (!object.key.starts_with(prefix)) continue;
+    std::string name = object.key.substr(prefix.size());
     if (IsPortableFileName(name)) sizes.emplace(std::move(name), object.size_bytes);
   }
   return sizes;
@@ -292,9 +294,9 @@ bool Repository::PutMarker(const std::string& key) {
   return stored.ok();
 }
 
-void Repository::MarkGarbage() {
-  if (!PutMarker(fmt::format("{}{:016x}", kGarbagePrefix, RandomSeed())))
-    has_unmarked_garbage_ = true;
+void Repository::RequestGc() {
+  if (!PutMarker(fmt::format("{}{:016x}", kGcMarkerPrefix, RandomSeed())))
+    is_gc_marker_missing_ = true;
 }
 
 Status Repository::AnnotateWithTarget(const Status& status) const {

@@ -21,9 +21,9 @@ namespace vectron::backup {
 // Called periodically by long operations. Returning an error cancels the operation.
 using CancellationCheck = std::function<Status()>;
 
-// The backups in one target (ADR 61). Its objects are:
+// The backups in one backup target, which is a directory or an S3 bucket (ADR 61). Its objects are:
 //
-//   manifests/<name>  Written last, so a backup exists exactly if its manifest does.
+//   manifests/<name>  Written last, so a backup exists if and only if its manifest does.
 //   files/<sha256>    File contents, shared by all backups.
 //   corrupt/<sha256>  Makes the next backup upload the file again instead of reusing it.
 //   locks/...         TargetLock objects, and markers for a pending garbage collection.
@@ -73,13 +73,13 @@ class Repository {
 
   // Deletes a manifest, even an unreadable one. The files are left to CollectGarbage.
   Status Delete(const std::string& name);
-  // Deletes all backups with the label of backup `name`, except for it and the newest
-  // `keep_count` - 1 others.
+  // Among the backups that have the same label as backup `name`, keeps `name` and the newest
+  // `keep_count` - 1 others, and deletes the rest.
   Status ApplyRetention(const std::string& name, uint32_t keep_count);
 
   // Stores a marker that signals to the next CollectGarbage, in any process, that there may be
   // unused files.
-  void MarkGarbage();
+  void RequestGc();
   // Deletes the files that no backup uses, if a deletion, a failure or a crash may have left any.
   // Does nothing while another process has locked the target. Fails without deleting anything if a
   // manifest is unreadable.
@@ -90,8 +90,8 @@ class Repository {
 
   Status CheckNameUnused(const std::string& name);
   StatusOr<bool> Exists(const std::string& name);
-  // Returns the sizes of a folder's objects, by name without the folder.
-  StatusOr<std::map<std::string, uint64_t>> ListFolder(const std::string& folder);
+  // Returns the sizes of the objects under `prefix`, keyed by the rest of their keys.
+  StatusOr<std::map<std::string, uint64_t>> ListObjects(const std::string& prefix);
   // Stores an empty object. On failure, logs a warning and returns false.
   bool PutMarker(const std::string& key);
   Status DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check);
@@ -103,9 +103,9 @@ class Repository {
   const std::unique_ptr<ObjectStore> store_;
   const Clock& clock_;
   const Duration lease_;
-  // Set if a garbage marker could not be written, for example to a full or unreachable target.
+  // Set if RequestGc could not write its marker, for example to a full or unreachable target.
   // CollectGarbage retries the write.
-  std::atomic<bool> has_unmarked_garbage_{false};
+  std::atomic<bool> is_gc_marker_missing_{false};
 };
 
 }  // namespace vectron::backup

@@ -64,8 +64,8 @@ class RepositoryTest : public ::testing::Test {
     for (const BackupInfo& info : backups) names.push_back(info.backup.name);
     return names;
   }
-  std::vector<std::filesystem::path> Entries(const std::string& folder) const {
-    const std::filesystem::directory_iterator it(temp_.Join(folder));
+  std::vector<std::filesystem::path> Entries(const std::string& directory) const {
+    const std::filesystem::directory_iterator it(temp_.Join(directory));
     return {begin(it), end(it)};
   }
   void Overwrite(const std::string& key, const std::string& bytes) const {
@@ -137,7 +137,7 @@ TEST_F(RepositoryTest, WritersWaitForAGarbageCollection) {
   EXPECT_EQ(wait_count, 1);
 }
 
-TEST_F(RepositoryTest, DoesNotCommitWithoutItsLeaseOrItsFiles) {
+TEST_F(RepositoryTest, CommitFailsIfAFileIsMissingOrTheLeaseExpired) {
   const auto writer = repository_.BeginWrite("a", NeverCancel).value();
   ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
   EXPECT_EQ(ReasonOf(writer->Commit(ManifestOf({"x", "missing"}))), Reason::kCorruption);
@@ -146,7 +146,7 @@ TEST_F(RepositoryTest, DoesNotCommitWithoutItsLeaseOrItsFiles) {
   EXPECT_THAT(BackupNames(), IsEmpty());
 }
 
-TEST_F(RepositoryTest, DoesNotCommitFilesThatWereCollectedAfterTheStoresClockJumped) {
+TEST_F(RepositoryTest, CommitFailsIfGcDeletedFilesAfterAStoreClockJump) {
   const auto writer = repository_.BeginWrite("a", NeverCancel).value();
   ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
   Expire("locks/" + Entries("locks").at(0).filename().string());
@@ -156,7 +156,7 @@ TEST_F(RepositoryTest, DoesNotCommitFilesThatWereCollectedAfterTheStoresClockJum
   EXPECT_THAT(BackupNames(), IsEmpty());
 }
 
-TEST_F(RepositoryTest, AFullTargetListsNothingAndARetryWorks) {
+TEST_F(RepositoryTest, DiskFullLeavesNoBackupAndRetrySucceeds) {
   const std::vector<std::string> contents = {"small", std::string(1 << 20, 'x')};
   {
     const testing::ScopedFileSizeLimit limit(1000);
@@ -197,7 +197,7 @@ TEST_F(RepositoryTest, AnImportCannotReplaceASharedFileWithOtherContents) {
   EXPECT_EQ(Load("content"), OkStatus());
 }
 
-TEST_F(RepositoryTest, AnUnreadableManifestProtectsAllFilesUntilItIsDeleted) {
+TEST_F(RepositoryTest, UnreadableManifestBlocksGarbageCollectionUntilDeleted) {
   ASSERT_EQ(Store("a", {"x"}), OkStatus());
   ASSERT_EQ(Store("b", {"y"}), OkStatus());
   Overwrite("manifests/a", "torn");

@@ -129,7 +129,7 @@ Status LoadAllShards(const CollectionBackup& backup, const std::string& name,
   storage::SharedResources::Options options;
   options.block_cache_bytes = 8 << 20;
   options.open_files_max = 64;
-  // RocksDB's threads are shared by the process, so this must match the worker's count.
+  // RocksDB's background threads are process-wide, so use the same thread count as the worker.
   options.background_thread_count = std::max(1, UsableCores() / 2);
   const auto resources = std::make_shared<storage::SharedResources>(options);
   const CollectionConfig& config = backup.settings.config;

@@ -15,19 +15,19 @@
 namespace vectron::backup {
 namespace {
 
-// Limits the batch size, because each staging collection needs a thread and periodic cluster map
-// updates to renew its lease.
+// The number of collections restored in one batch. It is limited because each StagingCollection
+// needs a thread and periodic cluster map updates to renew its lease.
 constexpr size_t kStagedCollectionsMax = 32;
 
-// The target configuration for restoring one collection.
+// The configuration with which one collection is restored.
 struct RestorePlan {
   const CollectionBackup* source = nullptr;
   CollectionConfig config;
   // Replicas per shard to wait for. Below the replication factor if there are too few workers.
-  size_t member_count = 0;
+  size_t voter_count = 0;
 };
 
-// Detects name conflicts early, which would otherwise only fail the final Publish.
+// Detects a name conflict early. Otherwise, the restore would fail only in its last step, Publish.
 Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map) {
   VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(name));
   if (!replace && map.collections.contains(name)) {
@@ -57,11 +57,11 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
                                   : std::min(config.replication_factor, worker_count);
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
   VECTRON_RETURN_IF_ERROR(CheckNameIsFree(config.name, options.replace, map));
-  // With too few workers, placement uses the largest odd number of replicas.
-  const size_t member_count = config.replication_factor <= worker_count
-                                  ? config.replication_factor
-                                  : worker_count - 1 + worker_count % 2;
-  return RestorePlan{&source, std::move(config), member_count};
+  // With too few workers, the placement driver uses the largest odd number of replicas that fits.
+  const size_t voter_count = config.replication_factor <= worker_count
+                                 ? config.replication_factor
+                                 : worker_count - 1 + worker_count % 2;
+  return RestorePlan{&source, std::move(config), voter_count};
 }
 
 // Sends a shard's files to the only replica of `shard`, which installs them as its state.
@@ -89,15 +89,15 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
                                                              Job* job) {
   const CollectionBackup& source = *plan.source;
   const std::string& name = plan.config.name;
-  const bool keeps_shards = plan.config.shard_count == source.shards.size();
+  const bool keeps_shard_count = plan.config.shard_count == source.shards.size();
   CollectionConfig initial = plan.config;
   // Import the files into a single replica. The others are added later and receive Raft snapshots.
-  if (keeps_shards) initial.replication_factor = 1;
+  if (keeps_shard_count) initial.replication_factor = 1;
   job->SetPhase(fmt::format("creating the shards of '{}'", name));
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<StagingCollection> staging,
                            StagingCollection::Create(&cluster, job, std::move(initial), lease));
   const cluster::CollectionInfo& info = staging->info();
-  if (keeps_shards) {
+  if (keeps_shard_count) {
     for (size_t i = 0; i < source.shards.size(); ++i) {
       job->SetPhase(
           fmt::format("installing shard {} of {} of '{}'", i + 1, info.shards.size(), name));
@@ -109,7 +109,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
   }
   job->SetPhase(fmt::format("replicating '{}'", name));
   VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
-  VECTRON_RETURN_IF_ERROR(staging->Replicate(plan.config.replication_factor, plan.member_count));
+  VECTRON_RETURN_IF_ERROR(staging->Replicate(plan.config.replication_factor, plan.voter_count));
   return staging;
 }
 
@@ -123,16 +123,16 @@ void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options
                     "number of workers: raise it when more have joined",
                     name, original_factor, plan.config.replication_factor));
   }
-  if (plan.member_count < plan.config.replication_factor) {
+  if (plan.voter_count < plan.config.replication_factor) {
     job->Warn(fmt::format("collection '{}' has {} of {} replicas until more workers join", name,
-                          plan.member_count, plan.config.replication_factor));
+                          plan.voter_count, plan.config.replication_factor));
   }
   const StatusOr<cluster::ClusterMapPtr> map = cluster.ReadMap(job);
   if (!map.ok() || !(*map)->collections.contains(name)) return;
   const std::vector<std::string>& aliases = (*map)->collections.at(name).aliases;
   for (const std::string& alias : plan.source->aliases) {
     if (std::binary_search(aliases.begin(), aliases.end(), alias)) continue;
-    job->Warn(fmt::format("alias '{}' is in use, so it does not refer to '{}'", alias, name));
+    job->Warn(fmt::format("alias '{}' is in use, so it was not restored for '{}'", alias, name));
   }
 }
 

@@ -27,7 +27,7 @@ constexpr uint64_t kS3PartCountMax = 10'000;     // A limit of S3.
 constexpr uint64_t kS3PartBytesMax = 128 << 20;  // Bounds the memory that an upload takes.
 constexpr int kS3AttemptCountMax = 5;
 constexpr std::chrono::milliseconds kS3FirstRetryDelay{100};
-// No further attempt starts this long after the first.
+// Retries stop once this much time has passed since the first attempt.
 constexpr std::chrono::seconds kS3RetryWindow{30};
 
 struct S3Config {
@@ -41,7 +41,8 @@ struct S3Config {
 struct S3Request {
   std::string method;
   std::string key;  // Including the store's prefix. Empty for a request to the bucket.
-  // Sorted, because libcurl 7.88 signs the query as it is instead of its canonical form.
+  // Kept sorted, because S3 signatures require sorted parameters and libcurl 7.88 does not sort
+  // them before signing.
   std::map<std::string, std::string> query = {};
   std::vector<std::string> headers = {};
   std::string_view body = {};
@@ -288,9 +289,9 @@ class S3Store final : public ObjectStore {
  private:
   // Returns false for objects that other programs or targets keep under the same prefix.
   bool IsOwnKey(std::string_view key, const std::string& prefix) const {
-    const std::string folder = client_.prefix() + prefix;
-    if (!key.starts_with(folder)) return false;
-    key.remove_prefix(folder.size());
+    const std::string full_prefix = client_.prefix() + prefix;
+    if (!key.starts_with(full_prefix)) return false;
+    key.remove_prefix(full_prefix.size());
     return !key.empty() && key.front() != '.' && ConsistsOfAlnumOr(key, "._-");
   }
 

@@ -9,7 +9,8 @@
 #include "base/clock.h"
 
 // Qdrant's collection snapshots, for the REST and gRPC front ends. A snapshot is a backup of one
-// collection in the default target, with the label "snapshot". Errors are those of BackupService.
+// collection in the default backup target, with the label "snapshot". These functions return the
+// same errors as BackupService.
 
 namespace vectron::backup {
 
@@ -28,7 +29,7 @@ BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix);
 StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, const Clock& clock,
                                  Callback<JobInfo> done);
 
-// The next three functions block on the target. `collection` must not be an alias.
+// The next three functions do blocking I/O. `collection` must not be an alias.
 StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef& ref);
 StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
                                                   const std::string& collection);

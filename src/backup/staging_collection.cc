@@ -22,10 +22,10 @@ constexpr std::chrono::hours kReplicationStallTimeout{1};
 // Cluster changes are idempotent, so they are retried if their outcome is unknown.
 constexpr int kChangeAttemptsMax = 3;
 
-// Returns how many more replicas must join for every shard of the collection to have `member_count`
-// members. Returns UNAVAILABLE if a replica is down or too few workers are alive.
-StatusOr<size_t> CountMissingMembers(const cluster::ClusterStatus& status, const std::string& name,
-                                     size_t member_count) {
+// Returns how many more replicas must join for every shard of the collection to have `voter_count`
+// voters. Returns UNAVAILABLE if a replica is down or too few workers are alive.
+StatusOr<size_t> CountMissingVoters(const cluster::ClusterStatus& status, const std::string& name,
+                                    size_t voter_count) {
   size_t missing_count = 0;
   bool exists = false;
   for (const cluster::ClusterStatus::Group& group : status.groups) {
@@ -42,18 +42,18 @@ StatusOr<size_t> CountMissingMembers(const cluster::ClusterStatus& status, const
       }
       count += replica.info.state == cluster::ReplicaState::kMember ? 1 : 0;
     }
-    missing_count += member_count - std::min(member_count, count);
+    missing_count += voter_count - std::min(voter_count, count);
   }
   if (!exists) return MakeError(Reason::kUnavailable, "the staging collection was dropped");
   const auto alive_count = static_cast<size_t>(
       std::count_if(status.nodes.begin(), status.nodes.end(), [](const auto& node) {
         return node.alive && node.info.roles.worker && node.info.state == cluster::NodeState::kUp;
       }));
-  if (missing_count == 0 || alive_count >= member_count) return missing_count;
+  if (missing_count == 0 || alive_count >= voter_count) return missing_count;
   return MakeError(Reason::kUnavailable,
-                   fmt::format("{} replicas need as many workers, but only {} are alive: start the "
+                   fmt::format("the restore needs {} workers, but only {} are alive: start the "
                                "others, or restore with a lower replication factor",
-                               member_count, alive_count));
+                               voter_count, alive_count));
 }
 
 }  // namespace
@@ -65,7 +65,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
                                                                        Job* job,
                                                                        CollectionConfig config,
                                                                        Duration lease) {
-  // A backup may come from a cluster with a higher version.
+  // The backup may come from a newer cluster and use a quantization that this one does not support.
   for (const VectorConfig& vector : config.vectors) {
     if (!IsLowBit(vector.quantization)) continue;
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
@@ -79,7 +79,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
   }));
   staging->renewal_.emplace("restore-lease", lease / 6, [self = staging.get()] {
     const Status renewed = self->RenewLease();
-    if (!renewed.ok()) VECTRON_LOG_DEBUG("backup: renewing a lease: {}", renewed.ToString());
+    if (!renewed.ok()) VECTRON_LOG_DEBUG("backup: cannot renew a lease: {}", renewed.ToString());
   });
   return staging;
 }
@@ -118,26 +118,26 @@ Status StagingCollection::SetPayloadIndexes(const PayloadSchema& schema) {
   return OkStatus();
 }
 
-Status StagingCollection::Replicate(uint32_t replication_factor, size_t member_count) {
+Status StagingCollection::Replicate(uint32_t replication_factor, size_t voter_count) {
   VECTRON_RETURN_IF_ERROR(ApplyChange(cluster::SetReplicationFactor{name_, replication_factor}));
-  TimePoint healthy_at = cluster_.clock->Now();
-  TimePoint progressed_at = healthy_at;
+  TimePoint last_healthy_at = cluster_.clock->Now();
+  TimePoint last_progress_at = last_healthy_at;
   size_t fewest_missing = SIZE_MAX;
   while (true) {
     const auto status = job_.Await<cluster::ClusterStatus>([this](auto done) {
       cluster_.placement->GetStatus(cluster_.CallDeadline(), std::move(done));
     });
     const StatusOr<size_t> missing =
-        status.ok() ? CountMissingMembers(*status, name_, member_count) : status.status();
+        status.ok() ? CountMissingVoters(*status, name_, voter_count) : status.status();
     const TimePoint now = cluster_.clock->Now();
     if (missing.ok()) {
       if (*missing == 0) return OkStatus();
-      healthy_at = now;
-      if (*missing < fewest_missing) progressed_at = now;
+      last_healthy_at = now;
+      if (*missing < fewest_missing) last_progress_at = now;
       fewest_missing = std::min(fewest_missing, *missing);
     }
-    if (now > healthy_at + kUnhealthyTimeout) return missing.status();
-    if (now > progressed_at + kReplicationStallTimeout) {
+    if (now > last_healthy_at + kUnhealthyTimeout) return missing.status();
+    if (now > last_progress_at + kReplicationStallTimeout) {
       return MakeError(Reason::kUnavailable,
                        "no replica was added for an hour: check the workers' free disk and memory");
     }
@@ -188,7 +188,7 @@ void StagingReaper::Run() {
           if (found == (*map)->collections.end() || found->second.attributes.metadata != metadata) {
             return;
           }
-          VECTRON_LOG_WARN("backup: dropping '{}', which an interrupted restore left", expired);
+          VECTRON_LOG_WARN("backup: dropping '{}', left by an interrupted restore", expired);
           placement->DropCollection(expired, deadline, [](const auto&) {});
         });
   }

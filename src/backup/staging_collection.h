@@ -29,10 +29,11 @@ class StagingCollection {
   const cluster::CollectionInfo& info() const { return info_; }
 
   Status SetPayloadIndexes(const PayloadSchema& schema);
-  // Sets the replication factor, and waits until every shard has `member_count` members. Returns
-  // UNAVAILABLE if a replica or a worker that is needed for that stays down.
-  Status Replicate(uint32_t replication_factor, size_t member_count);
-  // Fills in `change.staging_name` and `change.id`. Cannot be cancelled.
+  // Sets the replication factor, and waits until every shard has `voter_count` voters. Returns
+  // UNAVAILABLE if a required replica or worker stays down.
+  Status Replicate(uint32_t replication_factor, size_t voter_count);
+  // Makes the collection visible under `change.name`. Fills in `change.staging_name` and
+  // `change.id`. Once the request is sent, cancelling the job does not interrupt it.
   Status Publish(cluster::PublishCollection change);
 
  private:
@@ -59,6 +60,7 @@ class StagingReaper {
   void Run();
 
  private:
+  // A staging collection's metadata, and when this node first saw that value.
   struct Observation {
     std::string metadata;
     TimePoint since;

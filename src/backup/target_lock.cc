@@ -13,7 +13,7 @@ namespace vectron::backup {
 namespace {
 
 std::string LockPrefix(TargetLock::Mode mode) {
-  return std::string(kLocksFolder) + (mode == TargetLock::Mode::kShared ? "shared-" : "exclusive-");
+  return std::string(kLocksPrefix) + (mode == TargetLock::Mode::kShared ? "shared-" : "exclusive-");
 }
 
 }  // namespace
@@ -35,7 +35,7 @@ StatusOr<std::unique_ptr<TargetLock>> TargetLock::TryAcquire(ObjectStore* store,
   if (has_conflict) return nullptr;
   lock->renewal_.emplace("backup-lock", lease / 6, [self = lock.get()] {
     const Status renewed = self->Renew();
-    if (!renewed.ok()) VECTRON_LOG_WARN("backup: renewing a lock: {}", renewed.ToString());
+    if (!renewed.ok()) VECTRON_LOG_WARN("backup: cannot renew a lock: {}", renewed.ToString());
   });
   return lock;
 }
@@ -64,20 +64,21 @@ Status TargetLock::Renew() {
 }
 
 StatusOr<bool> TargetLock::HasConflict() {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<ObjectInfo> objects, store_.List(kLocksFolder));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<ObjectInfo> objects, store_.List(kLocksPrefix));
   const auto own = std::find_if(objects.begin(), objects.end(),
                                 [this](const ObjectInfo& object) { return object.key == key_; });
   if (own == objects.end()) {
-    return MakeError(Reason::kUnavailable, "the target does not list an object that it has stored");
+    return MakeError(Reason::kUnavailable,
+                     "the target's listing omits the lock that was just written");
   }
-  const int64_t live_since_ms =
+  const int64_t expiry_cutoff_ms =
       own->modified_at_ms - std::chrono::ceil<std::chrono::milliseconds>(lease_).count();
   for (const ObjectInfo& object : objects) {
     if (object.key == key_) continue;
     const bool is_exclusive = object.key.starts_with(LockPrefix(Mode::kExclusive));
     const bool is_lock = is_exclusive || object.key.starts_with(LockPrefix(Mode::kShared));
-    if (!is_lock && !object.key.starts_with(kGarbagePrefix)) continue;
-    if (!is_lock || object.modified_at_ms < live_since_ms) {
+    if (!is_lock && !object.key.starts_with(kGcMarkerPrefix)) continue;
+    if (!is_lock || object.modified_at_ms < expiry_cutoff_ms) {
       stale_keys_.push_back(object.key);
     } else if (is_exclusive || mode_ == Mode::kExclusive) {
       return true;

@@ -14,11 +14,11 @@
 
 namespace vectron::backup {
 
-inline constexpr char kLocksFolder[] = "locks/";
+inline constexpr char kLocksPrefix[] = "locks/";
 // Objects with this prefix are not locks, but markers that a garbage collection is due.
-inline constexpr char kGarbagePrefix[] = "locks/garbage-";
+inline constexpr char kGcMarkerPrefix[] = "locks/garbage-";
 
-// A reader-writer lock among all processes that use a target, built from plain objects as in
+// A reader-writer lock among all processes that use a backup target, built from plain objects as in
 // restic. Each contender writes an object and then lists the others, so of any two contenders at
 // least one sees the other.
 //
@@ -33,13 +33,13 @@ class TargetLock {
   // lock.
   static StatusOr<std::unique_ptr<TargetLock>> TryAcquire(ObjectStore* store, Mode mode,
                                                           const Clock* clock, Duration lease);
-  // Releases the lock. If that fails, the lease expires.
+  // Releases the lock. If that fails, the lock is released when its lease expires.
   ~TargetLock();
 
   // Returns UNAVAILABLE if the lease was not renewed in time. The failure is permanent.
   Status CheckLease() const;
 
-  // The expired locks and garbage markers that existed when this lock was acquired.
+  // The expired locks and garbage collection markers that existed when this lock was acquired.
   const std::vector<std::string>& stale_keys() const { return stale_keys_; }
 
  private:

@@ -55,7 +55,8 @@ Status SyncDirectory(const std::string& dir) {
 
 Status WriteAndSync(const std::string& path, std::string_view content, FileAccess access) {
   const bool is_secret = access == FileAccess::kOwnerOnly;
-  // An existing file would keep its mode, and others may have it open.
+  // Never write a secret into an existing file: it would keep its old mode, and another process
+  // might have it open.
   if (is_secret) unlink(path.c_str());
   const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (is_secret ? O_EXCL : O_TRUNC);
   const FileDescriptor file(open(path.c_str(), flags, is_secret ? 0600 : 0644));

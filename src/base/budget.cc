@@ -16,8 +16,8 @@ constexpr size_t kSmallRequestBytes = 256 << 10;
 Budget::Budget(Options options) : options_(std::move(options)) {
   if (options_.pool == nullptr) return;
   // A request that could never fit in the pool must fail with a non-retryable error. A request is
-  // limited to half of the pool, which leaves the other half for its subrequests to the worker in
-  // the same process.
+  // limited to half of the pool, because its subrequests to a worker in the same process reserve
+  // their memory from the same pool.
   options_.memory_bytes_max = std::min(options_.memory_bytes_max, options_.pool->bytes_max_ / 2);
 }
 

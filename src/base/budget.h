@@ -14,9 +14,10 @@
 
 namespace vectron {
 
-// Costs in work units. A unit corresponds to roughly one nanosecond, but is counted, never
-// measured. Whether a write fits its budget depends on these costs and on where the shard state
-// machine charges them, so changing either requires a new shard command format.
+// Costs in work units. A unit corresponds to roughly one nanosecond of CPU time, but work is
+// computed from these fixed costs and never timed. All replicas must agree on whether a write
+// exceeds its work budget. Changing these costs, or where the shard state machine charges them,
+// therefore requires a new shard command format.
 namespace work {
 inline constexpr uint64_t kStep = 8;        // visit a JSON value or a polygon edge
 inline constexpr uint64_t kLookup = 64;     // test a value, or look up or insert a key
@@ -100,7 +101,7 @@ class BudgetScope {
   friend bool ChargeWork(uint64_t units);
   friend Status CheckBudget();
 
-  // Work between two checks of the clock and the cancellation flag.
+  // The number of work units between two checks of the clock and the cancellation flag.
   static constexpr uint64_t kWorkPerCheck = 100'000;
 
   bool Flush();
@@ -113,8 +114,8 @@ class BudgetScope {
   Status status_;
 };
 
-// Charges this thread's budget, if it has one. Returns false if the request must stop; CheckBudget
-// then returns the reason. Cheap enough for inner loops.
+// Charges `units` to the work budget of the current BudgetScope, if there is one. Returns false if
+// the request must stop; CheckBudget then returns the reason. Cheap enough for inner loops.
 inline bool ChargeWork(uint64_t units) {
   BudgetScope* const scope = BudgetScope::current_;
   if (scope == nullptr) return true;
@@ -122,7 +123,7 @@ inline bool ChargeWork(uint64_t units) {
   return scope->unflushed_work_ < BudgetScope::kWorkPerCheck ? scope->status_.ok() : scope->Flush();
 }
 
-// Calls Budget::Check on this thread's budget. Returns OK if there is none.
+// Calls Budget::Check on the Budget of the current BudgetScope. Returns OK if there is none.
 Status CheckBudget();
 
 // ChargeWork for callers that return a Status.
@@ -145,7 +146,7 @@ auto RunWithBudget(Budget* budget, Body&& body) -> decltype(body()) {
 // accounts for. Thread-safe.
 class MemoryCharge {
  public:
-  // Reserves from this thread's budget. The object must not outlive the current BudgetScope.
+  // Reserves from the memory budget of the current BudgetScope, and must not outlive that scope.
   MemoryCharge();
   // A null budget is unlimited.
   explicit MemoryCharge(std::shared_ptr<Budget> budget)
@@ -153,8 +154,8 @@ class MemoryCharge {
   ~MemoryCharge() { Release(); }
 
   // Reserves `bytes` more, or reserves nothing and fails: with LIMIT_EXCEEDED if the request would
-  // exceed its budget, or with OVERLOADED if the pool is full. Small requests are admitted even if
-  // the pool is full.
+  // exceed its memory budget, or with OVERLOADED if the pool is full. Small requests are admitted
+  // even if the pool is full.
   Status Add(size_t bytes);
   void Release();
 

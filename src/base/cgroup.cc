@@ -12,7 +12,8 @@ namespace {
 // cgroup v1 reports "unlimited" as INT64_MAX rounded down to a page.
 constexpr int64_t kUnlimitedMin = int64_t{1} << 62;
 
-// The number at `position` in a file; empty for "max", -1 and other spellings of "unlimited".
+// Reads the whitespace-separated number with index `position` from a file. Returns nullopt for
+// "max", -1 and the other values that mean unlimited.
 std::optional<uint64_t> ReadLimit(const std::string& path, int position = 0) {
   std::ifstream file(path);
   int64_t value = 0;
@@ -51,8 +52,9 @@ CgroupLimits ReadCgroupLimits(const std::string& root) {
     const std::vector<std::string> controllers = absl::StrSplit(fields[1], ',');
     for (const std::string& controller : controllers) {
       const std::string mount = root + "/sys/fs/cgroup/" + controller;
-      // A container without a cgroup namespace sees the host's path, but has its own group at
-      // the mount point. Walking up to the mount point covers that case too.
+      // Read the limits of the cgroup and all its ancestors, including the mount point. That also
+      // handles a container without a cgroup namespace, where /proc/self/cgroup shows the host's
+      // path but the container's own cgroup is at the mount point.
       for (std::string path = fields[2]; !path.empty(); path.resize(path.rfind('/'))) {
         TightenLimits(mount + path, &limits);
       }

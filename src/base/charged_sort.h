@@ -10,9 +10,10 @@
 
 namespace vectron {
 
-// Like std::partial_sort, but works in steps that charge this thread's budget, so that a request
-// can stop in the middle of a long sort. Returns false, with the elements in any order, if the
-// request is over budget, cancelled or past its deadline.
+// Like std::partial_sort, but sorts in steps and counts each step against the current request's
+// work budget (see ChargeWork), so that a request can stop in the middle of a long sort. Returns
+// false, with the elements in any order, if the request exceeds its work budget, is cancelled or
+// passes its deadline.
 template <typename Iterator, typename Less>
 bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
   constexpr ptrdiff_t kElementsPerStepMax = 16'384;

@@ -18,7 +18,7 @@ bool DiskSpaceGuard::Update(uint64_t free_bytes) {
   const bool was_low = is_low_.load(std::memory_order_relaxed);
   const bool low = free_bytes < (was_low ? resume_floor_bytes() : growth_floor_bytes());
   const bool exhausted = free_bytes < removal_floor_bytes();
-  const bool was_exhausted = is_exhausted_.exchange(exhausted, std::memory_order_relaxed);
+  const bool was_exhausted = is_below_removal_floor_.exchange(exhausted, std::memory_order_relaxed);
   is_low_.store(low, std::memory_order_relaxed);
   return low != was_low || exhausted != was_exhausted;
 }
@@ -33,7 +33,7 @@ Status DiskSpaceGuard::Check(DiskSpaceUse use) const {
             "are rejected until {} are free; reads, deletes and collection drops still work",
             FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(resume_floor_bytes())));
   }
-  if (!is_exhausted_.load(std::memory_order_relaxed)) return OkStatus();
+  if (!is_below_removal_floor_.load(std::memory_order_relaxed)) return OkStatus();
   return MakeError(
       Reason::kDiskFull,
       fmt::format(

@@ -16,18 +16,19 @@ enum class DiskSpaceUse {
 };
 
 // Decides whether the data file system has enough free space for a write, using two thresholds
-// derived from the configured reserve. Growth is rejected below the reserve, which is kept for
-// flushing, compacting and checkpointing data that was already accepted. Removals are accepted down
-// to a quarter of the reserve, so that a user can free space. Essential writes are never rejected.
-// Thread-safe.
+// derived from the configured reserve. The reserve is kept for flushing, compacting and
+// checkpointing data that was already accepted, so writes that add data are rejected when the free
+// space falls below it. Deletes are accepted until the free space falls below a quarter of the
+// reserve, so that a user can free space. Essential writes are never rejected. Thread-safe.
 class DiskSpaceGuard {
  public:
   // `dir` is used in error messages. A reserve of 0 disables all checks.
   DiskSpaceGuard(uint64_t reserve_bytes, std::string dir)
       : reserve_bytes_(reserve_bytes), dir_(std::move(dir)) {}
 
-  // Records the current free space. To avoid flapping, growth resumes only when the free space
-  // exceeds the reserve by one eighth. Returns true if the set of rejected writes changed.
+  // Records the current free space. To avoid flapping, writes that add data are accepted again only
+  // when the free space exceeds the reserve by one eighth. Returns true if the set of rejected
+  // writes changed.
   bool Update(uint64_t free_bytes);
 
   // Returns DISK_FULL if a write of kind `use` must be rejected. The message includes the free
@@ -36,6 +37,7 @@ class DiskSpaceGuard {
   bool is_low() const { return is_low_.load(std::memory_order_relaxed); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }
 
+  // The free space required to add data, to delete data, and to resume adding data.
   uint64_t growth_floor_bytes() const { return reserve_bytes_; }
   uint64_t removal_floor_bytes() const { return reserve_bytes_ / 4; }
   uint64_t resume_floor_bytes() const { return reserve_bytes_ + reserve_bytes_ / 8; }
@@ -45,7 +47,7 @@ class DiskSpaceGuard {
   const std::string dir_;
   std::atomic<uint64_t> free_bytes_{~uint64_t{0}};
   std::atomic<bool> is_low_{false};
-  std::atomic<bool> is_exhausted_{false};
+  std::atomic<bool> is_below_removal_floor_{false};
 };
 
 }  // namespace vectron

@@ -32,7 +32,7 @@ TEST(DiskSpaceGuardTest, RejectsGrowthThenRemovalsButNeverEssentialWrites) {
 TEST(DiskSpaceGuardTest, GrowthResumesWithHysteresis) {
   DiskSpaceGuard guard(512 * kMiB, "/data");
   guard.Update(0);
-  EXPECT_TRUE(guard.Update(575 * kMiB));  // Removals resume.
+  EXPECT_TRUE(guard.Update(575 * kMiB));  // Deletes are accepted again.
   EXPECT_TRUE(guard.is_low());
   EXPECT_EQ(RejectionReason(guard, DiskSpaceUse::kGrowth), Reason::kDiskFull);
   EXPECT_TRUE(guard.Update(576 * kMiB));

@@ -39,7 +39,7 @@ enum class Reason {
   kOutcomeUnknown,      // A write may have been applied, or may still be applied.
   kOutcomeForgotten,    // Like kOutcomeUnknown, but the stored result expired. Not retryable.
   kOverloaded,          // Rejected without effect. See the detail "retry_after_ms".
-  kDiskFull,            // Rejected without effect.
+  kDiskFull,            // A node is low on disk space. Rejected without effect.
   kMemoryFull,          // A node is near its memory limit. Rejected without effect.
   kTooManyShards,       // The workers cannot host more shards.
   kDeadlineExceeded,    // A read timed out. Writes use kOutcomeUnknown.

@@ -28,7 +28,7 @@ void FairExecutor::AddThread() {
                                               options_.priority, [this] { Run(); }));
 }
 
-FairExecutor::Slot FairExecutor::TryEnter() {
+FairExecutor::Slot FairExecutor::TryAcquireSlot() {
   MutexLock lock(mutex_);
   if (running_task_count_ + slot_count_ >= options_.concurrency || !waiting_tenants_.empty())
     return Slot();
@@ -36,7 +36,7 @@ FairExecutor::Slot FairExecutor::TryEnter() {
   return Slot(this);
 }
 
-void FairExecutor::Leave() {
+void FairExecutor::ReleaseSlot() {
   MutexLock lock(mutex_);
   --slot_count_;
   if (NeedsThread()) wake_.NotifyOne();
@@ -57,7 +57,7 @@ bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandone
 std::optional<Tenant> FairExecutor::NextTenant() const {
   if (waiting_tenants_.empty()) return std::nullopt;
   if (running_task_count_ + slot_count_ < options_.concurrency) return waiting_tenants_.front();
-  // Slots are held only briefly, so waiting for one cannot starve a tenant.
+  // A Slot is held only briefly, so wait for its release instead of using an extra thread.
   if (slot_count_ > 0) return std::nullopt;
   const int threads_left =
       options_.concurrency + options_.extra_thread_count_max - running_task_count_;

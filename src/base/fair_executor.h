@@ -21,7 +21,8 @@ namespace vectron {
 
 // Identifies the owner of a task, usually a collection.
 using Tenant = uint64_t;
-// The tenant for placement, and for all tasks of an executor that does not distinguish tenants.
+// The tenant of the placement driver's tasks, and of all tasks of an executor that does not
+// distinguish tenants.
 inline constexpr Tenant kSystemTenant = 0;
 // Hashes a collection name to an odd number, so the result is never kSystemTenant. Collections
 // whose hashes collide merely share a queue.
@@ -30,9 +31,10 @@ Tenant TenantOf(std::string_view collection);
 // A thread pool in which one tenant's long tasks cannot starve another tenant.
 //
 // Each tenant has its own queue, and the queues are served round robin while fewer than
-// `concurrency` tasks run. Beyond that, a tenant with no running task starts one on an extra
-// thread, and the OS scheduler shares the cores among the threads. One extra thread is reserved for
-// kSystemTenant. Extra threads are created on demand. Thread-safe. Tasks must not throw.
+// `concurrency` tasks run. Once that limit is reached, a tenant with no running task may still
+// start one task on an extra thread, and the OS scheduler shares the cores among the threads. One
+// extra thread is reserved for kSystemTenant. Extra threads are created on demand. Thread-safe.
+// Tasks must not throw.
 class FairExecutor {
  public:
   struct Options {
@@ -54,7 +56,7 @@ class FairExecutor {
    public:
     Slot() = default;
     ~Slot() {
-      if (executor_ != nullptr) executor_->Leave();
+      if (executor_ != nullptr) executor_->ReleaseSlot();
     }
     Slot(Slot&& other) noexcept : executor_(std::exchange(other.executor_, nullptr)) {}
 
@@ -67,7 +69,7 @@ class FairExecutor {
     FairExecutor* executor_ = nullptr;
   };
   // Returns an empty Slot if the executor is saturated or tasks are queued.
-  Slot TryEnter();
+  Slot TryAcquireSlot();
 
   // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
   // has stopped. `is_abandoned` is polled under the executor's lock while the task waits. Once it
@@ -92,7 +94,7 @@ class FairExecutor {
     int running_count = 0;
   };
 
-  void Leave();
+  void ReleaseSlot();
   void Run();
   // Blocks until a task may start. Returns null after Stop, once no tasks are left.
   Task Take(Tenant* tenant) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -113,6 +115,7 @@ class FairExecutor {
   std::deque<Tenant> waiting_tenants_ ABSL_GUARDED_BY(mutex_);
   int running_task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.
   int slot_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  // Whether an idle thread is already waiting to poll `is_abandoned` at `next_poll_`.
   bool has_poller_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint next_poll_ ABSL_GUARDED_BY(mutex_);
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;

@@ -11,20 +11,20 @@ namespace {
 TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
   FairExecutor executor({"test", 2, 4});
   {
-    const auto first = executor.TryEnter();
-    const auto second = executor.TryEnter();
+    const auto first = executor.TryAcquireSlot();
+    const auto second = executor.TryAcquireSlot();
     EXPECT_TRUE(first);
     EXPECT_TRUE(second);
-    EXPECT_FALSE(executor.TryEnter());
+    EXPECT_FALSE(executor.TryAcquireSlot());
     EXPECT_EQ(executor.running_count(), 2u);
   }
-  EXPECT_TRUE(executor.TryEnter());
+  EXPECT_TRUE(executor.TryAcquireSlot());
 }
 
 TEST(FairExecutorTest, QueueIsBoundedAndWaitsForSlot) {
   FairExecutor executor({"test", 1, 2});
   std::atomic<int> run_count{0};
-  auto slot = std::make_unique<FairExecutor::Slot>(executor.TryEnter());
+  auto slot = std::make_unique<FairExecutor::Slot>(executor.TryAcquireSlot());
   EXPECT_TRUE(executor.TrySubmit(1, [&] { ++run_count; }));
   EXPECT_TRUE(executor.TrySubmit(1, [&] { ++run_count; }));
   EXPECT_FALSE(executor.TrySubmit(1, [&] { ++run_count; }));
@@ -53,7 +53,7 @@ TEST(FairExecutorTest, NeverExceedsConcurrency) {
   for (int t = 0; t < 4; ++t) {
     callers.push_back(std::async(std::launch::async, [&] {
       for (int i = 0; i < 500; ++i) {
-        if (const auto slot = executor.TryEnter()) {
+        if (const auto slot = executor.TryAcquireSlot()) {
           work();
         } else {
           while (!executor.TrySubmit(1, work)) {
@@ -125,7 +125,7 @@ TEST(FairExecutorTest, ServesTenantsRoundRobin) {
   FairExecutor executor({.name = "test", .extra_thread_count_max = 0});
   std::vector<Tenant> order;
   {
-    const auto slot = executor.TryEnter();
+    const auto slot = executor.TryAcquireSlot();
     for (const Tenant tenant : {1, 1, 1, 2, 2, 3}) {
       ASSERT_TRUE(executor.TrySubmit(tenant, [&order, tenant] { order.push_back(tenant); }));
     }

@@ -29,19 +29,20 @@ class StrongId {
   Rep value_ = 0;
 };
 
-// Identifies a node. Assigned by placement and stored in the node's data directory. 0 means none.
+// Identifies a node. Assigned by the placement driver and stored in the node's data directory.
+// 0 means none.
 using NodeId = StrongId<struct NodeIdTag>;
 // Identifies a data directory. Chosen at random when the directory is created. 0 means none.
 using StoreId = StrongId<struct StoreIdTag>;
-// Identifies a Raft group. Group 1 is placement; a shard's group id equals its ShardId.
+// Identifies a Raft group. Group 1 is the placement driver's; a shard's group id is its ShardId.
 using GroupId = StrongId<struct GroupIdTag>;
-// Identifies a shard. Allocated by placement and never reused. Values start at kFirstShardId, above
-// the reserved group ids.
+// Identifies a shard. Allocated by the placement driver and never reused. Values start at
+// kFirstShardId, above the reserved group ids.
 using ShardId = StrongId<struct ShardIdTag>;
 // Identifies a member of a Raft group. Never reused within the group. 0 means none.
 using ReplicaId = StrongId<struct ReplicaIdTag>;
-// Identifies a collection. Allocated by placement and never reused, so a collection that is dropped
-// and recreated with the same name gets a new id.
+// Identifies a collection. Allocated by the placement driver and never reused, so a collection that
+// is dropped and recreated with the same name gets a new id.
 using CollectionId = StrongId<struct CollectionIdTag>;
 
 // See the Raft thesis, sections 3.3 and 3.5.
@@ -65,8 +66,8 @@ struct Epoch {
 };
 
 // Identifies a write for exactly-once application. A retry after a lost response carries the same
-// session and sequence, and is deduplicated. The session has received the outcomes of all sequences
-// below `acked_below` and will never retry them.
+// session id and sequence number, and is deduplicated. The client has received the results of all
+// writes with a sequence number below `acked_below` and will never retry them.
 struct WriteSession {
   uint64_t session = 0;  // Random, one per client process. 0 means no session and no retries.
   uint64_t sequence = 0;

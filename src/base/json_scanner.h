@@ -13,11 +13,12 @@ namespace vectron {
 // caller must have validated the text as UTF-8. Single use, not thread-safe, and does not own the
 // text.
 //
-// The scanner is stricter than the grammar in two cases that clients could not read back: escaped
-// surrogates must be paired, and numbers must be finite as a double.
+// The scanner is stricter than the grammar in two ways: escaped surrogates must be paired, and
+// numbers must be finite as a double. Clients could otherwise fail to parse the stored JSON.
 class JsonScanner {
  public:
-  // With kCharged, skipping a container charges this thread's budget for each of its elements.
+  // With kCharged, every skipped value, including nested values, counts against the current
+  // request's work budget (see base/budget.h).
   enum class Work { kFree, kCharged };
   JsonScanner(std::string_view text, size_t depth_max, Work cost = Work::kFree);
 

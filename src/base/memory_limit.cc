@@ -14,8 +14,9 @@
 namespace vectron {
 namespace {
 
-// The headroom is a fifth of the limit. Small limits get 128 MiB, but at most a third of the limit,
-// because some buffers do not shrink with the limit.
+// Returns the part of the limit that stored data may not use, normally one fifth. Some buffers have
+// a fixed size, so for small limits the headroom is raised to 128 MiB or a third of the limit,
+// whichever is less.
 uint64_t HeadroomOf(uint64_t limit_bytes) {
   return std::clamp(uint64_t{128} << 20, limit_bytes / 5, limit_bytes / 3);
 }

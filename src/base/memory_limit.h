@@ -44,11 +44,12 @@ class MemoryLimit {
   void Cap(size_t* bytes, uint64_t divisor) const;
 
   // The bytes that one write may add: 0 at kFull pressure or above, otherwise the bytes left until
-  // kCritical. Memory that a restart would need counts as used.
+  // kCritical. The memory reserved with ChangeRestartBytes counts as used.
   uint64_t GrowthBytesLeft() const;
   // Returns MEMORY_FULL unless `bytes` is less than GrowthBytesLeft.
   Status CheckGrowth(uint64_t bytes) const;
-  // Updates one caller's contribution to the extra memory that a restart would need.
+  // Changes the caller's reservation for a restart from `from_bytes` to `to_bytes`. A restart loads
+  // the last checkpoint, so it needs more memory than is now in use if data was deleted since then.
   void ChangeRestartBytes(uint64_t from_bytes, uint64_t to_bytes) {
     restart_bytes_ += to_bytes - from_bytes;
   }

@@ -21,9 +21,9 @@ inline Status Recovering(std::string_view message) {
 // Limits the total time spent retrying, so that a request that cannot succeed fails long before its
 // deadline.
 //
-// Only time between failed attempts counts. An attempt in flight is never interrupted, and a
-// STARTING or Recovering() error from a replica resets the window, so slow requests are limited by
-// their deadline alone. Not thread-safe.
+// The window is used up by the time from each failure to the next. An attempt in flight is never
+// interrupted, and a STARTING or Recovering() error from a replica resets the window, so slow
+// requests are limited by their deadline alone. Not thread-safe.
 class RetryWindow {
  public:
   // Long enough for failure detection, several elections and a leader transfer.
@@ -31,15 +31,16 @@ class RetryWindow {
 
   void RecordFailure(const Status& failure, TimePoint now) {
     const TimePoint previous = std::exchange(last_failure_, now).value_or(now);
-    used_ += std::min<Duration>(now - previous, kAttemptCostMax);
+    used_ += std::min<Duration>(now - previous, kTimePerAttemptMax);
     if (IsStartingOrRecovering(failure)) used_ = Duration::zero();
   }
 
   bool IsExhausted() const { return used_ >= kLength; }
 
  private:
-  // One slow attempt, or a pause of this process, must not use up the window.
-  static constexpr std::chrono::seconds kAttemptCostMax{3};
+  // The most time that one attempt counts for, so that a single slow attempt, or a pause of this
+  // process, cannot use up the window.
+  static constexpr std::chrono::seconds kTimePerAttemptMax{3};
 
   static bool IsStartingOrRecovering(const Status& failure) {
     for (const auto& [key, value] : DetailsOf(failure)) {

@@ -46,7 +46,8 @@ void ApplyPriority(ThreadPriority priority) {
 }  // namespace
 
 Status EnableRealtimePriority() {
-  // Probe on another thread, because the caller's later threads would inherit its policy.
+  // Test the permission on a temporary thread. If the calling thread switched to SCHED_FIFO, every
+  // thread that it creates later would inherit that policy.
   int error = 0;
   std::thread([&error] { error = UseFifoScheduling(); }).join();
   if (error != 0) {

@@ -9,7 +9,8 @@
 namespace vectron {
 
 enum class ThreadPriority {
-  // For Raft and peer threads. Same as kNormal unless EnableRealtimePriority was called.
+  // For the Raft threads and for time-critical network traffic between nodes. Same as kNormal
+  // unless EnableRealtimePriority was called.
   kLatencyCritical,
   kNormal,
   kBackground,  // Low priority, for graph construction, compaction and checkpoints.

@@ -40,7 +40,8 @@ add_executable(vectron main.cc)
 vectron_precompile(vectron COLD SOURCES main.cc)
 target_link_libraries(vectron PRIVATE vectron_cli CLI11::CLI11)
 # The linker keeps the first copy of an inline function or template instance. The objects on the
-# request path go first, so that their copies win over the less optimized ones in cold code.
+# request path go first, so that the linker keeps their copies and not those from COLD sources,
+# which are compiled at a lower optimization level.
 foreach(library index shard storage model base consensus worker gateway net cluster api_grpc api_rest)
   target_sources(vectron PRIVATE $<TARGET_OBJECTS:vectron_${library}>)
 endforeach()

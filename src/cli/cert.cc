@@ -31,8 +31,8 @@ struct CertOptions {
   bool renew = false;
 };
 
-// Writes STEM.key and STEM.crt. A running server reloads them only once the key matches the
-// certificate.
+// Writes STEM.key and STEM.crt. Replacing them one after the other is safe, because a running
+// server reloads them only when the key matches the certificate.
 Status WriteKeyPair(const std::string& stem, const net::KeyPair& pair) {
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(stem + ".key", pair.private_key, FileAccess::kOwnerOnly));
@@ -115,8 +115,8 @@ void AddCertCommand(CLI::App* app, int* exit_code) {
       ->type_name("DIR")
       ->capture_default_str();
   cert->add_option("--san", options->extra_names,
-                   "further name or address for every certificate, such as a load balancer's; may "
-                   "be repeated")
+                   "additional name or address for every certificate, such as a load balancer's; "
+                   "may be repeated")
       ->type_name("NAME")
       ->allow_extra_args(false);
   cert->add_option("--days", options->days, "lifetime of the node certificates")

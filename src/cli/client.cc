@@ -15,7 +15,7 @@ namespace vectron::cli {
 namespace {
 
 net::ChannelOptions& ProcessChannelOptions() {
-  static net::ChannelOptions options{.own_connection = true};
+  static net::ChannelOptions options{.dedicated_connection = true};
   return options;
 }
 
@@ -52,7 +52,7 @@ void AddCredentialFlags(CLI::App* command) {
   command
       ->add_option_function<std::string>(
           "--api-key", [](const std::string& key) { ProcessChannelOptions().api_key = key; },
-          "API key or JWT; other users can see command lines, so prefer the environment")
+          "API key or JWT; other users can see command lines, so prefer VECTRON_API_KEY")
       ->type_name("KEY")
       ->envname("VECTRON_API_KEY")
       ->check([](const std::string& key) {

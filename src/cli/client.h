@@ -19,8 +19,8 @@ namespace vectron::cli {
 // every Client in the process.
 void AddCredentialFlags(CLI::App* command);
 
-// A dedicated connection to a server's public gRPC interface; clients of the same address share
-// nothing. Connects on the first call. Not thread-safe.
+// A client of a server's public gRPC API. Each Client has its own TCP connection, which it opens on
+// the first call. Not thread-safe.
 class Client {
  public:
   // `server` is HOST:PORT.

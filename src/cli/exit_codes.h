@@ -8,7 +8,7 @@ namespace vectron::cli {
 enum ExitCode : int {
   kExitOk = 0,
   kExitFailure = 1,       // runtime failure
-  kExitUsage = 2,         // invalid flag, variable, configuration file or input file
+  kExitUsage = 2,         // invalid flag, environment variable, config file or input file
   kExitDataDirInUse = 3,  // another process has locked the data directory
   kExitBadData = 4,       // the data is corrupt or has an incompatible format
   kExitRejected = 5,      // the cluster does not accept this node

@@ -6,8 +6,8 @@ class App;
 
 namespace vectron::cli {
 
-// Adds `vectron serve` to `app`. When selected, it runs until stopped by a signal and stores its
-// result in `exit_code`.
+// Adds `vectron serve` to `app`. The command runs until a signal stops it, and then stores the
+// process's exit code in `exit_code`.
 void AddServeCommand(CLI::App* app, int* exit_code);
 
 }  // namespace vectron::cli

@@ -1,4 +1,4 @@
-# A separate library, because placement uses it too and does not depend on the network.
+# A separate library, so that the placement driver can use it without depending on the network code.
 vectron_library(vectron_catalog_proto
   COLD
   SOURCES catalog_proto.cc
@@ -23,7 +23,7 @@ vectron_library(vectron_cluster
     peer/worker_service.cc
     peer/worker_stubs.cc
     raft/convert_raft.cc
-    raft/delivery.cc
+    raft/raft_dispatcher.cc
     raft/handshake.cc
     raft/incoming_call.cc
     raft/incoming_streams.cc

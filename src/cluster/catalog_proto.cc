@@ -289,14 +289,14 @@ void ToProto(const ApiKey& key, pb::ApiKey* out) {
   out->set_created_at_ms(key.created_at_ms);
   out->set_expires_at_ms(key.expires_at_ms);
   out->set_requests_per_minute_max(key.requests_per_minute_max);
-  out->set_global_access(static_cast<uint32_t>(key.rights.global));
-  for (const auto& [collection, access] : key.rights.collections) {
+  out->set_global_access(static_cast<uint32_t>(key.permissions.global));
+  for (const auto& [collection, access] : key.permissions.collections) {
     pb::ApiKey::Grant* grant = out->add_collections();
     grant->set_collection(collection);
     grant->set_access(static_cast<uint32_t>(access));
   }
-  if (!key.rights.tenant.has_value()) return;
-  const TenantBinding& tenant = *key.rights.tenant;
+  if (!key.permissions.tenant.has_value()) return;
+  const TenantBinding& tenant = *key.permissions.tenant;
   out->set_tenant_field(tenant.field);
   if (const auto* text = std::get_if<std::string>(&tenant.value)) {
     out->set_tenant_text(*text);
@@ -308,16 +308,17 @@ void ToProto(const ApiKey& key, pb::ApiKey* out) {
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in) {
   ApiKey key{in.name(), in.secret_hash(), in.created_at_ms(), in.expires_at_ms()};
   key.requests_per_minute_max = in.requests_per_minute_max();
-  VECTRON_ASSIGN_OR_RETURN(key.rights.global, AccessOf(in.global_access()));
+  VECTRON_ASSIGN_OR_RETURN(key.permissions.global, AccessOf(in.global_access()));
   for (const pb::ApiKey::Grant& grant : in.collections()) {
-    VECTRON_ASSIGN_OR_RETURN(key.rights.collections[grant.collection()], AccessOf(grant.access()));
+    VECTRON_ASSIGN_OR_RETURN(key.permissions.collections[grant.collection()],
+                             AccessOf(grant.access()));
   }
   if (in.has_tenant_text()) {
-    key.rights.tenant = TenantBinding{in.tenant_field(), in.tenant_text()};
+    key.permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_text()};
   } else if (in.has_tenant_integer()) {
-    key.rights.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
+    key.permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
   } else if (!in.tenant_field().empty()) {
-    return Malformed("tenant value");  // Ignoring the binding would widen the key's rights.
+    return Malformed("tenant value");  // Ignoring the binding would widen the key's permissions.
   }
   return key;
 }

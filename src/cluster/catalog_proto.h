@@ -10,7 +10,7 @@
 #include "model/collection.h"
 #include "vectron/internal/placement.pb.h"
 
-// Conversions between the values of placement_api.h and the messages of
+// Conversions between the types in placement_api.h and the messages of
 // vectron/internal/placement.proto. The catalog's log and checkpoints use them, and so do the calls
 // between nodes. A value that this build cannot represent is a CORRUPTION error.
 
@@ -63,8 +63,8 @@ StatusOr<ChangeSettings> FromProto(const pb::ChangeSettings& in);
 void ToProto(const ChangeAliases& change, pb::ChangeAliases* out);
 ChangeAliases FromProto(const pb::ChangeAliases& in);
 
-// FromProto checks only the access levels and that a tenant field has a value. ValidateApiKey
-// checks the rest.
+// FromProto checks only that the access levels are valid and that a tenant field has a value.
+// ValidateApiKey checks the rest.
 void ToProto(const ApiKey& key, pb::ApiKey* out);
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in);
 

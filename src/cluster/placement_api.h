@@ -48,8 +48,9 @@ struct ShardInfo {
   // ones.
   Epoch epoch;
   std::vector<ShardReplica> replicas;
-  // Makes the shard reject requests that were routed with outdated collection metadata. The shard's
-  // leader commits the fence to its log. All shards of a collection have the same fence.
+  // The minimum cluster map version that requests must have been routed with. It makes the shard
+  // reject requests based on outdated collection metadata. The shard's leader commits the fence to
+  // its log. All shards of a collection have the same fence.
   Fence fence = {};
 
   bool operator==(const ShardInfo&) const = default;
@@ -77,8 +78,8 @@ struct CollectionInfo {
   PayloadSchema payload_schema;
   CollectionAttributes attributes;
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
-  // The scope of a metadata change that is being prepared, or kNone. In a cached map, the change
-  // may have been committed since.
+  // What a pending metadata change will invalidate, or kNone if no change is pending. If this value
+  // comes from a cached cluster map, the change may already have been committed.
   FenceScope pending_change_scope = FenceScope::kNone;
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
@@ -197,8 +198,9 @@ struct HeartbeatResponse {
 };
 
 // The version of a data directory. The node advances it at every start and periodically, and
-// persists it before reporting it. The placement driver keeps the newest reported generation, so it
-// can distinguish a directory restored from an older copy from one that recovered from a crash.
+// persists it before reporting it. The placement driver keeps the newest reported generation. A
+// crash never rolls the generation back, so an older generation shows that the directory was
+// restored from an old copy.
 struct StoreGeneration {
   uint64_t number = 0;  // 0 if never advanced.
   // A random nonce that distinguishes this directory from a copy that reached the same `number`.
@@ -255,7 +257,7 @@ struct ClusterStatus {
     uint64_t point_count = 0;
   };
   struct Group {
-    std::string collection;  // Empty for the placement group.
+    std::string collection;  // Empty for the placement driver's Raft group.
     GroupId group;
     Epoch epoch;
     uint32_t replica_count = 0;    // Desired number of replicas.
@@ -266,7 +268,8 @@ struct ClusterStatus {
     std::string blocked_reason;
     HashRange range;  // Set for shards only.
   };
-  std::vector<Group> groups;  // The placement group first, then shards by collection and range.
+  // The placement driver's Raft group first, then the shards sorted by collection and hash range.
+  std::vector<Group> groups;
   // Why the placement driver is unavailable. If set, the other fields hold only the local view of
   // the responding node. Empty if the placement driver produced this status.
   std::string placement_error = {};
@@ -290,10 +293,12 @@ struct CollectionSettings {
   bool operator==(const CollectionSettings&) const = default;
 };
 
-// Updates a collection's settings, which includes adding and removing vectors. Returns
-// INVALID_ARGUMENT for a change of the shard count or of a vector's space (IsSameVectorSpace),
-// STALE_EPOCH if the current settings no longer equal `from`, and UNSUPPORTED for a change of
-// vectors or their indexes before feature::kVectorChanges.
+// Updates a collection's settings, which includes adding and removing vector fields. Errors:
+// - INVALID_ARGUMENT for a change of the shard count, or of a vector field's fixed properties such
+//   as its dimension or metric (see IsSameVectorSpace).
+// - STALE_EPOCH if the current settings no longer equal `from`.
+// - UNSUPPORTED for a change of vector fields or their indexes if the cluster version does not
+//   enable feature::kVectorChanges.
 struct ChangeSettings {
   CollectionSettings from;
   CollectionSettings to;
@@ -362,35 +367,35 @@ struct RemovePlacementMember {
   NodeId node;
 };
 // Drops a collection even if a shard cannot commit the fence. Partitioned replicas keep serving the
-// gateways on their side of the partition until they reconnect to placement. Errors:
+// gateways on their side of the partition until they reconnect to the placement driver. Errors:
 // COLLECTION_NOT_FOUND.
 struct ForceDropCollection {
   std::string name;
 };
-// Like ChangeAliases, even if a shard cannot commit the fence. Partitioned replicas keep serving
-// the old alias to the gateways on their side of the partition until they reconnect to placement.
-// Errors: UNSUPPORTED before feature::kForcedAliasChanges.
+// Like ChangeAliases, but succeeds even if a shard cannot commit the fence. Partitioned replicas
+// keep serving the old alias to the gateways on their side of the partition until they reconnect to
+// the placement driver. Errors: UNSUPPORTED until feature::kForcedAliasChanges is enabled.
 struct ForceChangeAliases {
   std::vector<AliasChange> changes;
 };
 // Stores a named API key. Storing the same key again has no effect. Errors: INVALID_ARGUMENT if the
-// name is taken, LIMIT_EXCEEDED, or UNSUPPORTED before feature::kApiKeys.
+// name is taken, LIMIT_EXCEEDED, or UNSUPPORTED until feature::kApiKeys is enabled.
 struct CreateApiKey {
   ApiKey key;
 
   bool operator==(const CreateApiKey&) const = default;
 };
 // Deletes a named API key. Errors: INVALID_ARGUMENT if it does not exist, so that a misspelled name
-// is not mistaken for a successful revocation, or UNSUPPORTED before feature::kApiKeys.
+// is not mistaken for a successful revocation, or UNSUPPORTED until feature::kApiKeys is enabled.
 struct RevokeApiKey {
   std::string name;
 
   bool operator==(const RevokeApiKey&) const = default;
 };
-// Completes a restore: atomically gives a staging collection (IsStagingName) its name, its
-// attributes and those of `aliases` whose names are not taken. Idempotent. Errors:
-// COLLECTION_NOT_FOUND, COLLECTION_EXISTS, INVALID_ARGUMENT, and UNSUPPORTED before
-// feature::kBackups.
+// Completes a restore. A backup is restored into a temporary staging collection (IsStagingName).
+// This change atomically renames that collection, sets its attributes, and adds each alias in
+// `aliases` that is not already in use. Idempotent. Errors: COLLECTION_NOT_FOUND,
+// COLLECTION_EXISTS, INVALID_ARGUMENT, and UNSUPPORTED until feature::kBackups is enabled.
 struct PublishCollection {
   std::string staging_name;
   CollectionId id;  // The id of the staging collection.

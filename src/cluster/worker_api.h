@@ -33,8 +33,8 @@ struct ReadOptions {
   // If true, an in-process worker must not run the read on the calling thread, because that thread
   // has other requests to serve.
   bool must_offload = false;
-  // The work units and memory that the request may still use. The worker's own limits apply as
-  // well.
+  // The work units (a measure of CPU cost, see base/budget.h) and memory that the request may still
+  // use. The worker's own limits apply as well.
   std::optional<uint64_t> work_max = {};
   std::optional<uint64_t> memory_bytes_max = {};
 };
@@ -72,8 +72,8 @@ struct SearchRequest {
   ReadOptions read;
   SharedQueries queries;
   Select select;
-  // The ef_search of each named vector, as resolved by the gateway, since the worker's map may lag.
-  // If empty, the worker uses its own values.
+  // The ef_search of each vector field. The gateway sends these values because the worker's copy of
+  // the cluster map may be stale. If empty, the worker uses its own values.
   std::vector<uint32_t> ef_search = {};
 };
 
@@ -110,7 +110,7 @@ struct ScrollRequest {
   ReadOptions read;
   ScrollQuery query;
   Select select;
-  // A page in id order ends once the MemoryBytes of its records reach this limit.
+  // When scrolling in id order, the page ends once its records use this much memory (MemoryBytes).
   std::optional<uint64_t> page_memory_bytes_max = {};
 };
 
@@ -162,7 +162,7 @@ struct MarkResult {
 struct VerifyRequest {
   ShardRoute route;
   ReadOptions read;  // `consistency` is ignored.
-  LogIndex mark;
+  LogIndex mark;     // Log index of the marker entry (MarkResult::index).
 };
 
 // An order-independent hash of the ids, versions, vectors and payloads of all points.
@@ -177,7 +177,7 @@ struct ContentHash {
 struct CompactRequest {
   ShardRoute route;
   ReadOptions read;  // Only the deadline and the cancellation flag apply.
-  LogIndex mark;
+  LogIndex mark;     // Log index of the marker entry (MarkResult::index).
 };
 
 struct CompactResult {
@@ -197,7 +197,8 @@ struct TransferRequest {
     kBeginImport = 3,  // Starts an import into an empty directory.
     kWrite = 4,        // Writes `data` to the file `path` at `offset`.
     // Replaces the shard with the written snapshot, and ends the transfer. The shard must belong to
-    // a staging collection and must never have had another replica.
+    // a staging collection (one that is still being restored) and must never have had another
+    // replica.
     kImport = 5,
     kEnd = 6,
   };

@@ -56,9 +56,9 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
   if (tasks.empty()) return;
   const bool is_restore = !tasks.front().snapshot_dir.empty();
   const Status status = is_restore ? Restore(replica, tasks.front()) : ApplyTasks(replica, tasks);
-  if (!is_restore &&
-      ReasonOf(status) ==
-          Reason::kDeadlineExceeded) {  // The state machine yielded the thread. Requeue the tasks.
+  if (!is_restore && ReasonOf(status) == Reason::kDeadlineExceeded) {
+    // The state machine returned early so that other replicas can use the thread. Requeue the
+    // tasks.
     replica->PutBack(std::move(tasks));
     return Resume(replica);
   }
@@ -139,7 +139,7 @@ Status Applier::ApplyBlocks(const std::shared_ptr<Replica>& replica,
     if (entries[i].term != proposal.term) {
       proposal.waiter->Complete(EntryOverwrittenError());
     } else if (results[i].ok()) {
-      proposal.waiter->Complete(Applied{proposal.index, std::move(*results[i])});
+      proposal.waiter->Complete(ProposalResult{proposal.index, std::move(*results[i])});
     } else {
       proposal.waiter->Complete(results[i].status());
     }

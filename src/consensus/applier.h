@@ -19,7 +19,8 @@ struct AppliedChange {
   std::string data;
 };
 
-// Apply progress of one replica, reported to its step worker.
+// One replica's progress in applying entries. Reported to the step worker, which is the thread that
+// drives the replica's Raft group.
 struct ApplyReport {
   std::shared_ptr<Replica> replica;
   // Index of the last entry applied to the state machine.

@@ -6,7 +6,7 @@ namespace vectron::consensus {
 namespace {
 
 // A follower is behind if applying a committed entry takes more than this many heartbeat intervals.
-constexpr int kBehindHeartbeats = 2;
+constexpr int kApplyTimeoutHeartbeats = 2;
 
 }  // namespace
 
@@ -20,7 +20,7 @@ void ApplyLagTracker::Update(const RawNode::Status& status, LogIndex last_read_i
     target_set_at_ = now;
     is_overdue_ = false;
   }
-  is_overdue_ |= now - target_set_at_ > kBehindHeartbeats * heartbeat_interval_;
+  is_overdue_ |= now - target_set_at_ > kApplyTimeoutHeartbeats * heartbeat_interval_;
 }
 
 }  // namespace vectron::consensus

@@ -12,9 +12,9 @@ namespace vectron::consensus {
 // to apply the log up to it.
 //
 // Invariants:
-// - The target is replaced only after it has been applied, so an overdue replica stays behind until
-//   it reaches the target.
-// - A replica is behind from startup until it has applied the commit index in its log.
+// - The target is replaced only after it has been applied. Once a replica has taken too long,
+//   IsBehind therefore stays true until the replica reaches the target.
+// - After startup, IsBehind is true until the replica has applied the commit index in its log.
 //
 // Not thread-safe. `replica` must outlive it.
 class ApplyLagTracker {

@@ -29,8 +29,8 @@ class ElectionLogger {
 
  private:
   TimePoint period_end_;
-  size_t change_count_ =
-      0;  // Elections won in the current period. The first one starts the period.
+  // Elections won in the current period. The first election starts the period.
+  size_t change_count_ = 0;
 };
 
 }  // namespace vectron::consensus

@@ -26,8 +26,8 @@ uint64_t Hash(GroupId group, ReplicaId replica) {
 }  // namespace
 
 Duration ElectionTimer::FailoverDelay(NodeId lost, bool is_behind) const {
-  // A replica that is behind campaigns last, because as leader it could not respond until it had
-  // caught up.
+  // A lagging replica campaigns last. If it became the leader, it could not serve requests until it
+  // had applied all committed entries.
   uint64_t rank = is_behind ? node_->membership().voters.size() : 0;
   for (const ReplicaId other : node_->membership().voters) {
     if (other == self_ || peers_->NodeOf(other) == lost) continue;

@@ -12,8 +12,9 @@
 
 namespace vectron::consensus {
 
-// Adjusts the timing of the Raft core's elections. Campaigns early when there is known to be no
-// leader, and slows the core's timeouts while a link to or from the leader is congested.
+// Adjusts the election timing of the Raft core (raft-rs). Campaigns before the election timeout if
+// the group is known to have no leader. Extends the core's timeouts while a network link to or from
+// the leader is congested.
 //
 // Invariants:
 // - Early campaigns stop once there is a leader, or `election_max` after they were scheduled.

@@ -26,7 +26,7 @@ class Executor {
 };
 
 // Creates an executor with `thread_count` threads. With zero threads, tasks run only in RunOne. The
-// queue has no limit of its own, because callers submit only a few tasks per group or round.
+// queue is unbounded, because callers keep only a few tasks queued for each Raft group.
 std::unique_ptr<Executor> MakeExecutor(const std::string& name, int thread_count,
                                        ThreadPriority priority);
 

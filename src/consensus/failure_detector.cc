@@ -9,8 +9,8 @@
 namespace vectron::consensus {
 namespace {
 
-// A message that arrives after this many ticks of silence is late and indicates congestion. A
-// silent peer is already pinged on the second tick.
+// A gap of this many ticks between two messages from a peer indicates congestion. An idle peer
+// causes no such gap, because it is pinged after two ticks without a message.
 constexpr int kLateTicks = 4;
 
 }  // namespace

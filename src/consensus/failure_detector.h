@@ -14,18 +14,18 @@
 
 namespace vectron::consensus {
 
-// Node-level failure detector shared by all groups. A hibernated group exchanges no heartbeats, so
-// it cannot detect a failed leader by itself. Peers that have sent nothing recently are pinged.
-// After too many ticks without a message, a peer is unreachable until its next message arrives.
-// Also tracks the memory and disk pressure that peers report.
+// Node-level failure detector shared by all Raft groups. An idle group hibernates and exchanges no
+// heartbeats, so it cannot detect a failed leader by itself. The detector pings peers that have
+// sent nothing recently. After too many ticks without a message, a peer is unreachable until its
+// next message arrives. The detector also tracks the memory and disk pressure that peers report.
 //
 // A link is congested for a few seconds after it carried part of a large message, or after a
 // message arrived late. Queueing and TCP retransmissions can stall such a link for longer than an
 // election timeout, so all timeouts that concern the peer are kCongestionFactor times longer. The
 // host that detects or expects congestion notifies its peer.
 //
-// Thread-safe. Time is counted in ticks, so a process that was paused handles its backlog of
-// messages before it suspects any peer.
+// Thread-safe. Timeouts are counted in ticks, not in elapsed time. A process that was paused
+// therefore handles its backlog of messages before it marks any peer unreachable.
 class FailureDetector {
  public:
   // Probe messages exchanged between hosts.
@@ -121,14 +121,14 @@ class FailureDetector {
     int growth_ticks = 0;  // Ticks until `growth_bytes_left` expires.
   };
 
-  // How long a link counts as congested. Longer than the extended timeout.
+  // How long a link counts as congested: twice the failure timeout that applies to such a link.
   int CongestedTicks() const { return 2 * kCongestionFactor * options_.missed_ticks_max; }
 
   const Options options_;
   mutable Mutex mutex_;
   std::map<NodeId, Peer> peers_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_tick_ ABSL_GUARDED_BY(mutex_);
-  NodeId stalled_self_ ABSL_GUARDED_BY(mutex_);
+  NodeId stalled_self_ ABSL_GUARDED_BY(mutex_);  // See SetLocalDiskStalled.
 };
 
 }  // namespace vectron::consensus

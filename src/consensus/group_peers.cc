@@ -29,11 +29,12 @@ Status GroupPeers::NotLeaderError(const RawNode::Status& status) const {
   return NotLeader(group_, node == NodeId() ? std::nullopt : std::optional(node));
 }
 
-// Entries committed without a follower were never checked against its memory limit, so replication
-// to a lagging follower under memory pressure is paused. An up-to-date follower still receives
-// entries. Under memory pressure these are only deletes, which free its memory and may need its
-// acknowledgment to commit. A follower whose pressure is not critical may still catch up if it lags
-// by at most kSmallGapBytes.
+// Replication to a lagging follower is paused while the follower is under memory pressure. The
+// entries that it missed were never checked against its memory limit, so they may not fit. There
+// are two exceptions:
+// - An up-to-date follower still receives entries. The leader then accepts only deletes, which free
+//   the follower's memory and may need its acknowledgment to commit.
+// - A follower whose pressure is not critical may catch up if it lags by at most kSmallGapBytes.
 bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
   constexpr uint64_t kSmallGapBytes = 16 << 20;
   const MemoryPressure pressure = detector_->PressureOf(NodeOf(follower));
@@ -52,8 +53,8 @@ bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
 // New voters must have caught up, because a lagging voter would block all writes as soon as another
 // voter fails.
 bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
-  // The caller may not know yet which nodes are down. If the new quorum needed one of them, the
-  // group could not commit anything, including a change that reverts this one.
+  // The caller may not know yet which nodes are down. If the new voters had no quorum without such
+  // a node, the group could not commit anything, not even a change back to the old membership.
   const auto reachable = std::count_if(voters.begin(), voters.end(),
                                        [&](ReplicaId voter) { return !IsUnreachable(voter); });
   if (2 * reachable <= std::ssize(voters)) return false;
@@ -94,14 +95,14 @@ std::string GroupPeers::Encode(char kind, std::string_view payload) const {
   return bytes;
 }
 
-void GroupPeers::SendTo(ReplicaId to, char kind, std::string_view payload, Round* round,
+void GroupPeers::SendTo(ReplicaId to, char kind, std::string_view payload, RoundContext* round,
                         bool is_urgent) const {
   const NodeId node = NodeOf(to);
   if (node == NodeId()) return;
   round->messages[node].push_back({group_, Encode(kind, payload), is_urgent});
 }
 
-void GroupPeers::SendToAll(char kind, std::string_view payload, Round* round) const {
+void GroupPeers::SendToAll(char kind, std::string_view payload, RoundContext* round) const {
   for (const Member& member : node_->membership().Members()) {
     if (member.replica != self_) SendTo(member.replica, kind, payload, round);
   }

@@ -10,7 +10,7 @@
 #include "consensus/failure_detector.h"
 #include "consensus/log/log_store.h"
 #include "consensus/raw_node.h"
-#include "consensus/round.h"
+#include "consensus/round_context.h"
 
 namespace vectron::consensus {
 
@@ -27,7 +27,8 @@ inline constexpr char kStoppingMessage = 5;
 // reachable and caught up, and how to send messages to them.
 //
 // Invariant: the membership determines a member's node. The node that a message came from is used
-// only for replicas outside the membership, such as the leader of a replica that is joining.
+// only for replicas outside the locally known membership. For example, a joining replica does not
+// know the membership yet, but must respond to the leader.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class GroupPeers {
@@ -53,10 +54,11 @@ class GroupPeers {
 
   // Prefixes `payload` with the message type and this replica's ID.
   std::string Encode(char kind, std::string_view payload) const;
-  // Adds a message to `round`. Drops it if the receiver's node is unknown.
-  void SendTo(ReplicaId to, char kind, std::string_view payload, Round* round,
+  // Queues a message in `round`, the output of the step worker's current event loop iteration.
+  // Drops the message if the receiver's node is unknown.
+  void SendTo(ReplicaId to, char kind, std::string_view payload, RoundContext* round,
               bool is_urgent = false) const;
-  void SendToAll(char kind, std::string_view payload, Round* round) const;
+  void SendToAll(char kind, std::string_view payload, RoundContext* round) const;
 
  private:
   const GroupId group_;

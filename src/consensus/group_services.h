@@ -13,7 +13,7 @@
 #include "consensus/host.h"
 #include "consensus/log/log_store.h"
 #include "consensus/replica.h"
-#include "consensus/round.h"
+#include "consensus/round_context.h"
 #include "consensus/snapshot_directories.h"
 #include "consensus/transport.h"
 
@@ -32,11 +32,13 @@ struct GroupServices {
   Executor* snapshots = nullptr;  // Saves snapshots, which can take a long time.
   SnapshotDirectories* snapshot_dirs = nullptr;
   const FailureDetector* failure_detector = nullptr;
-  // Runs `action` on the group's step worker, unless the group has stopped.
-  std::function<void(std::shared_ptr<Replica>, std::function<void(Group&, Round&)> action)> post;
+  // Runs `action` on the step worker (the thread that drives the group), unless the group has
+  // stopped.
+  std::function<void(std::shared_ptr<Replica>, std::function<void(Group&, RoundContext&)> action)>
+      post;
   std::function<bool()> disk_full;
 
-  // Returns one group's equal share of a node-wide budget.
+  // Returns one group's equal share of `total`, a node-wide limit in bytes.
   uint64_t ShareOf(uint64_t total) const { return total / std::max<size_t>(log->GroupCount(), 1); }
 };
 

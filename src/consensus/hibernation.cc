@@ -47,7 +47,7 @@ bool Hibernation::CountLeaderlessTick() {
   return true;
 }
 
-bool Hibernation::IsLeaderOverdue() const {
+bool Hibernation::HasBeenLeaderlessTooLong() const {
   return leaderless_ticks_ * options_->tick > options_->election_max;
 }
 

@@ -6,8 +6,9 @@
 
 namespace vectron::consensus {
 
-// Tracks whether a replica is hibernated. Counts ticks to decide when an idle group may hibernate,
-// and when a replica without a leader must wake its peers. The caller sends the messages.
+// Tracks whether a replica is hibernated. As in TiKV, an idle Raft group hibernates: it stops
+// ticking and sending heartbeats. This class counts ticks to decide when a group may hibernate, and
+// when a replica without a leader must wake its peers. The caller sends the messages.
 //
 // Invariants:
 // - is_removal_reported() is true only while the replica is hibernated. Waking clears it.
@@ -19,7 +20,8 @@ class Hibernation {
   explicit Hibernation(const HostOptions* options) : options_(options) {}
 
   bool hibernated() const { return hibernated_; }
-  // A peer reported that this replica was removed. The local log does not show it.
+  // True if a peer reported that this replica was removed from the group, although the local log
+  // does not contain that membership change.
   bool is_removal_reported() const { return is_removal_reported_; }
 
   void Hibernate() { hibernated_ = true; }
@@ -35,7 +37,7 @@ class Hibernation {
   bool CountLeaderlessTick();
   void OnLeaderKnown() { leaderless_ticks_ = 0; }
   // Returns true if there has been no leader for longer than the maximum election timeout.
-  bool IsLeaderOverdue() const;
+  bool HasBeenLeaderlessTooLong() const;
 
  private:
   const HostOptions* const options_;

@@ -41,14 +41,14 @@ struct GroupOptions {
   // Ignored if the log already contains the group. If empty, the replica joins an existing group
   // and waits for the leader to contact it.
   std::vector<Member> initial_members;
-  // For unsafe recovery after a permanent loss of quorum: the local replica whose log `self` takes
-  // over. `self` becomes the only member. Ignored once recovery is done. 0 means no recovery.
+  // Used for unsafe recovery after a permanent loss of quorum. `self` takes over the log of this
+  // local replica and becomes the only member. Ignored once recovery is done. 0 means no recovery.
   ReplicaId successor_of = {};
   // Apply threads are shared fairly between tenants, so one tenant's groups cannot starve
   // another's.
   Tenant tenant = kSystemTenant;
-  // For a state machine that was loaded from a backup: its applied index. The new log then begins
-  // after it, as if a snapshot had been installed. Used only with `initial_members`.
+  // The applied index of a state machine that was loaded from a backup. The new log begins after
+  // this index, as if a snapshot had been installed. Used only with `initial_members`.
   LogIndex start_index = {};
 };
 
@@ -68,7 +68,7 @@ struct Proposal {
   uint64_t expansion_bytes = 0;
 };
 
-struct Applied {
+struct ProposalResult {
   LogIndex index;
   std::string result;  // Result of StateMachine::Apply.
 };
@@ -113,8 +113,8 @@ struct UnreachablePeer {
 
 struct HostOptions {
   NodeId self;
-  std::string dir;  // Log directory.
-  int step_thread_count = 1;
+  std::string dir;            // Log directory.
+  int step_thread_count = 1;  // Number of step workers, the threads that drive the Raft groups.
   int apply_thread_count = 1;
   std::chrono::milliseconds tick{10};
   std::chrono::milliseconds heartbeat{50};
@@ -192,7 +192,7 @@ class Host {
   // - Possibly applied: OUTCOME_UNKNOWN, which is also returned at `deadline`.
   // - Any error returned by the state machine.
   virtual void Propose(GroupId group, Proposal proposal, Deadline deadline,
-                       Callback<Applied> done) = 0;
+                       Callback<ProposalResult> done) = 0;
 
   // Obtains a read index for a linearizable read (Raft thesis section 6.4). Works on any replica.
   // Calls `done` with the index once every entry committed before the call is applied locally.
@@ -215,7 +215,8 @@ class Host {
   // Rewrites the log files without the truncated and discarded entries of all groups. Blocks the
   // caller but not writes. Errors: DISK_FULL, SHUTTING_DOWN, or CANCELLED once `cancelled` is set.
   virtual Status PurgeLog(const std::atomic<bool>& cancelled) = 0;
-  // Whether the log files may hold entries of a destroyed group, or ones that a snapshot replaced.
+  // Returns true if the log files may still hold entries of a destroyed group, or entries that a
+  // snapshot replaced.
   virtual bool HasDiscardedEntries() const = 0;
 
   // Returns NOT_FOUND if the group is not running on this node.

@@ -63,16 +63,17 @@ class HostTest : public ::testing::Test {
     OpenAndStart();
   }
 
-  std::future<StatusOr<Applied>> ProposeAsync(std::string command, WriteSession session = {},
-                                              Deadline deadline = kNoDeadline) {
-    auto promise = std::make_shared<std::promise<StatusOr<Applied>>>();
+  std::future<StatusOr<ProposalResult>> ProposeAsync(std::string command, WriteSession session = {},
+                                                     Deadline deadline = kNoDeadline) {
+    auto promise = std::make_shared<std::promise<StatusOr<ProposalResult>>>();
     auto future = promise->get_future();
-    host_->Propose(kGroup, {session, std::move(command)}, deadline,
-                   [promise](StatusOr<Applied> result) { promise->set_value(std::move(result)); });
+    host_->Propose(
+        kGroup, {session, std::move(command)}, deadline,
+        [promise](StatusOr<ProposalResult> result) { promise->set_value(std::move(result)); });
     return future;
   }
 
-  StatusOr<Applied> Propose(std::string command, WriteSession session = {}) {
+  StatusOr<ProposalResult> Propose(std::string command, WriteSession session = {}) {
     return ProposeAsync(std::move(command), session).get();
   }
 
@@ -157,7 +158,7 @@ TEST_F(HostTest, RetryIsAppliedOnce) {
 
 TEST_F(HostTest, ConcurrentProposalsAreBatched) {
   OpenAndStart();
-  std::vector<std::future<StatusOr<Applied>>> responses;
+  std::vector<std::future<StatusOr<ProposalResult>>> responses;
   for (int i = 0; i < 5000; ++i) responses.push_back(ProposeAsync(std::to_string(i)));
   for (auto& response : responses) ASSERT_TRUE(response.get().ok());
   EXPECT_EQ(machine_->command_count(), 5000u);
@@ -186,7 +187,7 @@ TEST_F(HostTest, OversizedCommandIsRejected) {
 TEST_F(HostTest, ProposalsOverInflightLimitAreRejected) {
   options_.inflight_bytes_max = 100'000;
   OpenAndStart();
-  std::vector<std::future<StatusOr<Applied>>> responses;
+  std::vector<std::future<StatusOr<ProposalResult>>> responses;
   for (int i = 0; i < 200; ++i) responses.push_back(ProposeAsync(std::string(10'000, 'x')));
   int done = 0;
   int rejected = 0;
@@ -315,8 +316,8 @@ TEST_F(HostTest, NoWriteFollowsGroupDestroyRecord) {
     auto machine = std::make_shared<TestMachine>(dir_.Join("machine" + std::to_string(id)));
     ASSERT_TRUE(host_->StartGroup(options, std::move(machine)).ok());
   };
-  // Keep other groups busy. Step worker rounds then take longer, which makes it more likely that a
-  // group is destroyed while its last writes are still pending.
+  // Keep other groups busy. Each iteration of the Raft thread's event loop then takes longer, which
+  // makes it more likely that a group is destroyed while its last writes are still pending.
   std::atomic<bool> stop{false};
   for (uint64_t id = 1; id <= kBusyCount; ++id) start(id);
   std::thread load([&] {
@@ -326,16 +327,16 @@ TEST_F(HostTest, NoWriteFollowsGroupDestroyRecord) {
         auto completed = std::make_shared<std::promise<void>>();
         responses.push_back(completed->get_future());
         host_->Propose(GroupId(id), {{}, "load"}, kNoDeadline,
-                       [completed](const StatusOr<Applied>&) { completed->set_value(); });
+                       [completed](const StatusOr<ProposalResult>&) { completed->set_value(); });
       }
       for (auto& response : responses) response.wait();
     }
   });
   for (uint64_t id = kBusyCount + 1; id <= kBusyCount + kDestroyedCount; ++id) {
     start(id);
-    std::promise<StatusOr<Applied>> applied;
+    std::promise<StatusOr<ProposalResult>> applied;
     host_->Propose(GroupId(id), {{}, "a"}, kNoDeadline,
-                   [&](StatusOr<Applied> result) { applied.set_value(std::move(result)); });
+                   [&](StatusOr<ProposalResult> result) { applied.set_value(std::move(result)); });
     EXPECT_TRUE(applied.get_future().get().ok());
     EXPECT_TRUE(host_->DestroyGroup(GroupId(id)).ok());
   }
@@ -374,9 +375,9 @@ TEST_F(HostTest, FailedStateMachineStopsItsGroupOnly) {
   EXPECT_FALSE(host_->GetStatus(kGroup)->health.ok());
   const auto failed = machine_;
   StartGroup(GroupId(8));
-  std::promise<StatusOr<Applied>> promise;
+  std::promise<StatusOr<ProposalResult>> promise;
   host_->Propose(GroupId(8), {{}, "x"}, kNoDeadline,
-                 [&](StatusOr<Applied> r) { promise.set_value(std::move(r)); });
+                 [&](StatusOr<ProposalResult> r) { promise.set_value(std::move(r)); });
   EXPECT_TRUE(promise.get_future().get().ok());
 }
 
@@ -399,7 +400,7 @@ TEST_F(HostTest, WaitAppliedCompletesAtIndexOrDeadline) {
 
 TEST_F(HostTest, StopCompletesAllPendingRequests) {
   OpenAndStart();
-  std::vector<std::future<StatusOr<Applied>>> responses;
+  std::vector<std::future<StatusOr<ProposalResult>>> responses;
   for (int i = 0; i < 1000; ++i) responses.push_back(ProposeAsync(std::string(1000, 'x')));
   auto promise = std::make_shared<std::promise<StatusOr<LogIndex>>>();
   host_->WaitApplied(kGroup, LogIndex(1'000'000), kNoDeadline,

@@ -22,7 +22,7 @@ bool LogTruncator::ExceedsRetentionLimit() const {
   return services_->log->GroupBytes(replica_->group()) > kLaggingLogFactor * LogBytesLimit();
 }
 
-// Returns this group's log size limit. All groups on the node share one budget.
+// Returns this group's log size limit. All groups on the node share `log_bytes_total` equally.
 uint64_t LogTruncator::LogBytesLimit() const {
   const HostOptions& options = *services_->options;
   return std::min(options.log_bytes_flush,

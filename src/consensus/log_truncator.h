@@ -15,13 +15,13 @@
 
 namespace vectron::consensus {
 
-// Keeps a group's log within its share of the node's budget. Decides how far the log can be
-// truncated, and requests a state machine flush when that would allow further truncation. The
+// Keeps a group's log within its share of the node's total log size limit. Decides how far the log
+// can be truncated, and requests a state machine flush when that would allow more truncation. The
 // caller performs the truncation.
 //
 // Invariants:
-// - The truncation point never exceeds the state machine's durable index or the core's applied
-//   index.
+// - The truncation point never exceeds the state machine's durable index or the Raft core's
+//   applied index.
 // - Unless the disk is full, it never exceeds the index of an outgoing snapshot.
 // - The index set by Release never decreases.
 //

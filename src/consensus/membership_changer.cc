@@ -58,7 +58,7 @@ Status MembershipChanger::ProposeIfReady() {
     change_->waiter->Complete(replica_->applied());
     change_.reset();
   } else {
-    return proposed;  // Another change is in progress. Retried in a later round.
+    return proposed;  // Another change is in progress. The next call retries.
   }
   return OkStatus();
 }

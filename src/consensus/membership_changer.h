@@ -21,8 +21,8 @@ namespace vectron::consensus {
 // Invariants:
 // - There is at most one request, and it is appended to the log at most once.
 // - A request is validated against the current membership immediately before it is proposed.
-// - Once it is in the log, a request fails with OUTCOME_UNKNOWN unless the entry applied at its
-//   index shows that it had no effect.
+// - If a request fails after it was appended to the log, the error is OUTCOME_UNKNOWN, unless the
+//   entry applied at its index proves that the request had no effect.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class MembershipChanger {
@@ -38,8 +38,8 @@ class MembershipChanger {
   Status CheckCanBegin(const Membership& target, LogIndex based_on) const;
   // Requires that CheckCanBegin succeeded.
   void Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter, TimePoint now);
-  // Proposes the pending membership change if it is ready. Call it each time the step worker
-  // processes the group. If the Raft core (raft-rs) rejects the proposal, returns its error, and
+  // Proposes the pending membership change if it is ready. Call it each time the Raft group is
+  // processed. If the Raft core (raft-rs) rejects the proposal, returns its error, and
   // the request stays pending.
   Status ProposeIfReady();
 

@@ -109,7 +109,7 @@ TEST(MembershipPlanTest, ConvergesFromAnyMembership) {
         leader = transferee->value();
         continue;
       }
-      // The voter count never drops below both the previous and the desired count.
+      // The voter count is at least the smaller of the previous count and the desired count.
       ASSERT_GE(next_voters.size(), std::min(voters.size(), desired.size()));
       members = *next;
       voters = next_voters;

@@ -10,9 +10,9 @@
 namespace vectron::consensus {
 namespace {
 
-// Idle time after which an offered snapshot is deleted. The snapshot pins the log after its index,
-// so the shorter time applies when the log is large. A follower that needs a snapshot requests it
-// again on every heartbeat.
+// Idle time after which the offered snapshot (the one that the Raft core may send) is deleted. The
+// snapshot prevents truncation of the log after its index, so the shorter timeout applies when the
+// log is large. If a follower still needs a snapshot, the next heartbeat triggers a new request.
 constexpr std::chrono::seconds kSnapshotIdleTimeout{10};
 constexpr std::chrono::seconds kSnapshotIdleTimeoutWithLargeLog{1};
 

@@ -12,12 +12,12 @@ namespace vectron::consensus {
 namespace {
 
 // Limits on one batch of proposals appended to the log.
-constexpr size_t kProposalBytesPerRound = 32 << 20;
-constexpr size_t kProposalsPerRound = 1024;
+constexpr size_t kBatchBytesMax = 32 << 20;
+constexpr size_t kBatchProposalsMax = 1024;
 
 }  // namespace
 
-void ProposalQueue::Add(Proposal proposal, WaiterPtr<Applied> waiter, TimePoint now) {
+void ProposalQueue::Add(Proposal proposal, WaiterPtr<ProposalResult> waiter, TimePoint now) {
   queued_.push_back(
       {EncodeSession(proposal.session), std::move(proposal.command), std::move(waiter), now});
 }
@@ -26,12 +26,12 @@ void ProposalQueue::DropCompleted() {
   while (!queued_.empty() && queued_.front().waiter->completed()) queued_.pop_front();
 }
 
-std::vector<ProposalQueue::Queued> ProposalQueue::TakeBatch() {
-  std::vector<Queued> batch;
+std::vector<ProposalQueue::QueuedProposal> ProposalQueue::TakeBatch() {
+  std::vector<QueuedProposal> batch;
   size_t bytes = 0;
-  while (!queued_.empty() && batch.size() < kProposalsPerRound) {
-    Queued& next = queued_.front();
-    if (!batch.empty() && bytes + next.command.size() > kProposalBytesPerRound) break;
+  while (!queued_.empty() && batch.size() < kBatchProposalsMax) {
+    QueuedProposal& next = queued_.front();
+    if (!batch.empty() && bytes + next.command.size() > kBatchBytesMax) break;
     bytes += next.command.size();
     if (!next.waiter->completed()) batch.push_back(std::move(next));
     queued_.pop_front();
@@ -39,12 +39,13 @@ std::vector<ProposalQueue::Queued> ProposalQueue::TakeBatch() {
   return batch;
 }
 
-void ProposalQueue::OnAppended(std::vector<Queued> batch, LogIndex last, Term term) {
+void ProposalQueue::OnAppended(std::vector<QueuedProposal> batch, LogIndex last, Term term) {
   LogIndex index(last.value() - batch.size());
-  for (Queued& proposal : batch) {
+  for (QueuedProposal& proposal : batch) {
     index = Next(index);
-    // Proposals from an earlier term as leader may have higher indexes if their entries were
-    // overwritten. Their outcome is determined when those indexes are applied.
+    // Insert in index order. `appended_` may hold proposals with higher indexes from an earlier
+    // term in which this replica was the leader, if another leader overwrote their entries. Their
+    // outcome is determined when those indexes are applied.
     const auto pos =
         std::upper_bound(appended_.begin(), appended_.end(), index,
                          [](LogIndex i, const AppendedProposal& other) { return i < other.index; });
@@ -52,7 +53,7 @@ void ProposalQueue::OnAppended(std::vector<Queued> batch, LogIndex last, Term te
   }
 }
 
-void ProposalQueue::Requeue(std::vector<Queued> batch) {
+void ProposalQueue::Requeue(std::vector<QueuedProposal> batch) {
   for (; !batch.empty(); batch.pop_back()) queued_.push_front(std::move(batch.back()));
 }
 
@@ -79,7 +80,7 @@ void ProposalQueue::OnSnapshotRestored(LogIndex index) {
 }
 
 void ProposalQueue::RejectQueued(const Status& error) {
-  for (Queued& proposal : queued_) proposal.waiter->Complete(error);
+  for (QueuedProposal& proposal : queued_) proposal.waiter->Complete(error);
   queued_.clear();
 }
 
@@ -92,7 +93,7 @@ void ProposalQueue::AbandonAfter(LogIndex index, const Status& error) {
 }
 
 void ProposalQueue::Expire(TimePoint now) {
-  for (const Queued& proposal : queued_) {
+  for (const QueuedProposal& proposal : queued_) {
     const Deadline deadline = proposal.waiter->deadline();
     if (LeaderWaitExpired(*node_, election_timeout_max_, proposal.since, deadline, now)) {
       proposal.waiter->Complete(

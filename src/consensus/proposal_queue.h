@@ -26,10 +26,10 @@ namespace vectron::consensus {
 // Not thread-safe. `node` must outlive it.
 class ProposalQueue {
  public:
-  struct Queued {
+  struct QueuedProposal {
     std::string context;
     std::string command;
-    WaiterPtr<Applied> waiter;
+    WaiterPtr<ProposalResult> waiter;
     TimePoint since;
   };
 
@@ -39,15 +39,15 @@ class ProposalQueue {
   bool has_queued() const { return !queued_.empty(); }
   bool has_appended() const { return !appended_.empty(); }
 
-  void Add(Proposal proposal, WaiterPtr<Applied> waiter, TimePoint now);
+  void Add(Proposal proposal, WaiterPtr<ProposalResult> waiter, TimePoint now);
   // Drops the proposals at the front of the queue that already have a response.
   void DropCompleted();
-  // Dequeues a batch of bounded size. Pass it to OnAppended if the core accepts it, or to Requeue
-  // to try again later.
-  std::vector<Queued> TakeBatch();
+  // Dequeues a batch of bounded size. Pass it to OnAppended if the Raft core accepts it, or to
+  // Requeue to try again later.
+  std::vector<QueuedProposal> TakeBatch();
   // Records that `batch` was appended to the log in term `term`, with its last entry at `last`.
-  void OnAppended(std::vector<Queued> batch, LogIndex last, Term term);
-  void Requeue(std::vector<Queued> batch);
+  void OnAppended(std::vector<QueuedProposal> batch, LogIndex last, Term term);
+  void Requeue(std::vector<QueuedProposal> batch);
 
   // Returns the appended proposals with an index in [first, last].
   std::vector<AppendedProposal> AppendedBetween(LogIndex first, LogIndex last) const;
@@ -65,7 +65,7 @@ class ProposalQueue {
   const RawNode* const node_;
   const Duration election_timeout_max_;
 
-  std::deque<Queued> queued_;
+  std::deque<QueuedProposal> queued_;
   std::deque<AppendedProposal> appended_;
 };
 

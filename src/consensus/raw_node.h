@@ -28,8 +28,8 @@ namespace vectron::consensus {
 //
 // Errors:
 // - INVALID_ARGUMENT: the message or request was rejected and had no effect.
-// - UNAVAILABLE: Raft cannot accept it now. It had no effect.
-// - INTERNAL: the core failed and the group must be stopped.
+// - UNAVAILABLE: Raft cannot accept the message or request now. The call had no effect.
+// - INTERNAL: raft-rs panicked and the group must be stopped.
 //
 // Not thread-safe.
 class RawNode {
@@ -42,7 +42,7 @@ class RawNode {
     size_t heartbeat_ticks = 5;
     size_t election_ticks_min = 30;
     size_t election_ticks_max = 60;
-    // Limit on entry bytes per message. The first entry is exempt.
+    // Limit on entry bytes per message. A single entry that exceeds it is still sent.
     uint64_t message_bytes_max = 1 << 20;
     size_t inflight_messages_max = 64;       // Limit on unacknowledged appends per follower.
     uint64_t committed_bytes_max = 8 << 20;  // Limit on committed entry bytes per Ready.
@@ -172,7 +172,8 @@ class RawNode {
   // Reports that the entries up to `index` were truncated from the log.
   absl::Status Truncate(LogIndex index);
 
-  // Returns and clears the flag that a follower needs a snapshot and no suitable one is offered.
+  // Returns true if, since the last call, a follower needed a snapshot and OfferSnapshot had not
+  // provided a suitable one.
   bool TakeSnapshotRequest();
   // Makes a snapshot of the state at `index` available to followers that need one.
   absl::Status OfferSnapshot(LogIndex index, const Membership& membership);

@@ -16,7 +16,7 @@
 namespace vectron::consensus {
 
 // The pending linearizable reads of one replica (Raft thesis section 6.4). A read is queued, then
-// issued to the core in a batch, and then waits in the Replica until its read index is applied.
+// issued to the RawNode in a batch, and then waits in the Replica until its read index is applied.
 //
 // Invariants:
 // - A read is in only one of these three stages. A retry moves it back to the queue.
@@ -26,7 +26,7 @@ namespace vectron::consensus {
 // Not thread-safe. The constructor's arguments must outlive it.
 class ReadIndexQueue {
  public:
-  // `incarnation` is LogStore::incarnation.
+  // `incarnation` is LogStore::incarnation(), which increases each time the log is opened.
   ReadIndexQueue(RawNode* node, Replica* replica, const HostOptions* options, uint64_t incarnation)
       : node_(node), replica_(replica), options_(options), incarnation_(incarnation) {}
 
@@ -36,8 +36,8 @@ class ReadIndexQueue {
   LogIndex last_read_index() const { return last_read_index_; }
 
   void Add(WaiterPtr<LogIndex> waiter, TimePoint now);
-  // Requests one read index for all queued reads. Returns the core's error, if any, in which case
-  // the reads stay queued.
+  // Requests one read index for all queued reads. Returns the RawNode's error, if any, in which
+  // case the reads stay queued.
   Status Issue(TimePoint now);
   void OnReadState(const RawNode::ReadState& state);
   // Requeues all reads that are in flight.

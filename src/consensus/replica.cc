@@ -178,14 +178,14 @@ std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
   return batch;
 }
 
-bool Replica::Enter() {
+bool Replica::BeginStateMachineCall() {
   MutexLock lock(mutex_);
   if (closed_) return false;
   ++active_calls_;
   return true;
 }
 
-void Replica::Leave() {
+void Replica::EndStateMachineCall() {
   MutexLock lock(mutex_);
   --active_calls_;
   idle_.NotifyAll();

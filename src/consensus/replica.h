@@ -22,7 +22,7 @@ namespace vectron::consensus {
 struct AppendedProposal {
   LogIndex index;
   Term term;
-  WaiterPtr<Applied> waiter;
+  WaiterPtr<ProposalResult> waiter;
 };
 
 // A range of committed entries to apply, or a snapshot to restore.
@@ -35,8 +35,9 @@ struct ApplyTask {
   std::string snapshot_dir;  // If not empty, a snapshot to restore. `last` is its index.
 };
 
-// The part of a replica's state that is shared by the host's callers, the step worker and the apply
-// pool. The rest is in Group, which the step worker owns.
+// The part of a replica's state that several threads share: callers of Host, the step worker (the
+// thread that runs Raft for the group) and the apply thread pool. The rest is in Group, which the
+// step worker owns.
 //
 // Thread-safe.
 class Replica {
@@ -99,10 +100,10 @@ class Replica {
   size_t queued_bytes() const { return queued_bytes_.load(std::memory_order_relaxed); }
   size_t queued_bytes_total() const { return queued_bytes_total_->load(std::memory_order_relaxed); }
 
-  // Call Enter before and Leave after a long state machine call made outside the apply queue, so
-  // that AwaitIdle waits for that call. Enter returns false if the replica is closed.
-  bool Enter();
-  void Leave();
+  // Call these before and after a long state machine call made outside the apply queue, so that
+  // AwaitIdle waits for that call. BeginStateMachineCall returns false if the replica is closed.
+  bool BeginStateMachineCall();
+  void EndStateMachineCall();
 
   // Shutdown sequence. Close stops applying and fails all waiters. AwaitIdle blocks until the state
   // machine is no longer in use. Release then drops the state machine, because late events may keep

@@ -37,7 +37,8 @@ SnapshotDirectories::DirectoryPtr SnapshotDirectories::TryReserve(GroupId group,
                         next_id_.fetch_add(1, std::memory_order_relaxed)));
 }
 
-StatusOr<std::string> SnapshotDirectories::Adopt(GroupId group, const std::string& path) {
+StatusOr<std::string> SnapshotDirectories::MoveToUniquePath(GroupId group,
+                                                            const std::string& path) {
   std::string adopted = fmt::format("{}/{}-arrived-{}", root_, group.value(),
                                     next_id_.fetch_add(1, std::memory_order_relaxed));
   std::error_code error;

@@ -43,9 +43,9 @@ class SnapshotDirectories {
 
   // Reserves a new unique path without creating it. Returns null if the limit is reached.
   DirectoryPtr TryReserve(GroupId group, uint64_t incarnation);
-  // Moves a received snapshot from `path` to a unique path, which it returns. Otherwise a sender
-  // that missed the acknowledgment could overwrite the snapshot by sending it again.
-  StatusOr<std::string> Adopt(GroupId group, const std::string& path);
+  // Moves a received snapshot from `path` to a unique path and returns the new path. If it stayed
+  // at `path`, a sender that missed the acknowledgment could overwrite it by sending it again.
+  StatusOr<std::string> MoveToUniquePath(GroupId group, const std::string& path);
   // Returns true if an outgoing or incoming snapshot of the group ("<group>-...") is on disk.
   bool HasAny(GroupId group) const;
   // Deletes `path` in the background.

@@ -46,7 +46,7 @@ void SnapshotRestorer::DiscardIncoming() {
 }
 
 Status SnapshotRestorer::Begin(RawNode::Ready* ready, const Membership& membership,
-                               const HardState& written, Round* round) {
+                               const HardState& written, RoundContext* round) {
   Restore restoring;
   restoring.number = ready->number;
   restoring.snapshot = ready->snapshot;
@@ -82,7 +82,7 @@ std::optional<SnapshotRestorer::Restore> SnapshotRestorer::OnPersisted() {
   return std::exchange(restoring_, std::nullopt);
 }
 
-void SnapshotRestorer::OnApplied(LogIndex applied, Round* round) {
+void SnapshotRestorer::OnApplied(LogIndex applied, RoundContext* round) {
   VECTRON_CHECK(restoring_.has_value() && stage_ == Stage::kApplying);
   VECTRON_CHECK(applied == restoring_->snapshot.index);
   stage_ = Stage::kInstalling;

@@ -14,7 +14,7 @@
 #include "consensus/membership.h"
 #include "consensus/raw_node.h"
 #include "consensus/replica.h"
-#include "consensus/round.h"
+#include "consensus/round_context.h"
 #include "consensus/snapshot_directories.h"
 
 namespace vectron::consensus {
@@ -25,7 +25,7 @@ namespace vectron::consensus {
 //   3. The log is reset to start after it (OnApplied).
 //
 // Invariants:
-// - At most one restore is active. The caller takes no Ready from the core until it ends.
+// - At most one restore is active. The caller takes no Ready from the RawNode until it ends.
 // - Each step is durable before the next begins, so a restart finds either the old state and log or
 //   the new state and log. ResolvePendingSnapshot handles a crash between steps 2 and 3.
 // - The messages that acknowledge the snapshot are held until step 3 is durable.
@@ -53,21 +53,21 @@ class SnapshotRestorer {
   // Returns true if Ready `number` is the one being restored.
   bool IsRestoring(uint64_t number) const { return active() && restoring_->number == number; }
 
-  // Takes ownership of a received snapshot's directory while the core handles its message.
+  // Takes ownership of a received snapshot's directory while the RawNode handles its message.
   void SetIncoming(std::string dir) { incoming_dir_ = std::move(dir); }
   // Deletes the directory passed to SetIncoming, unless Begin has taken it.
   void DiscardIncoming();
 
-  // Starts restoring the incoming snapshot, which the core accepted in `ready`. `membership` is the
-  // snapshot's membership, and `written` is the hard state currently stored in the log. An error
-  // must stop the group.
+  // Starts restoring the incoming snapshot, which the RawNode accepted in `ready`. `membership` is
+  // the snapshot's membership, and `written` is the hard state currently stored in the log. On
+  // error, the caller must stop the group.
   Status Begin(RawNode::Ready* ready, const Membership& membership, const HardState& written,
-               Round* round);
+               RoundContext* round);
   // Call when the write of step 1 or 3 is durable. After step 3, ends the restore and returns it.
-  // The caller must then send its messages and delete its directory.
+  // The caller must then send Restore::messages and delete Restore::dir.
   std::optional<Restore> OnPersisted();
   // Call when the state machine has restored the snapshot.
-  void OnApplied(LogIndex applied, Round* round);
+  void OnApplied(LogIndex applied, RoundContext* round);
 
  private:
   enum class Stage { kRecordingPending, kApplying, kInstalling };

@@ -25,7 +25,8 @@ struct CommittedEntry {
 // exists" is a non-OK status, and the entry still counts as applied.
 using ApplyResult = StatusOr<std::string>;
 
-// The replicated state of one group. The Host calls it, and it never calls the Host.
+// The replicated state of one Raft group. The Host, which runs all Raft groups of a node, calls the
+// state machine. The state machine never calls the Host.
 //
 // Thread safety: Apply and RestoreSnapshot are never called concurrently with themselves or each
 // other. The other methods may be called from any thread at any time.
@@ -34,8 +35,8 @@ class StateMachine {
   virtual ~StateMachine() = default;
 
   // Returns the index up to which all entries are applied. At startup, the host replays from the
-  // next entry. If components have different applied indexes, return the lowest and have Apply skip
-  // the entries that a component already contains.
+  // next entry. If parts of the state have different applied indexes, return the lowest and have
+  // Apply skip, for each part, the entries that the part already contains.
   virtual LogIndex AppliedIndex() const = 0;
 
   // Returns the index up to which the state survives a crash. The log is never truncated past it.

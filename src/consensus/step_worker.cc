@@ -15,11 +15,12 @@ constexpr size_t kSmallMessageSlackBytes = 128 << 20;
 // Maximum number of overdue ticks that one round runs after the thread was paused, so that queued
 // messages are handled before timeouts fire.
 constexpr int kTicksPerRound = 2;
-// Hibernated groups are ticked once per this many ticks, to expire their waiters.
+// Hibernated groups are ticked once per this many ticks, so that their pending requests time out.
 constexpr int kHibernatedTickPeriod = 25;
-// A multi-shard request arrives as one Post call per shard. This thread has a higher priority than
-// the caller, so each call would otherwise cost its own round, packet and sync. Once two groups
-// have sent messages within this interval, the worker waits this long to batch the following calls.
+// A multi-shard request arrives as one Post call per shard. The worker thread has a higher priority
+// than the caller, so without a delay each call would cost its own round, packet and log sync. Once
+// two groups have sent messages within this interval, the worker waits this long to batch the
+// following calls.
 constexpr std::chrono::microseconds kBatchDelay{400};
 // The next read batch starts after this long even if responses are missing. This bounds the latency
 // that a slow or distant peer adds to the reads of other groups.
@@ -130,7 +131,7 @@ Group* StepWorker::Find(const std::shared_ptr<Replica>& replica) {
 }
 
 bool StepWorker::RunRound() {
-  Round round;
+  RoundContext round;
   round.now = services_.clock->Now();
   Inbox inbox = TakeInbox();
   std::move(inbox.reads.begin(), inbox.reads.end(), std::back_inserter(waiting_reads_));
@@ -157,7 +158,7 @@ bool StepWorker::RunRound() {
   return !idle;
 }
 
-void StepWorker::Deliver(Inbox inbox, Round* round) {
+void StepWorker::Deliver(Inbox inbox, RoundContext* round) {
   for (std::unique_ptr<Group>& added : inbox.added) {
     const GroupId id = added->replica()->group();
     Group& group = *(groups_[id] = std::move(added));
@@ -195,7 +196,7 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
   }
 }
 
-void StepWorker::TickIfDue(Round* round) {
+void StepWorker::TickIfDue(RoundContext* round) {
   for (int i = 0; i < kTicksPerRound && next_tick_ <= round->now; ++i) {
     ++tick_count_;
     next_tick_ += services_.options->tick;
@@ -216,7 +217,7 @@ void StepWorker::TickIfDue(Round* round) {
   for (const auto& [id, group] : groups_) group->Maintain(round);
 }
 
-void StepWorker::ProcessDirtyGroups(Round* round) {
+void StepWorker::ProcessDirtyGroups(RoundContext* round) {
   for (const GroupId id : std::exchange(dirty_groups_, {})) {
     Group& group = *groups_.at(id);
     group.Process(round);
@@ -231,7 +232,7 @@ void StepWorker::ProcessDirtyGroups(Round* round) {
   }
 }
 
-void StepWorker::StartReadBatch(Round* round) {
+void StepWorker::StartReadBatch(RoundContext* round) {
   for (Read& read : std::exchange(waiting_reads_, {})) {
     Group* const group = Find(read.replica);
     if (group == nullptr) continue;
@@ -243,7 +244,7 @@ void StepWorker::StartReadBatch(Round* round) {
   ProcessDirtyGroups(round);
 }
 
-void StepWorker::FlushRound(Round round) {
+void StepWorker::FlushRound(RoundContext round) {
   for (auto& [node, messages] : round.messages) {
     for (const GroupMessage& message : messages) {
       is_burst_ |=
@@ -259,23 +260,23 @@ void StepWorker::FlushRound(Round round) {
   for (const auto& done : round.removed) done();
 }
 
-void StepWorker::Write(LogBatch batch, std::vector<Round::PendingPersist> persists) {
-  log_writer_->Submit(
-      std::move(batch), [this, persists = std::move(persists)](const Status& status) {
-        for (const Round::PendingPersist& persist : persists) {
-          Post(persist.replica, [number = persist.number, status](Group& group, Round& next) {
-            if (status.ok()) {
-              group.OnPersisted(number, &next);
-            } else {
-              group.Fail(status);
-            }
-          });
+void StepWorker::Write(LogBatch batch, std::vector<RoundContext::PendingPersist> persists) {
+  log_writer_->Submit(std::move(batch), [this,
+                                         persists = std::move(persists)](const Status& status) {
+    for (const RoundContext::PendingPersist& persist : persists) {
+      Post(persist.replica, [number = persist.number, status](Group& group, RoundContext& next) {
+        if (status.ok()) {
+          group.OnPersisted(number, &next);
+        } else {
+          group.Fail(status);
         }
       });
+    }
+  });
 }
 
 void StepWorker::CloseAll(const Status& error) {
-  Round round;
+  RoundContext round;
   round.now = services_.clock->Now();
   Inbox inbox;
   {

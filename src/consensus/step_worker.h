@@ -20,9 +20,9 @@
 
 namespace vectron::consensus {
 
-// Drives a set of groups in rounds, like a TiKV raftstore thread. Each round delivers all pending
-// events to the groups, then emits their combined output as one message batch per peer and one log
-// batch. Groups without events cost nothing.
+// Runs a set of Raft groups in an event loop, like a TiKV raftstore thread. Each iteration, called
+// a round, delivers all pending events to the groups, then emits their combined output as one
+// message batch per peer and one log batch. Groups without events cost nothing.
 //
 // Linearizable reads are batched across groups (ADR 68). A read batch requests the read indexes of
 // all waiting reads in one round, so they share one packet per peer. Reads that arrive meanwhile
@@ -32,7 +32,7 @@ namespace vectron::consensus {
 // state machine. The other methods are thread-safe.
 class StepWorker {
  public:
-  using Action = absl::AnyInvocable<void(Group&, Round&)>;
+  using Action = absl::AnyInvocable<void(Group&, RoundContext&)>;
 
   StepWorker(const GroupServices& services, LogWriter* log_writer, MetricsRegistry* metrics);
 
@@ -44,7 +44,7 @@ class StepWorker {
   // Runs `action` in the next round, unless the replica has been removed by then. After CloseAll,
   // destroys `action` immediately.
   void Post(std::shared_ptr<Replica> replica, Action action);
-  // Like Post, for a message from a peer. Drops the message if the backlog is full.
+  // Like Post, for a message from a peer. Drops the message if the inbox is full.
   void PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes, Action action);
   // Passes a read to Group::ReadIndex in the next read batch. Drops it in the same cases as Post.
   void PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter);
@@ -97,12 +97,12 @@ class StepWorker {
   };
 
   Inbox TakeInbox();
-  void Deliver(Inbox inbox, Round* round);
-  void TickIfDue(Round* round);
-  void ProcessDirtyGroups(Round* round);
-  void StartReadBatch(Round* round);
-  void FlushRound(Round round);
-  void Write(LogBatch batch, std::vector<Round::PendingPersist> persists);
+  void Deliver(Inbox inbox, RoundContext* round);
+  void TickIfDue(RoundContext* round);
+  void ProcessDirtyGroups(RoundContext* round);
+  void StartReadBatch(RoundContext* round);
+  void FlushRound(RoundContext round);
+  void Write(LogBatch batch, std::vector<RoundContext::PendingPersist> persists);
   Group* Find(const std::shared_ptr<Replica>& replica);
 
   const GroupServices services_;

@@ -10,7 +10,8 @@
 
 namespace vectron::consensus {
 
-// The interface between hosts on different nodes. A transport provides these guarantees:
+// The interface between hosts on different nodes. A host (consensus/host.h) runs all Raft groups of
+// one node. A transport provides these guarantees:
 //
 // - Messages may be lost, duplicated, delayed or reordered. They are never altered, and the
 //   transport verifies that they come from node `from`. Raft retransmits, so a full send queue

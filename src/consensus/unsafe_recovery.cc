@@ -39,8 +39,8 @@ StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options,
   return node;
 }
 
-// Returns the changes that leave `survivor` as the only member. Each changes one member, because
-// joint consensus would need the lost voters.
+// Returns the membership changes that leave `survivor` as the only member. Each adds or removes a
+// single member, because joint consensus would need the lost voters.
 std::vector<std::string> ChangesToSoleMember(const Member& survivor, const Membership& from) {
   std::vector<std::string> changes;
   if (from.IsJoint()) changes.emplace_back();  // An empty change leaves the joint configuration.

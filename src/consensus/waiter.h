@@ -43,7 +43,7 @@ class Waiter {
   Waiter& operator=(const Waiter&) = delete;
 
   // Takes ownership of `bytes` acquired from `inflight` and releases them on completion.
-  void Hold(InflightBytes* inflight, size_t bytes) {
+  void AdoptInflightBytes(InflightBytes* inflight, size_t bytes) {
     inflight_ = inflight;
     bytes_ = bytes;
   }

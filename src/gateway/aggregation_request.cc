@@ -57,7 +57,8 @@ void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<Aggregati
 void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOperation>*>& all) {
   std::vector<Part<AggregationOperation>*> parts = all;
   if (options.allow_partial) {
-    // This is a stage of a partial search, which reports the missing shards itself.
+    // This aggregation is one step of a search that allows partial results. Skip the failed shards;
+    // the search reports them as missing.
     std::erase_if(parts, [](const auto* part) { return IsShardFailure(part->outcome.status()); });
     if (parts.empty()) parts = all;
   }

@@ -23,7 +23,7 @@ class AggregationOperation : public OperationBase {
   NoInput TakeInput() const { return {}; }
   std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
       NoInput, const ShardPointers& shards) const {
-    return ToEveryShard(shards);
+    return OnePartPerShard(shards);
   }
   void Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
             Callback<cluster::AggregationResponse> done) const;

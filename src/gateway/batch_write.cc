@@ -41,20 +41,21 @@ struct Batch {
   }
 };
 
-// Runs the remaining writes. A write's callback may run before or after RunWrite returns. Whichever
-// happens second continues the batch, so the stack does not grow with the batch size.
+// Runs the remaining writes. If a write's callback runs before RunWrite returns, the loop starts
+// the next write, so that the stack does not grow with the batch size. Otherwise the callback does.
 void ContinueBatch(const std::shared_ptr<Batch>& batch) {
   BatchReport& report = batch->report;
   while (report.status.ok() && report.done.size() < batch->requests.size()) {
-    const auto other_finished = std::make_shared<std::atomic<bool>>(false);
-    Callback<WriteReport> on_written = [batch, other_finished](StatusOr<WriteReport> written) {
+    const auto returned_or_completed = std::make_shared<std::atomic<bool>>(false);
+    Callback<WriteReport> on_written = [batch,
+                                        returned_or_completed](StatusOr<WriteReport> written) {
       batch->RecordResult(std::move(written));
-      if (other_finished->exchange(true)) ContinueBatch(batch);
+      if (returned_or_completed->exchange(true)) ContinueBatch(batch);
     };
     if (batch->wrap_callback) on_written = batch->wrap_callback(std::move(on_written));
     RunWrite(batch->gateway, batch->collection, std::move(batch->requests[report.done.size()]),
              batch->options, std::move(on_written));
-    if (!other_finished->exchange(true)) return;
+    if (!returned_or_completed->exchange(true)) return;
   }
   batch->done(std::move(report));
 }

@@ -10,10 +10,10 @@
 namespace vectron::gateway {
 namespace {
 
-// Long enough to outlast a placement leader election.
+// Long enough to outlast a leader election in the placement driver.
 constexpr std::chrono::seconds kMapTimeout{8};
-// A snapshot can be confirmed by placement or by the shards. This is how long to wait for one of
-// these sources before falling back to the other.
+// Either the placement driver or the shards can confirm that a CatalogSnapshot is current. This is
+// how long to wait for one of these sources before falling back to the other.
 constexpr std::chrono::seconds kFallbackAfter{2};
 constexpr std::chrono::milliseconds kCachePollPeriod{50};
 
@@ -22,8 +22,8 @@ Deadline FallbackDeadline(const Core& core, Deadline deadline) {
   return now + std::min<Duration>((deadline - now) / 3, kFallbackAfter);
 }
 
-void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, Deadline deadline,
-                          Callback<bool> done) {
+void ConfirmWithPlacementDriver(Core* core, std::shared_ptr<CatalogSnapshot> catalog,
+                                Deadline deadline, Callback<bool> done) {
   ReadCurrentMap(core, deadline,
                  [catalog = std::move(catalog),
                   done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
@@ -33,10 +33,10 @@ void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, 
 }
 
 // Sends an empty read to the shards of `name`, as resolved by `cached`, and reports whether the
-// read passed the metadata fence of any shard.
+// read passed the fence of any shard. A fence is the minimum map version that a shard accepts.
 void ProbeShards(Core* core, const std::string& name, CachedMap cached,
                  const RequestOptions& options, absl::AnyInvocable<void(bool)> done) {
-  // Pinned, so that the probe does not fall back to placement itself.
+  // The snapshot is pinned so that the probe does not fetch a newer map from the placement driver.
   const auto snapshot =
       std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways, std::move(cached));
   RequestOptions probe = options;
@@ -53,9 +53,9 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   RunOperation(core, std::move(read));
 }
 
-// Returns a map in which a collection with a pending change is as it was just before its fence was
-// raised. A shard that accepts a request based on this map has not committed the fence, so the
-// change cannot have been committed either.
+// Returns a map that shows `fenced_collection` without its pending change, at the version just
+// below its fence. A shard that accepts a request based on this map has not committed the fence, so
+// the change cannot have been committed either.
 CachedMap MapBeforeFence(const cluster::CollectionInfo& fenced_collection,
                          const std::string& name) {
   const Fence& fence = fenced_collection.shards.front().fence;
@@ -66,8 +66,8 @@ CachedMap MapBeforeFence(const cluster::CollectionInfo& fenced_collection,
   return {std::move(map)};
 }
 
-// Waits for the current map from placement, or responds with null as soon as the cached map
-// supersedes `cached_map`.
+// Waits for the current map from the placement driver. Responds with null instead as soon as the
+// routing table has a map that supersedes `cached_map`.
 class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
  public:
   MapWaiter(Core* core, CachedMap cached_map, Callback<cluster::ClusterMapPtr> done)
@@ -103,8 +103,9 @@ class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
   std::atomic<bool> is_finished_{false};
 };
 
-// Implements ConfirmName for a snapshot that the shards cannot confirm. Replaces it with the
-// current map or, while placement is down, with a newer cached map that is usable for `name`.
+// Implements ConfirmName for a snapshot that the shards cannot confirm. Replaces the snapshot's map
+// with the current map or, while the placement driver is down, with a newer cached map that is
+// usable for `name`.
 void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& options,
                    Deadline deadline, Callback<bool> done) {
   const CachedMap cached = core->routing().Cached();
@@ -144,7 +145,8 @@ void ReadCurrentMap(Core* core, Deadline deadline, Callback<cluster::ClusterMapP
       [done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
         if (map.ok()) return done(std::move(map));
         done(MakeError(Reason::kUnavailable,
-                       fmt::format("cannot read the current collection metadata from placement: {}",
+                       fmt::format("cannot read the current collection metadata from the "
+                                   "placement driver: {}",
                                    std::string(map.status().message()))));
       });
 }
@@ -173,14 +175,14 @@ void ConfirmName(Core* core, const std::string& name, const RequestOptions& opti
     ConfirmWithShards(core, name, options,
                       [core, name, options, done = std::move(done)](bool is_confirmed) mutable {
                         if (is_confirmed) return done(false);
-                        // The map is outdated, or placement and the shards were both electing a
-                        // leader.
+                        // The map is outdated, or the placement driver and the shards were all
+                        // electing leaders.
                         RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),
                                       std::move(done));
                       });
   };
-  ConfirmWithPlacement(core, options.catalog, FallbackDeadline(*core, options.deadline),
-                       std::move(fall_back_to_shards));
+  ConfirmWithPlacementDriver(core, options.catalog, FallbackDeadline(*core, options.deadline),
+                             std::move(fall_back_to_shards));
 }
 
 }  // namespace vectron::gateway

@@ -8,29 +8,31 @@
 #include "gateway/core.h"
 #include "gateway/retry.h"
 
-// Confirms that a request's CatalogSnapshot is current, for requests whose own shard calls did not
-// confirm it. All functions require `options` to have a deadline and a snapshot.
+// Confirms that a request's CatalogSnapshot (its copy of the collection metadata) is current. This
+// usually happens when a shard accepts the request, because a shard rejects map versions below its
+// fence (model/fence.h). These functions handle the remaining cases. They require `options` to have
+// a deadline and a snapshot.
 
 namespace vectron::gateway {
 
-// Reads the cluster map linearizably. Fails with UNAVAILABLE within seconds if placement does not
-// respond.
+// Reads the cluster map linearizably. Fails with UNAVAILABLE within seconds if the placement driver
+// does not respond.
 void ReadCurrentMap(Core* core, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
-// Confirms `name` if an empty read passes the fence of one of its shards, and reports whether it
-// was confirmed.
+// Sends an empty read to the shards of collection `name`. If any shard accepts the read, marks the
+// metadata for `name` as confirmed. Reports whether that metadata is confirmed.
 void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions& options,
                        absl::AnyInvocable<void(bool)> done);
 
-// Confirms `name` with placement, or with its shards while placement is down. Returns true if the
-// snapshot was replaced, in which case earlier work must be repeated, and `name` may still be
-// unconfirmed. Fails with UNAVAILABLE if neither source can confirm it.
+// Confirms the metadata for `name` with the placement driver or, if that is down, with the shards.
+// Returns true if the snapshot was replaced, in which case earlier work must be repeated, and
+// `name` may still be unconfirmed. Fails with UNAVAILABLE if neither source can confirm it.
 void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
                  Callback<bool> done);
 
 // Runs a multi-stage read on one snapshot, and again if that snapshot turns out to be outdated.
-// The snapshot is checked even if the read failed: a query that the old strict mode rejects may be
-// legal now.
+// The snapshot is checked even if the read failed: a query that the outdated strict mode settings
+// reject may be allowed now.
 template <typename T>
 class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
  public:

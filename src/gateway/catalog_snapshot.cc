@@ -6,10 +6,10 @@ namespace vectron::gateway {
 namespace {
 
 // Returns true if requests may be routed with the cached map. A shard detects an outdated map by
-// rejecting versions below its fence. A map that shows a pending change still passes the fence
-// after that change commits, so the gateway must reread the map from placement. If placement is
-// down and only settings are changing, the cached map is safe: the fence is raised again, above
-// this map's version, before the change is acknowledged.
+// rejecting versions below a minimum, its fence. A map that shows a pending change still passes the
+// fence after that change commits, so the gateway must reread the map from the placement driver. If
+// the placement driver is down and only settings are changing, the cached map is safe: the fence is
+// raised again, above this map's version, before the change is acknowledged.
 bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
   return pending_scope == FenceScope::kNone ||
          (pending_scope == FenceScope::kSettings && cached.is_placement_down);

@@ -17,9 +17,11 @@ FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const s
 
 // The single version of the metadata that all stages of a client request use (docs/adr/0048).
 //
-// It starts as the gateway's cached map, which may be outdated. A name is *confirmed* once its
-// resolution is known to have been current at some time during the request, because a shard's fence
-// admitted it or the map was read from placement. A response may depend only on confirmed names.
+// It starts as the gateway's cached cluster map, which may be outdated. A collection name or alias
+// is *confirmed* once its metadata is known to have been current at some time during the request.
+// This is the case if the map was read from the placement driver, or if a shard accepted a request
+// for the name, because a shard rejects map versions below its fence (model/fence.h). A response
+// may depend only on confirmed names.
 //
 // Thread-safe.
 class CatalogSnapshot {
@@ -37,9 +39,9 @@ class CatalogSnapshot {
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
-    // True if the map is usable only because placement is down. Newer settings may be committed but
-    // not yet acknowledged, so points may be read and written, but the settings must not be
-    // returned to the client.
+    // True if the map is usable only because the placement driver is down. Newer settings may be
+    // committed but not yet acknowledged. Points may be read and written, but the settings must not
+    // be returned to the client.
     bool is_provisional = false;
   };
 
@@ -51,10 +53,10 @@ class CatalogSnapshot {
   Resolution Resolve(const std::string& name, const RoutingTable& routing);
   // Records that a shard admitted a request for `name`.
   void Confirm(const std::string& name);
-  // Records that the map is outdated or that only placement can confirm it.
+  // Records that the map is outdated or that only the placement driver can confirm it.
   void Invalidate();
-  // Installs a map that was read from placement during the request, which confirms every name.
-  // Returns true if work based on the previous map must be repeated.
+  // Installs a map that was read from the placement driver during the request, which confirms every
+  // name. Returns true if work based on the previous map must be repeated.
   bool SetCurrentMap(cluster::ClusterMapPtr map);
   // Installs another cached map, which shards must confirm. Earlier work must be repeated.
   void SetCachedMap(CachedMap cached);

@@ -6,7 +6,8 @@
 namespace vectron::gateway {
 namespace {
 
-// kName is an alias of "blue", and the gateway's watch is paused, so its cached map becomes stale.
+// kName is an alias of "blue". The gateway's watch is paused, so its cached cluster map becomes
+// stale. A fenced shard rejects requests that were routed with a stale map (model/fence.h).
 class StaleGatewayTest : public GatewayFixture {
  protected:
   void SetUp() override {
@@ -133,7 +134,7 @@ TEST_F(StaleGatewayTest, EnablingAndDisablingStrictModeApplyImmediately) {
   }
 }
 
-TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
+TEST_F(StaleGatewayTest, WithoutPlacementDriverRequestsSucceedUntilShardsAreFenced) {
   cluster_.FailGetMap(MakeError(Reason::kUnavailable, "down"));
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(QueryNearPoint(1).status(), OkStatus());
@@ -147,7 +148,7 @@ TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
   EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 
-TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementStopsDuringSettingsChange) {
+TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementDriverStopsDuringSettingsChange) {
   FenceBlue();
   BeginChange(FenceScope::kSettings);
   cluster_.StopPlacement();
@@ -179,7 +180,7 @@ TEST_F(StaleGatewayTest, PendingAliasChangeBlocksRequestsOnlyOnceEveryShardIsFen
   EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 
-TEST_F(StaleGatewayTest, GetsAliasChangeFromPeersWhilePlacementIsDown) {
+TEST_F(StaleGatewayTest, GetsAliasChangeFromPeersWhilePlacementDriverIsDown) {
   FenceAndMoveAlias();
   cluster_.StopPlacement();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());

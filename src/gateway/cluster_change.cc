@@ -122,7 +122,7 @@ void IssueApiKey(Gateway* gateway, ApiKeyRequest request, int64_t now_ms, Deadli
                 .secret_hash = HashApiKeySecret(issued.secret),
                 .created_at_ms = now_ms,
                 .expires_at_ms = lifetime_ms == 0 ? 0 : now_ms + lifetime_ms,
-                .rights = std::move(request.rights),
+                .permissions = std::move(request.permissions),
                 .requests_per_minute_max = request.requests_per_minute_max};
   cluster::CreateApiKey change{issued.key};
   gateway->ChangeCluster(std::move(change), deadline,

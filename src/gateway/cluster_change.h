@@ -18,7 +18,7 @@ void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
 // A request to create a named API key. See ApiKey for the fields.
 struct ApiKeyRequest {
   std::string name;
-  Rights rights = {};
+  Permissions permissions = {};
   uint32_t expires_in_seconds = 0;  // 0 means never.
   uint32_t requests_per_minute_max = 0;
 };

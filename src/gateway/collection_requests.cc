@@ -16,7 +16,8 @@ namespace {
 void CountIndexedFields(Gateway* gateway, Deadline deadline,
                         const std::shared_ptr<CollectionDetails>& details,
                         PayloadSchema::const_iterator field, Callback<CollectionDetails> done) {
-  // Bounded because each counted field is kept in memory; see PayloadIndexes.
+  // Counting a field makes the shards keep an in-memory index of it (see PayloadIndexes), so the
+  // number of fields is limited.
   constexpr size_t kCountedFieldsMax = 32;
   // A count blocks until the payload index is built. Skip counting if more payloads than this are
   // unindexed, so that clients that poll for progress are not blocked.
@@ -76,7 +77,7 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
   }
   // A count that filters on the field waits until the index is built.
   auto wait_until_built = [gateway, deadline, collection = change.collection,
-                           filter = FilterOverIndexes({{change.field, *change.index}}),
+                           filter = FilterOnAllIndexedFields({{change.field, *change.index}}),
                            done = std::move(done)](StatusOr<uint64_t> version) mutable {
     if (!version.ok()) return done(version.status());
     gateway->Count(collection, filter,

@@ -8,7 +8,7 @@
 
 #include "gateway/gateway.h"
 
-// Requests about collections that are composed of gateway calls, shared by the front ends.
+// Collection requests that are built on top of Gateway calls. The gRPC and REST APIs share them.
 // `gateway` must outlive each request.
 
 namespace vectron::gateway {

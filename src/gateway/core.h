@@ -58,9 +58,10 @@ class Core {
   LeaderHints& leaders() { return leaders_; }
   ReplicaSelector& replica_selector() { return replica_selector_; }
 
-  // Returns the request's budget, creating it if necessary.
+  // Returns the request's work and memory budget, creating it if necessary.
   const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
-  // Runs a stage of a query on a compute thread. The stage must check `budget` first.
+  // Runs a stage of a query on a compute thread. The stage must call `budget->Check()` first,
+  // because it also runs if the request was cancelled or timed out while it was queued.
   void Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage);
 
   // Returns the delay before attempt `attempt` (zero-based). It grows exponentially and has jitter,

@@ -10,9 +10,10 @@
 
 namespace vectron::gateway {
 
-// Returns the MemoryCharge that accounts for the memory of one decoded request. Its budget is
-// `options` plus the request's deadline and cancellation flag. The deadline is ignored if `options`
-// has no clock. `cancelled` may be null, and must stay valid while the request is decoded.
+// Returns the MemoryCharge that accounts for the memory of one decoded request. Its Budget has the
+// work and memory limits in `options`, and the request's deadline and cancellation flag. The
+// deadline is ignored if `options` has no clock. `cancelled` may be null, and must stay valid while
+// the request is decoded.
 std::shared_ptr<MemoryCharge> MakeDecodeCharge(Budget::Options options, Deadline deadline,
                                                const std::atomic<bool>* cancelled);
 
@@ -31,7 +32,7 @@ class DecodeScope {
   DecodeScope(const DecodeScope&) = delete;
   DecodeScope& operator=(const DecodeScope&) = delete;
 
-  // Returns the budget of this thread's scope, or null if there is none.
+  // Returns the work and memory budget of this thread's DecodeScope, or null if there is none.
   static Budget* CurrentBudget();
 
  private:
@@ -56,10 +57,11 @@ auto RunDecoder(Body&& body) -> decltype(body()) {
 // Calls ParseFilterJson and charges an estimate of its allocations.
 StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax);
 
-// Validates and charges a filter that a front end has converted from its own messages.
+// Validates a filter that a front end has built from its own messages, and charges its memory.
 StatusOr<FilterRef> DecodeFilter(FilterRef filter);
 
-// Charges the amount by which a sparse vector of `term_count` terms is larger than its text.
+// Charges the memory of a sparse vector of `term_count` terms that was computed from `text`, to the
+// extent that the vector is larger than the text.
 Status ChargeDecodedEmbedding(std::string_view text, size_t term_count);
 
 Status ChargeDecodedPath(const PayloadPath& path);

@@ -36,8 +36,9 @@ struct Part {
   // still be applied.
   bool maybe_applied = false;
   CatalogStamp stamp;
-  // Whether, and how, this part found the request's metadata to be outdated.
-  enum class Outdated : uint8_t { kNo, kFenced, kDropped } outdated = Outdated::kNo;
+  // Why the request's metadata turned out to be outdated. kFenced: the shard rejected the map
+  // version as too old (see model/fence.h). kDropped: the collection was dropped.
+  enum class StaleReason : uint8_t { kNone, kFenced, kDropped } stale_reason = StaleReason::kNone;
   // The parts that replace this one after its shard was split.
   std::vector<Part> children;
 
@@ -47,7 +48,7 @@ struct Part {
   Status cause;  // The last DISK_FULL error or, without one, the last UNAVAILABLE error.
   size_t first_replica = 0;      // Index into `shard->replicas` for the first attempt.
   NodeId target;                 // The node of the current attempt.
-  TimePoint sent;                // When the current attempt began. See IsTimed.
+  TimePoint sent_at;             // When the current attempt began. See ShouldRecordLatency.
   std::optional<NodeId> leader;  // The leader hint from the last error.
   FanOut<Op>* owner = nullptr;
 
@@ -61,8 +62,8 @@ using ReadSources = absl::flat_hash_map<ShardId, NodeId>;
 struct OperationBase {
   std::string collection;
   RequestOptions options;  // Always has a deadline.
-  // True for a read that is sent only to confirm the metadata. As for a write, it is enough that
-  // one shard accepts it.
+  // True for a read that is sent only to confirm that the cached metadata is current. One shard
+  // accepting the read is enough to confirm that.
   bool is_probe = false;
   // For the fetch phase of a search: the replicas that served the first phase. Those replicas are
   // tried first, because they have already applied everything that phase read and need no second
@@ -120,7 +121,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       rejection = op_.options.guard->Admit(op_.collection, resolved.collection.info);
     }
     if (!rejection.ok()) {
-      // Do not recheck with placement, or rate-limited clients could overload it.
+      // Do not recheck with the placement driver, or rate-limited clients could overload it.
       const bool is_final = ReasonOf(rejection) == Reason::kRateLimited ||
                             !ValidateCollectionName(op_.collection).ok();
       if (is_final) return op_.Fail(core_, std::move(rejection));
@@ -148,7 +149,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
  private:
   using Response = typename Op::Response;
   using PartType = Part<Op>;
-  using Outdated = typename PartType::Outdated;
+  using StaleReason = typename PartType::StaleReason;
 
   static constexpr std::chrono::seconds kRefreshTimeout{1};
 
@@ -212,7 +213,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
                  const ShardPointers& shards, std::vector<PartType>* parts) {
     auto pieces = op_.Split(std::move(input), shards);
     parts->reserve(pieces.size());
-    std::optional<uint64_t> ranking;
+    std::optional<uint64_t> ranking_seed;
     for (auto& [shard, piece] : pieces) {
       PartType& part = parts->emplace_back();
       part.collection = collection;
@@ -221,28 +222,31 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       part.owner = this;
       part.stamp = stamp_;
       if (Op::kIsWrite || shard->replicas.size() <= 1) continue;
-      if (!ranking.has_value()) ranking = core_.replica_selector().NewRanking();
-      part.first_replica = PickReadReplica(*shard, *ranking);
+      if (!ranking_seed.has_value()) ranking_seed = core_.replica_selector().NewRankingSeed();
+      part.first_replica = PickReadReplica(*shard, *ranking_seed);
     }
   }
 
-  size_t PickReadReplica(const cluster::ShardInfo& shard, uint64_t ranking) {
+  size_t PickReadReplica(const cluster::ShardInfo& shard, uint64_t ranking_seed) {
     if (const auto source = op_.sources.find(shard.id); source != op_.sources.end()) {
       for (size_t i = 0; i < shard.replicas.size(); ++i) {
         if (shard.replicas[i].node == source->second) return i;
       }
     }
-    return core_.replica_selector().Choose(shard.replicas, ranking, core_.clock().Now());
+    return core_.replica_selector().Choose(shard.replicas, ranking_seed, core_.clock().Now());
   }
 
-  // Whether the part's latency is reported to the ReplicaSelector as a measure of node load. A
-  // fetch phase is much cheaper than the reads that the selector routes.
-  bool IsTimed(const PartType& part) const {
+  // Whether the part's latency is reported to the ReplicaSelector as a measure of node load. The
+  // fetch phase of a search is excluded, because it is much cheaper than other reads and would make
+  // the node look faster than it is.
+  bool ShouldRecordLatency(const PartType& part) const {
     return !Op::kIsWrite && part.shard->replicas.size() > 1 && op_.sources.empty();
   }
 
   void RecordLatency(const PartType& part) {
-    if (IsTimed(part)) core_.replica_selector().Record(part.target, part.sent, core_.clock().Now());
+    if (ShouldRecordLatency(part)) {
+      core_.replica_selector().Record(part.target, part.sent_at, core_.clock().Now());
+    }
   }
 
   void SendAll(std::vector<PartType>* parts) {
@@ -264,7 +268,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       return OnResponse(part, MakeError(Reason::kUnavailable,
                                         fmt::format("unknown node {}", part->target.value())));
     }
-    if (IsTimed(*part)) part->sent = core_.clock().Now();
+    if (ShouldRecordLatency(*part)) part->sent_at = core_.clock().Now();
     op_.Send(*worker, *part, part_deadline_,
              [shared_part = std::shared_ptr<PartType>(this->shared_from_this(), part)](
                  StatusOr<Response> response) {
@@ -288,7 +292,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     return true;
   }
 
-  // Charges a read's response to the budget. A response that exceeds it is replaced by an error.
+  // Counts a read's response against the request's work and memory budget. A response that exceeds
+  // either limit is replaced by an error.
   StatusOr<Response> ChargeResponse(StatusOr<Response> response) {
     if constexpr (requires { response->work_used; }) {
       if (!response.ok()) return response;
@@ -311,7 +316,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     if (IsFenced(status)) {
       core_.metrics().RecordRetry(status);
       part->maybe_applied = false;
-      part->outdated = Outdated::kFenced;
+      part->stale_reason = StaleReason::kFenced;
       part->outcome = MetadataChanged();
       return OnPartFinished();
     }
@@ -360,7 +365,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     if (op_.options.allow_partial && part->attempts > part->shard->replicas.size() + 2) {
       return StopRetrying(part);
     }
-    // Another replica may serve the part even if placement is down.
+    // Another replica may serve the part even if the placement driver is down.
     const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
     core_.routing().RefreshIfStale(
         part->collection.map->version, deadline,
@@ -375,7 +380,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   void OnRerouted(PartType* part, cluster::ClusterMapPtr map) {
     CollectionView collection = FindSameCollection(map, *part->collection.info);
     if (!collection) {
-      part->outdated = Outdated::kDropped;
+      part->stale_reason = StaleReason::kDropped;
       part->outcome = FindCollectionInMap(map, op_.collection) ? MetadataChanged()
                                                                : CollectionNotFound(op_.collection);
       return FailPart(part);
@@ -409,8 +414,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   // Finishes the part with its last error.
   void FailPart(PartType* part) {
-    // POINT_NOT_FOUND comes from the shard's state machine, as the result of either the attempt
-    // that got no response or its retry, so the outcome is now known.
+    // If an earlier attempt got no response, the outcome of a write is normally unknown. The
+    // exception is POINT_NOT_FOUND, which is the state machine's result of applying either that
+    // attempt or its retry.
     const bool is_outcome_known = ReasonOf(part->outcome.status()) == Reason::kPointNotFound;
     if (part->maybe_applied && !is_outcome_known) return StopRetrying(part);
     part->outcome = AnnotateWithShard(*part->shard, part->outcome.status());
@@ -441,7 +447,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     for (const PartType* part : leaves) {
       any_ok |= part->outcome.ok();
       any_maybe_applied |= part->maybe_applied;
-      any_outdated |= part->outdated != Outdated::kNo;
+      any_outdated |= part->stale_reason != StaleReason::kNone;
     }
     const bool has_effects = Op::kIsWrite && (any_ok || any_maybe_applied);
     if (op_.is_probe && any_ok) {
@@ -484,17 +490,18 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     Run();
   }
 
-  // Resends the fenced parts to the same collection and returns false if there are none. One shard
-  // applied the write before its fence, so the metadata change was not yet committed when the
-  // request began.
+  // Resends the parts that a shard's fence rejected, this time bypassing the fence. Returns false
+  // if there are none. This is safe because another shard applied the write before its own fence
+  // was raised, which proves that the metadata was still current when the request began.
   bool ResendFenced(std::vector<PartType*> parts) {
-    std::erase_if(parts, [](const PartType* part) { return part->outdated != Outdated::kFenced; });
+    std::erase_if(parts,
+                  [](const PartType* part) { return part->stale_reason != StaleReason::kFenced; });
     const auto self = this->shared_from_this();
     stamp_ = {};
     pending_parts_.store(parts.size(), std::memory_order_relaxed);
     for (PartType* part : parts) {
       part->stamp = {};
-      part->outdated = Outdated::kNo;
+      part->stale_reason = StaleReason::kNone;
       Send(part);
     }
     return !parts.empty();

@@ -21,8 +21,8 @@ namespace vectron::gateway {
 namespace {
 
 constexpr uint32_t kPagePoints = 1'000;
-// The maximum number of consecutive conflicts, where another client modifies a page's points
-// between the read and the write.
+// The maximum number of consecutive conflicts. A conflict occurs when another client modifies a
+// page's points between the read and the write.
 constexpr int kConflictsMax = 100;
 
 // Alternates between reading a page of matching ids and writing to them. Only one gateway call is
@@ -171,14 +171,15 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   const WriteOp op_;
   const FilterRef filter_;
   Callback<WriteReport> done_;
-  std::atomic<int> pending_calls_{0};       // Pending calls, including the one that Run is issuing.
-  std::optional<PointId> next_page_start_;  // The start of the next page.
-  RecordsReport page_;                      // The page to write next.
-  std::vector<PointId> retry_ids_;          // Ids from the last page that must be retried.
-  size_t retry_batch_size_ = 0;             // How many of those ids to retry together.
-  std::set<PointId> written_ids_;           // Points of the page that are known to be written.
-  // The log index of the write, by point id, for the shards that skipped some points. A point whose
-  // version equals that index was written rather than skipped.
+  std::atomic<int> pending_calls_{0};  // Pending calls, including the one that Run is issuing.
+  std::optional<PointId> next_page_start_;
+  RecordsReport page_;              // The page to write next.
+  std::vector<PointId> retry_ids_;  // Ids from the last page that must be retried.
+  size_t retry_batch_size_ = 0;     // How many of those ids to retry together.
+  std::set<PointId> written_ids_;   // Points of the page that are known to be written.
+  // A shard reports how many points it skipped, but not which. For each point sent to a shard that
+  // skipped some, this holds the log index of the write. A point whose version equals that index
+  // was written rather than skipped.
   std::map<PointId, uint64_t> write_index_;
   uint64_t uncounted_points_ = 0;  // Points of the page not yet added to changed_count.
   int conflict_count_ = 0;

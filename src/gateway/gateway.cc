@@ -26,7 +26,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// How long ClusterStatus waits for placement before it falls back to the possibly stale local view.
+// How long ClusterStatus waits for the placement driver before it falls back to this node's local
+// view, which may be stale.
 constexpr std::chrono::seconds kPlacementStatusTimeout{2};
 constexpr std::chrono::seconds kRefreshAfterChangeTimeout{1};
 
@@ -127,7 +128,7 @@ class GatewayImpl final : public Gateway {
   void SendClusterChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
   void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
 
-  // Looks up the collection in the request's snapshot, which may not be confirmed yet.
+  // Looks up the collection in the request's CatalogSnapshot, which may still be outdated.
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
     VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     CollectionView view = options.catalog->Resolve(name, core_.routing()).collection;
@@ -248,7 +249,7 @@ void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline
   SendClusterChange(std::move(change), deadline, std::move(reply));
 }
 
-// Resolves aliases and enforces strict mode here, because placement does neither.
+// Resolves aliases and enforces strict mode here, because the placement driver does neither.
 void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
                                   Reply<uint64_t> reply) {
   auto send = [this, change = std::move(change), deadline,
@@ -460,8 +461,9 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
                 std::move(finish));
     };
     if (groups.lookup_collection.empty()) return search(true);
-    // Confirm the lookup collection now, because the lookup itself happens too late for a restart.
-    // If this fails, SnapshotRead falls back to placement.
+    // Confirm now that the lookup collection's metadata is current, because the query can no longer
+    // restart when the lookup runs. If the shards cannot confirm it, SnapshotRead asks the
+    // placement driver.
     ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
   };
   RunStages<GroupsReport>(collection, std::move(query), std::move(options),
@@ -507,7 +509,7 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStat
     cluster::ClusterStatus local = local_status();
     if (local.placement_error.empty()) {
       local.placement_error =
-          fmt::format("placement, which stores the cluster metadata, is not responding: {}",
+          fmt::format("the placement driver (cluster metadata) is not responding: {}",
                       std::string(status.status().message()));
     }
     reply(std::move(local));

@@ -36,8 +36,8 @@ class CollectionGuard {
   virtual ~CollectionGuard() = default;
 
   // `name` is a collection's name or an alias, and `info` is null if no such collection exists.
-  // Unless the error is RATE_LIMITED, the gateway calls it again if its metadata turns out to be
-  // outdated.
+  // If the gateway's metadata turns out to be outdated, the gateway calls Admit again, unless Admit
+  // returned RATE_LIMITED.
   virtual Status Admit(const std::string& name, const cluster::CollectionInfo* info) = 0;
 };
 
@@ -53,8 +53,8 @@ struct RequestOptions {
   // Reads only. If true, the work must not run inline, because the calling thread has other
   // requests to serve.
   bool must_offload = false;
-  // Writes only. The client's exactly-once session, which lets it keep retrying after the gateway
-  // has stopped retrying. If the session id is 0, the gateway uses one of its own sessions.
+  // Writes only. The client's exactly-once session, which lets the client retry safely after the
+  // gateway has stopped retrying. If the session id is 0, the gateway uses one of its own sessions.
   WriteSession write_session;
   // Writes by id only. If not null, points that were modified or deleted after these versions are
   // skipped.
@@ -95,7 +95,8 @@ struct WriteReport {
   std::vector<CommittedPart> committed_parts = {};
 };
 
-// Keeps a report charged to its request's budget until the front end has encoded it. May be null.
+// Counts a report (the result of a request) against the request's memory budget until the front end
+// has encoded the report. May be null.
 using ReportMemory = std::shared_ptr<MemoryCharge>;
 
 struct SearchReport {
@@ -194,10 +195,11 @@ class Gateway {
   virtual void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                                 Callback<cluster::CollectionInfo> done) = 0;
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
-  // Linearizable. Fails with UNAVAILABLE while placement is down.
+  // Linearizable. Fails with UNAVAILABLE while the placement driver is down.
   virtual void ListCollections(Deadline deadline,
                                Callback<std::vector<cluster::CollectionInfo>> done) = 0;
-  // The metadata is confirmed by placement, or by the collection's shards while placement is down.
+  // Confirms that the metadata is current by asking the placement driver or, if that is down, the
+  // collection's shards.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionReport> done) = 0;
   // Like GetCollection, but without shard statistics. If `options.catalog` is set, the result comes
@@ -230,8 +232,8 @@ class Gateway {
   virtual void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                            Callback<Matrix> done) = 0;
 
-  // Returns the status from placement. If placement is unavailable, returns this node's local view
-  // with placement_error set.
+  // Returns the status from the placement driver. If that is unavailable, returns this node's local
+  // view with placement_error set.
   virtual void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) = 0;
   // Submits an admin command or a payload index change, and returns the version of the first map
   // that includes it. Errors: INVALID_ARGUMENT if the change is impossible or would lose data or a
@@ -271,11 +273,11 @@ struct GatewayOptions {
   // Returns the worker on a node, or null if the node is unknown. Must be thread-safe, and the
   // worker must outlive the gateway.
   std::function<cluster::WorkerApi*(NodeId)> find_worker;
-  // Returns this node's local view of the cluster, used when placement does not respond. Its
-  // placement_error is set if placement is already known to be unavailable. May be null.
+  // Returns this node's local view of the cluster, used when the placement driver does not respond.
+  // Its placement_error is set if the placement driver is already known to be down. May be null.
   std::function<cluster::ClusterStatus()> local_status = nullptr;
-  // Called repeatedly while placement is down. Returns the newest map that other nodes have sent,
-  // or null, and requests a newer one without blocking. May be null.
+  // Called repeatedly while the placement driver is down. Returns the newest map that other nodes
+  // have sent, or null, and requests a newer one without blocking. May be null.
   std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
@@ -287,7 +289,8 @@ struct GatewayOptions {
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};
   std::chrono::milliseconds verify_timeout{3'600'000};
-  // How long MapForAuth trusts the cached map after placement last confirmed it. 0 means forever.
+  // How long MapForAuth trusts the cached map after the placement driver last confirmed it. 0 means
+  // forever.
   std::chrono::milliseconds key_staleness_max{0};
 };
 

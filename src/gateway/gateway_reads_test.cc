@@ -199,7 +199,7 @@ TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
   }
 }
 
-TEST_F(GatewayReadsTest, ContinuouslyChangingHitsMatchTheirScores) {
+TEST_F(GatewayReadsTest, ScoresMatchReturnedVectorsUnderContinuousUpdates) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   float position = 0;
@@ -383,7 +383,7 @@ TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
   EXPECT_EQ(found->results[0][0].record.vectors[0].values[0], 0.5f);
 }
 
-TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
+TEST_F(GatewayReplicasTest, SessionTokenCoversWritesThatTheReadObserved) {
   const ShardId shard = ShardOfPointZero();
   // Point 0 is deleted during a read and must not reappear in later session reads.
   const auto expect_deleted_then_reinsert = [&](const SessionToken& token) {
@@ -522,7 +522,8 @@ TEST_F(GatewayReadsTest, SessionTokensReachTheirShards) {
   ASSERT_THAT(reads, SizeIs(2));
   EXPECT_EQ(reads[0].second.consistency, Consistency::kSession);
   EXPECT_EQ(reads[0].second.min_index, LogIndex(5));
-  // The token has no entry for this shard, which may have been split from one that it does cover.
+  // The token has no entry for this shard. The shard may have been split from a shard that is in
+  // the token, so the read must be linearizable.
   EXPECT_EQ(reads[1].second.consistency, Consistency::kLinearizable);
 }
 
@@ -538,7 +539,7 @@ TEST_F(GatewayReadsTest, RejectsInvalidSearches) {
   const Select select{.vectors = true, .vector_names = {"x"}};
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, select).status()), Reason::kInvalidArgument);
   EXPECT_EQ(cluster_.search_count(), 0);
-  // Only hits that exist count against the budget.
+  // The memory budget counts the hits that are found, not the number requested.
   EXPECT_EQ(reason(std::vector<SearchQuery>(100, {.vector = {1, 1}, .k = 16'000})), Reason::kNone);
 }
 

@@ -160,7 +160,7 @@ TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   EXPECT_THAT(MessageOf(report->status), HasSubstr("of 90 points applied"));
 }
 
-TEST_F(GatewayTest, UnknownOutcomeSurvivesLaterError) {
+TEST_F(GatewayTest, OutcomeStaysUnknownIfRetryFails) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy")});
@@ -182,7 +182,7 @@ TEST_F(GatewayTest, DoesNotRetryAfterOutcomeForgottenError) {
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));
 }
 
-TEST_F(GatewayTest, UnknownOutcomeSurvivesCollectionDrop) {
+TEST_F(GatewayTest, OutcomeStaysUnknownIfCollectionIsDropped) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true}, 100'000);
   StatusOr<WriteReport> report = Internal("no response");
@@ -235,7 +235,7 @@ TEST_F(GatewayTest, ShardErrorsIncludeShardId) {
   }
 }
 
-// Without a placement quorum, the gateway reports this node's local view.
+// If the placement driver has no quorum, the gateway reports this node's local view.
 TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   std::string error;
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
@@ -303,7 +303,7 @@ TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
   EXPECT_EQ(count()->count, 3u);
 }
 
-TEST_F(GatewayTest, ChecksPlacementBeforeReturningCollectionNotFound) {
+TEST_F(GatewayTest, AsksPlacementDriverBeforeReturningCollectionNotFound) {
   EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1)).status()), Reason::kCollectionNotFound);
   EXPECT_EQ(cluster_.get_map_count(), 1);
   // The collection is created through another gateway, and the watch is delayed.
@@ -344,7 +344,7 @@ TEST_F(GatewayTest, WriteDuringShardSplitIsAppliedOnce) {
   // The write is applied, its response is lost, and the retry finds the shard split.
   cluster_.Inject(shard, {.status = MakeError(Reason::kOutcomeUnknown, "lost"),
                           .after_applying = true,
-                          .then = [&] { cluster_.Split(kName, shard); }});
+                          .before_response = [&] { cluster_.Split(kName, shard); }});
   const auto report = Write(PointsOnLine(0, 50));
   ASSERT_TRUE(report->status.ok()) << report->status;
   EXPECT_THAT(report->token.seen, SizeIs(2));

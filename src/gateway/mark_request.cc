@@ -103,7 +103,8 @@ Status MarkOperation::Validate(const cluster::CollectionInfo& info, const Limits
       fmt::format("collection '{}' has no shard {}", info.config.name, shard_.value()));
 }
 
-// If the shard no longer exists because it was split, uses one of the resulting shards.
+// Routes the operation to shard `shard_id`. If that shard no longer exists because it was split,
+// routes it to one of the resulting shards.
 std::vector<std::pair<const cluster::ShardInfo*, ShardId>> MarkOperation::Split(
     ShardId shard_id, const ShardPointers& shards) const {
   const auto it = std::find_if(shards.begin(), shards.end(),

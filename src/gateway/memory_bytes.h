@@ -7,7 +7,8 @@
 #include "cluster/worker_api.h"
 #include "gateway/gateway.h"
 
-// Estimates of the heap memory that the gateway holds for a request, used to charge its budget.
+// Estimates of the heap memory that the gateway holds for a request. They are counted against the
+// request's memory budget.
 
 namespace vectron::gateway {
 

@@ -63,7 +63,8 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op
       [&](auto& typed_op) {
         auto pieces = SplitItems(std::exchange(ItemsOf(typed_op), {}), shards);
         for (size_t i = 0; i < shards.size(); ++i) {
-          // An id set must be created or deleted on every shard.
+          // An id set (a named list of ids for use in filters) must exist on every shard or on
+          // none, even if a shard holds none of its ids.
           constexpr bool kGoesToEveryShard =
               std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>;
           if (pieces[i].empty() && !kGoesToEveryShard) continue;

@@ -13,8 +13,8 @@
 namespace vectron::gateway {
 
 // Splits `op` by id hash, preserving the order of points and ids. `shards` must be sorted by range
-// and cover all of the hashes. Shards that get no points are omitted, except for id set changes,
-// which go to every shard.
+// and cover all of the hashes. Shards that get no points are omitted, except for a ChangeIdSet,
+// which goes to every shard.
 std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
                                                                       const ShardPointers& shards);
 std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds(
@@ -34,8 +34,8 @@ enum class ScoreOrder { kSmallestFirst, kLargestFirst };
 // `lists`.
 std::vector<ScoredRecord> MergeTopK(const std::vector<std::vector<ScoredRecord>*>& lists,
                                     uint32_t k, ScoreOrder order);
-// Returns the sort order of a query's hits. For example-based scores, larger is better regardless
-// of the metric.
+// Returns the sort order of a query's hits. For queries that score by example vectors, such as
+// recommendations, larger is better regardless of the metric.
 ScoreOrder ScoreOrderOf(const SearchQuery& query, Metric metric);
 
 // Returns the first `limit` records of the shards' pages in id order. Moves the records out of

@@ -16,7 +16,7 @@ namespace vectron::gateway {
 namespace {
 
 // Returns options for a second read that sees at least the state covered by the token `first`.
-RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& options) {
+RequestOptions FetchPhaseOptions(const SessionToken& first, const RequestOptions& options) {
   RequestOptions second = options;
   second.consistency = Consistency::kSession;
   second.session = first;
@@ -24,8 +24,9 @@ RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& o
   return second;
 }
 
-// Runs `merge`, which stops early if the request's budget is exhausted, and returns that error. A
-// short merge always completes, so that a result that arrived just in time is not discarded.
+// Runs `merge` and charges it to the request's work budget. If the request runs out of budget or
+// time, the merge stops early and this function returns an error. A short merge always completes,
+// so that a result that arrived just before the deadline is not discarded.
 template <typename Merge>
 Status MergeWithBudget(const RequestOptions& options, const Merge& merge) {
   const BudgetScope scope(options.budget.get());
@@ -33,8 +34,8 @@ Status MergeWithBudget(const RequestOptions& options, const Merge& merge) {
   return ChargeWorkOrFail(0);
 }
 
-// The points to read in the fetch phase. The collection `id` prevents reading them from a different
-// collection with the same name.
+// The points to read in the fetch phase (see SearchOperation). The collection `id` prevents reading
+// them from a different collection with the same name.
 struct FetchTarget {
   std::string collection;
   CollectionId id;
@@ -51,19 +52,20 @@ ReadSources SourcesOf(const std::vector<Part<Op>*>& parts) {
   return sources;
 }
 
-void Fetch(Core& core, FetchTarget found, const Select& select, RequestOptions options,
+void Fetch(Core& core, FetchTarget target, const Select& select, RequestOptions options,
            Callback<RecordsReport> done) {
-  GetOperation get(std::move(found.collection), std::move(found.ids), select, std::move(options),
+  GetOperation get(std::move(target.collection), std::move(target.ids), select, std::move(options),
                    std::move(done));
-  get.MarkAsFetchPhase(found.id, std::move(found.sources));
+  get.MarkAsFetchPhase(target.id, std::move(target.sources));
   RunOperation(&core, std::move(get));
 }
 
 // Returns whether a read should restart after its fetch phase failed with `status`. Errors caused
-// by the request itself would only recur.
+// by the request itself would occur again, so they never lead to a restart.
 bool ShouldRestartRead(const Status& status, const RequestOptions& options, const Clock& clock) {
   if (!IsShardFailure(status) || clock.Now() >= options.deadline) return false;
-  // The shard would fail again, so a restart helps only if the shard may be skipped.
+  // An overloaded or corrupt shard would fail again, so a restart helps only if the request allows
+  // partial results.
   const bool is_persistent = ReasonOf(status) == Reason::kOverloaded || IsDataCorruption(status);
   return !is_persistent || options.allow_partial;
 }
@@ -77,9 +79,9 @@ Status ResponseTooLarge(const Limits& limits) {
 
 // Enforces the response size limit. A record counts once for each result list that contains it. A
 // response with a single record may have any size.
-class ResponseMeter {
+class ResponseSizeLimiter {
  public:
-  explicit ResponseMeter(const Limits& limits) : limits_(limits) {}
+  explicit ResponseSizeLimiter(const Limits& limits) : limits_(limits) {}
 
   Status Add(const Record& record) {
     bytes_ += ContentBytes(record);
@@ -106,11 +108,11 @@ StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& lim
       if (it == records.end() || it->second->version > hit.record.version) return false;
     }
   }
-  ResponseMeter meter(limits);
+  ResponseSizeLimiter limiter(limits);
   for (auto& result : *results) {
     for (ScoredRecord& hit : result) {
       hit.record = *records.find(hit.record.id)->second;
-      VECTRON_RETURN_IF_ERROR(meter.Add(hit.record));
+      VECTRON_RETURN_IF_ERROR(limiter.Add(hit.record));
     }
   }
   return true;
@@ -118,7 +120,7 @@ StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& lim
 
 // The state of the fetch phase of a multi-shard scroll.
 struct PageFetch {
-  FetchTarget found;
+  FetchTarget target;
   ScrollQuery query;
   Select select;
   RequestOptions options;  // The scroll's options.
@@ -137,20 +139,20 @@ StatusOr<bool> FillOrderedRecords(const std::vector<Record>& fetched, const Limi
                                   std::vector<Record>* page) {
   absl::flat_hash_map<PointId, const Record*> records;
   for (const Record& record : fetched) records.emplace(record.id, &record);
-  ResponseMeter meter(limits);
+  ResponseSizeLimiter limiter(limits);
   for (Record& entry : *page) {
     const auto it = records.find(entry.id);
     if (it == records.end() || it->second->version != entry.version) return false;
     const std::optional<OrderValue> value = entry.order_value;
     entry = *it->second;
     entry.order_value = value;
-    VECTRON_RETURN_IF_ERROR(meter.Add(entry));
+    VECTRON_RETURN_IF_ERROR(limiter.Add(entry));
   }
   return true;
 }
 
 void RestartScroll(Core& core, const std::shared_ptr<PageFetch>& page) {
-  RunOperation(&core, ScrollOperation(std::move(page->found.collection), std::move(page->query),
+  RunOperation(&core, ScrollOperation(std::move(page->target.collection), std::move(page->query),
                                       page->select, page->options, std::move(page->reply),
                                       page->attempt + 1));
 }
@@ -163,7 +165,7 @@ bool ExceedsMemoryBudget(const Status& status) {
 
 // Fetches the page's records, halving the page until it fits into one response.
 void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
-  Fetch(core, page->found, page->select, AtLeastAsNewAs(page->report.token, page->options),
+  Fetch(core, page->target, page->select, FetchPhaseOptions(page->report.token, page->options),
         [&core, page](StatusOr<RecordsReport> fetched) {
           const bool is_ordered = IsOrdered(page->query);
           if (fetched.ok()) {
@@ -178,7 +180,7 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
             MergeSessionToken(fetched->token, &page->report.token);
             return page->reply(std::move(page->report));
           }
-          std::vector<PointId>& ids = page->found.ids;
+          std::vector<PointId>& ids = page->target.ids;
           const bool is_too_large = ReasonOf(fetched.status()) == Reason::kResponseTooLarge ||
                                     ExceedsMemoryBudget(fetched.status());
           if (is_too_large && !is_ordered && ids.size() > 1) {
@@ -196,7 +198,7 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
 
 }  // namespace
 
-std::vector<std::pair<const cluster::ShardInfo*, NoInput>> ToEveryShard(
+std::vector<std::pair<const cluster::ShardInfo*, NoInput>> OnePartPerShard(
     const ShardPointers& shards) {
   std::vector<std::pair<const cluster::ShardInfo*, NoInput>> parts;
   parts.reserve(shards.size());
@@ -206,9 +208,9 @@ std::vector<std::pair<const cluster::ShardInfo*, NoInput>> ToEveryShard(
 
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
                          const Limits& limits) {
-  ResponseMeter meter(limits);
+  ResponseSizeLimiter limiter(limits);
   for (const auto& result : results) {
-    for (const ScoredRecord& hit : result) VECTRON_RETURN_IF_ERROR(meter.Add(hit.record));
+    for (const ScoredRecord& hit : result) VECTRON_RETURN_IF_ERROR(limiter.Add(hit.record));
   }
   return OkStatus();
 }
@@ -228,8 +230,8 @@ cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& optio
     read.min_index = std::max(read.min_index, index);
     found = true;
   }
-  // If the token covers other shards but not this one, this shard may have been split from one of
-  // them and may hold data that the client has seen.
+  // If the token lists only other shards, this shard may have been split from one of them and may
+  // hold data that the client has seen. No minimum index is known, so use a linearizable read.
   if (!found && !options.session.seen.empty()) read.consistency = Consistency::kLinearizable;
   return read;
 }
@@ -272,7 +274,8 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
   }
-  // Older workers would reject these options, which older gateways accept and ignore.
+  // Drop the quantization options until the whole cluster supports them, because older workers
+  // would reject them. Older gateways also accept and ignore these options.
   if (!IsEnabled(feature::kQuantizationParams, collection.map->cluster_version)) {
     for (size_t i = 0; i < queries_.size(); ++i) {
       const model::SearchParams& params = queries_[i].params;
@@ -290,7 +293,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
     ef_search_.push_back(vector.hnsw.ef_search);
   }
   fetch_top_hits_ =
-      collection->shards.size() > 1 && select_.includes_content() && attempt_ < kAttemptCountMax;
+      collection->shards.size() > 1 && select_.includes_content() && attempt_ < kReadAttemptsMax;
 }
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
@@ -380,15 +383,15 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources firs
   if (ids.empty()) return reply_(std::move(report));
   if (Status charge_status = ChargeReport(options.budget, &report); !charge_status.ok())
     return reply_(charge_status);
-  RequestOptions second = AtLeastAsNewAs(report.token, options);
+  RequestOptions second = FetchPhaseOptions(report.token, options);
   if (options.allow_partial) {
-    // Leave time to restart without a shard that does not respond.
+    // If a shard does not respond, leave enough time to restart the search without that shard.
     const TimePoint now = core.clock().Now();
     second.deadline = now + (options.deadline - now) / 2;
   }
-  FetchTarget found{collection, id, std::move(ids), std::move(first_phase_sources)};
+  FetchTarget target{collection, id, std::move(ids), std::move(first_phase_sources)};
   const Select select = select_;
-  Fetch(core, std::move(found), select, std::move(second),
+  Fetch(core, std::move(target), select, std::move(second),
         [&core, report = std::move(report),
          self = std::move(*this)](StatusOr<RecordsReport> fetched) mutable {
           self.OnFetched(core, std::move(report), std::move(fetched));
@@ -471,11 +474,11 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
     report.records = std::move(parts[0]->outcome->records);
   } else {
     std::vector<Record> found;
-    ResponseMeter meter(core.limits());
+    ResponseSizeLimiter limiter(core.limits());
     for (Part<GetOperation>* part : parts) {
       auto& records = part->outcome->records;
       for (const Record& record : records) {
-        Status size_status = meter.Add(record);
+        Status size_status = limiter.Add(record);
         if (!size_status.ok()) return done_(std::move(size_status));
       }
       std::move(records.begin(), records.end(), std::back_inserter(found));
@@ -506,16 +509,16 @@ Status ScrollOperation::Validate(const cluster::CollectionInfo& info, const Limi
 void ScrollOperation::Begin(Core&, const CollectionView& collection) {
   sent_query_ = query_;
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
-  // A page may end early to stay within the memory budget. A scroll that is a stage of a query must
-  // not, because the query does not request further pages.
+  // A page may end early to stay within the memory budget. This is not allowed if the scroll is a
+  // stage of a query, because the query does not request further pages.
   if (options.origin != RequestOptions::Origin::kQuery) {
     page_memory_bytes_max_ =
         options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
   }
   // A point may stop matching the filter before it is fetched, so filtered scrolls in id order skip
-  // the fetch phase. Ordered scrolls keep it and detect modified points by comparing versions.
+  // the fetch phase. Ordered scrolls can use it, because they compare versions to detect changes.
   fetch_records_ = collection->shards.size() > 1 && select_.includes_content() &&
-                   (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kAttemptCountMax;
+                   (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kReadAttemptsMax;
 }
 
 void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
@@ -550,9 +553,9 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   std::vector<PointId> ids;
   ids.reserve(page.records.size());
   for (Record& record : page.records) ids.push_back(std::move(record.id));
-  FetchTarget found{collection, parts[0]->collection->id, std::move(ids), SourcesOf(parts)};
+  FetchTarget target{collection, parts[0]->collection->id, std::move(ids), SourcesOf(parts)};
   FetchPage(core,
-            std::make_shared<PageFetch>(PageFetch{std::move(found), query_, select_, options,
+            std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
                                                   attempt_, std::move(report), std::move(reply_)}));
 }
 
@@ -567,19 +570,19 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
   }
   if (!fetch_records_ || report.records.empty()) {
     // Each shard has checked only its own page against the limit.
-    ResponseMeter meter(core.limits());
+    ResponseSizeLimiter limiter(core.limits());
     for (const Record& record : report.records) {
-      Status size_status = meter.Add(record);
+      Status size_status = limiter.Add(record);
       if (!size_status.ok()) return reply_(std::move(size_status));
     }
     return reply_(std::move(report));
   }
   std::vector<PointId> ids;
   for (const Record& record : report.records) ids.push_back(record.id);
-  FetchTarget found{collection, parts[0]->collection->id, DeduplicateIds(std::move(ids)),
-                    SourcesOf(parts)};
+  FetchTarget target{collection, parts[0]->collection->id, DeduplicateIds(std::move(ids)),
+                     SourcesOf(parts)};
   FetchPage(core,
-            std::make_shared<PageFetch>(PageFetch{std::move(found), query_, select_, options,
+            std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
                                                   attempt_, std::move(report), std::move(reply_)}));
 }
 

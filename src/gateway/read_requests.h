@@ -12,7 +12,7 @@
 #include "model/payload/filter.h"
 #include "model/payload/filter_analysis.h"
 
-// The read operations that FanOut executes.
+// The read operations that FanOut executes. FanOut splits a request into parts, one per shard.
 
 namespace vectron::gateway {
 
@@ -39,9 +39,9 @@ using NoInput = std::monostate;
 
 // The maximum number of attempts for a search or scroll that restarts because points changed or
 // shards failed before the fetch phase. The last attempt has no separate fetch phase.
-inline constexpr int kAttemptCountMax = 3;
+inline constexpr int kReadAttemptsMax = 3;
 
-std::vector<std::pair<const cluster::ShardInfo*, NoInput>> ToEveryShard(
+std::vector<std::pair<const cluster::ShardInfo*, NoInput>> OnePartPerShard(
     const ShardPointers& shards);
 
 // Returns RESPONSE_TOO_LARGE if the hits exceed Limits::response_bytes_max in total.
@@ -72,7 +72,7 @@ class SearchOperation : public OperationBase {
   NoInput TakeInput() const { return {}; }
   std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
       NoInput, const ShardPointers& shards) const {
-    return ToEveryShard(shards);
+    return OnePartPerShard(shards);
   }
   void Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
             Callback<cluster::SearchResponse> done) const;
@@ -90,8 +90,9 @@ class SearchOperation : public OperationBase {
   void RestartSearchAfterBackoff(Core& core);
 
   cluster::SharedQueries queries_;
-  cluster::SharedQueries sent_queries_ = queries_;  // With the current attempt's index options.
-  std::vector<uint32_t> ef_search_;  // One value per vector config of the collection.
+  // `queries_` with the payload index options added to the filters (see AddIndexOptions).
+  cluster::SharedQueries sent_queries_ = queries_;
+  std::vector<uint32_t> ef_search_;  // One value per vector field of the collection.
   Select select_;
   Reply<SearchReport> reply_;
   int attempt_ = 1;
@@ -150,7 +151,7 @@ class ScrollOperation : public OperationBase {
   NoInput TakeInput() const { return {}; }
   std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
       NoInput, const ShardPointers& shards) const {
-    return ToEveryShard(shards);
+    return OnePartPerShard(shards);
   }
   void Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
             Callback<cluster::ScrollResponse> done) const;
@@ -164,7 +165,7 @@ class ScrollOperation : public OperationBase {
                      const std::vector<ScrollPage*>& pages, RecordsReport report);
 
   ScrollQuery query_;
-  ScrollQuery sent_query_;  // With the current attempt's index options.
+  ScrollQuery sent_query_;  // `query_` with the payload index options added to its filter.
   Select select_;
   Reply<RecordsReport> reply_;
   int attempt_ = 1;
@@ -194,7 +195,7 @@ class StatsOperation : public OperationBase {
   NoInput TakeInput() const { return {}; }
   std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
       NoInput, const ShardPointers& shards) const {
-    return ToEveryShard(shards);
+    return OnePartPerShard(shards);
   }
   void Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
             Callback<cluster::CountResponse> done) const;
@@ -205,7 +206,7 @@ class StatsOperation : public OperationBase {
  private:
   CollectionView collection_;
   FilterRef filter_;
-  FilterRef sent_filter_;  // With the current attempt's index options.
+  FilterRef sent_filter_;  // `filter_` with the payload index options added.
   Callback<CollectionReport> done_;
 };
 

@@ -18,7 +18,7 @@ bool IsServing(const cluster::ShardReplica& replica) {
 
 }  // namespace
 
-uint64_t ReplicaSelector::NewRanking() {
+uint64_t ReplicaSelector::NewRankingSeed() {
   MutexLock lock(mutex_);
   return random_.Next();
 }
@@ -50,8 +50,8 @@ size_t ReplicaSelector::Choose(const std::vector<cluster::ShardReplica>& replica
   if (replicas[preferred].node != self_) return other;
   NodeLoad& load = loads_[replicas[other].node];
   if (now >= load.probe_due) {
-    // The old average is obsolete. Assume that the node is as busy as this one until it responds,
-    // so that a node that hangs gets only the probes.
+    // The remote node's average is outdated. Until that node responds, assume that it is as busy as
+    // the local node, so that a node that hangs gets only the probes.
     load = {.latency = latency, .probe_due = now + kProbeInterval, .is_probing = true};
     return other;
   }

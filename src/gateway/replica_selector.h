@@ -18,8 +18,9 @@ namespace vectron::gateway {
 // Chooses the replica that a read tries first (ADR 68).
 //
 // A call to another node costs about as much CPU time as a small search, so a read prefers the
-// local replica. For shards without one, each request ranks the nodes at random and prefers the
-// highest-ranked one, so that its calls share network packets and ReadIndex round trips.
+// local replica. For shards without a local replica, each request ranks the nodes at random and
+// prefers the highest-ranked node. The request's calls then go to few nodes, so they can share
+// network packets and ReadIndex round trips.
 //
 // While reads on the preferred node are slow, they are spread over all replicas instead. Local
 // reads move only to nodes that respond much faster: if all nodes are equally busy, remote calls
@@ -30,15 +31,15 @@ class ReplicaSelector {
  public:
   // A node whose average read takes this long counts as busy.
   static constexpr Duration kBusyLatency = std::chrono::milliseconds(10);
-  // A node that has not served a read for this long is probed with one, regardless of its average
-  // latency.
+  // A node that has not served a read for this long is sent one read as a probe, regardless of its
+  // average latency.
   static constexpr Duration kProbeInterval = std::chrono::milliseconds(250);
 
   ReplicaSelector(NodeId self, uint64_t seed) : self_(self), random_(seed) {}
 
   // Returns a seed that defines a random ranking of the nodes, to be used for all shards of one
   // request.
-  uint64_t NewRanking();
+  uint64_t NewRankingSeed();
   // Returns an index into `replicas`, which must not be empty. Avoids joining replicas.
   size_t Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking,
                 TimePoint now);

@@ -27,7 +27,8 @@ class ReplicaSelectorTest : public ::testing::Test {
     std::map<uint64_t, double> shares;
     for (int i = 0; i < kReadCount; ++i) {
       now_ += std::chrono::milliseconds(1);
-      const NodeId node = replicas[selector_.Choose(replicas, selector_.NewRanking(), now_)].node;
+      const NodeId node =
+          replicas[selector_.Choose(replicas, selector_.NewRankingSeed(), now_)].node;
       shares[node.value()] += 1.0 / kReadCount;
       const auto latency = latencies.find(node.value());
       if (latency != latencies.end()) selector_.Record(node, now_ - latency->second, now_);
@@ -70,7 +71,7 @@ TEST_F(ReplicaSelectorTest, RemoteShardsOfOneRequestShareANode) {
   const auto first = ReplicasOn({2, 3, 4});
   const auto second = ReplicasOn({4, 2, 3});
   for (int i = 0; i < 20; ++i) {
-    const uint64_t ranking = selector_.NewRanking();
+    const uint64_t ranking = selector_.NewRankingSeed();
     EXPECT_EQ(first[selector_.Choose(first, ranking, now_)].node,
               second[selector_.Choose(second, ranking, now_)].node);
   }

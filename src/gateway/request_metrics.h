@@ -66,7 +66,7 @@ class Reply {
 
   void operator()(StatusOr<T> result) { Respond(std::move(result), OkStatus()); }
   // Like operator(), but if `result` is OK, records the status `outcome` in the metrics. Use this
-  // for reports that contain their own status.
+  // for results that contain their own status, such as a WriteReport.
   void Respond(StatusOr<T> result, const Status& outcome) {
     metrics_->RecordRequest(operation_, start_, result.ok() ? outcome : result.status());
     done_(std::move(result));

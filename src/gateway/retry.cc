@@ -26,7 +26,7 @@ RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_co
     case Reason::kOutcomeUnknown:
       // The write session deduplicates the retry.
       return is_write ? RetryAction::kRetry : RetryAction::kFinal;
-    case Reason::kDiskFull:  // Placement moves leaders off a full disk.
+    case Reason::kDiskFull:  // The placement driver moves leaders off nodes with a full disk.
     case Reason::kShuttingDown:
     case Reason::kCorruption:
     case Reason::kIncompatibleFormat:
@@ -73,10 +73,10 @@ Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status) 
   const std::string_view message = MessageOf(status);
   const size_t found = message.find(name);
   // "shard 1" is also a prefix of "shard 12".
-  const bool is_named =
+  const bool mentions_shard =
       found != std::string_view::npos &&
       message.find_first_of("0123456789", found + name.size()) != found + name.size();
-  return is_named || !IsShardFailure(status) ? status : Annotate(status, name);
+  return mentions_shard || !IsShardFailure(status) ? status : Annotate(status, name);
 }
 
 Status RetriesExhaustedError(const cluster::ShardInfo& shard, const Status& last, bool is_write,

@@ -5,8 +5,10 @@
 
 namespace vectron::gateway {
 
+// What to do when one part of a request fails. The gateway splits a request into one part per
+// shard.
 enum class RetryAction {
-  kFinal,    // Return the error. A retry would fail again, or is the client's decision.
+  kFinal,    // Return the error. A retry would fail again, or the client must decide on it.
   kRetry,    // Resend the part, possibly to another replica.
   kReroute,  // Refresh the cluster map, then resend the part.
 };
@@ -25,8 +27,8 @@ bool IsShardFailure(const Status& status);
 // Adds the shard id to the message if `status` is a shard failure and does not mention it yet.
 Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status);
 
-// Returns the error for a part that ran out of time or replicas. Internal routing errors, such as
-// NOT_LEADER, are reported to clients as UNAVAILABLE.
+// Returns the error for a part that has no time or replicas left for another attempt.
+// Internal routing errors, such as NOT_LEADER, are reported to clients as UNAVAILABLE.
 Status RetriesExhaustedError(const cluster::ShardInfo& shard, const Status& last, bool is_write,
                              bool maybe_applied);
 

@@ -10,7 +10,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// How long placement may hold a watch open when the map does not change.
+// How long the placement driver may hold a watch open when the map does not change.
 constexpr Duration kWatchTimeout = std::chrono::seconds(30);
 constexpr Duration kBackoffMin = milliseconds(20);
 constexpr Duration kBackoffMax = milliseconds(250);
@@ -63,13 +63,13 @@ CachedMap RoutingTable::Cached() const {
 StatusOr<cluster::ClusterMapPtr> RoutingTable::MapForAuth() const {
   const TimePoint now = options_.clock->Now();
   MutexLock lock(mutex_);
-  const bool is_trusted =
+  const bool is_fresh =
       options_.key_staleness_max == Duration::zero() ||
       (confirmed_at_.has_value() && now - *confirmed_at_ <= options_.key_staleness_max);
-  if (is_trusted && cached_.map != nullptr) return cached_.map;
+  if (is_fresh && cached_.map != nullptr) return cached_.map;
   return MakeError(Reason::kUnavailable,
-                   "this node cannot verify named API keys until it reaches placement, which "
-                   "stores the cluster metadata");
+                   "this node cannot verify named API keys until it reaches the placement driver, "
+                   "which stores the cluster metadata");
 }
 
 void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
@@ -110,12 +110,13 @@ void RoutingTable::Watch() {
   options_.placement->WatchMap(map == nullptr ? 0 : map->version,
                                options_.clock->Now() + kWatchTimeout,
                                [weak = weak_from_this()](StatusOr<cluster::ClusterMapPtr> result) {
-                                 if (auto self = weak.lock()) self->OnWatched(std::move(result));
+                                 if (auto self = weak.lock())
+                                   self->OnWatchResponse(std::move(result));
                                });
   EndCall();
 }
 
-void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
+void RoutingTable::OnWatchResponse(StatusOr<cluster::ClusterMapPtr> result) {
   Duration delay = kBackoffMin;
   {
     MutexLock lock(mutex_);

@@ -33,8 +33,8 @@ CollectionView FindSameCollection(cluster::ClusterMapPtr map,
                                   const cluster::CollectionInfo& collection);
 
 struct CachedMap {
-  cluster::ClusterMapPtr map;  // Null until the first one arrives.
-  // The watch has failed on every placement member, and none has responded since.
+  cluster::ClusterMapPtr map;  // Null until the first map is received.
+  // The watch has failed on every placement driver member, and none has responded since.
   bool is_placement_down = false;
 
   // Whether this has a newer map than `other`, or the same map with is_placement_down newly set.
@@ -45,9 +45,9 @@ struct CachedMap {
   }
 };
 
-// The gateway's cached cluster map, kept up to date by a watch on placement, or by polling other
-// nodes while the watch fails. The cache may be stale at any time. Workers reject requests routed
-// with an old epoch, and RefreshIfStale then fetches a newer map. Thread-safe.
+// The gateway's cached cluster map, kept up to date by a watch on the placement driver, or by
+// polling other nodes while the watch fails. The cache may be stale at any time. Workers reject
+// requests routed with an old epoch, and RefreshIfStale then fetches a newer map. Thread-safe.
 class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
   // The pointers must remain valid until Stop() returns.
@@ -61,34 +61,34 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   explicit RoutingTable(const Options& options);
 
-  // Starts watching placement. Call at most once.
+  // Starts watching the cluster map. Call at most once.
   void Start();
-  // After this returns, the table makes no more calls to placement and ignores outstanding
-  // responses. Idempotent.
+  // After this returns, the table makes no more calls to the placement driver and ignores
+  // outstanding responses. Idempotent.
   void Stop();
 
   CachedMap Cached() const;
   cluster::ClusterMapPtr Map() const { return Cached().map; }
-  // See Gateway::MapForAuth.
+  // Returns the cached map if it is recent enough to verify API keys. See Gateway::MapForAuth.
   StatusOr<cluster::ClusterMapPtr> MapForAuth() const;
 
-  // Reads the map from placement. The result includes every change made before the call.
+  // Reads the map from the placement driver. The result includes every change made before the call.
   void Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
   // Returns the cached map if it is newer than `version`. Otherwise, calls Refresh.
   void RefreshIfStale(uint64_t version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
  private:
   void Watch();
-  void OnWatched(StatusOr<cluster::ClusterMapPtr> map);
+  void OnWatchResponse(StatusOr<cluster::ClusterMapPtr> map);
   void RunAfter(Duration delay, void (RoutingTable::*step)());
-  // Refreshes the map periodically. The watch is not enough to bound staleness, because the member
-  // that serves it may itself be behind.
+  // Refreshes the map periodically. The watch is not enough to bound staleness, because the
+  // placement driver member that serves the watch may itself lag behind the leader.
   void RefreshPeriodically();
   // Stores `update.is_placement_down`, and `update.map` if it is newer than the cached map. Returns
   // the cached map.
   cluster::ClusterMapPtr Install(CachedMap update);
-  // BeginCall and EndCall bracket each call to placement. BeginCall returns false once the table is
-  // stopped.
+  // BeginCall and EndCall bracket each call to the placement driver. BeginCall returns false once
+  // the table is stopped.
   bool BeginCall();
   void EndCall();
 

@@ -12,7 +12,7 @@ namespace {
 
 class MapForAuthTest : public ::testing::Test {
  protected:
-  struct SteppedClock final : Clock {
+  struct ManualClock final : Clock {
     TimePoint Now() const override { return now; }
     int64_t WallTimeMs() const override { return 0; }
 
@@ -21,18 +21,18 @@ class MapForAuthTest : public ::testing::Test {
 
   static constexpr std::chrono::seconds kStalenessMax{60};
 
-  // The table is not started, so only Refresh calls placement.
+  // The table is not started, so only Refresh calls the placement driver.
   void Refresh() {
     table_->Refresh(kNoDeadline, [](const StatusOr<cluster::ClusterMapPtr>&) {});
   }
 
-  SteppedClock clock_;
+  ManualClock clock_;
   FakeCluster cluster_{1};
   const std::shared_ptr<RoutingTable> table_ = std::make_shared<RoutingTable>(RoutingTable::Options{
       .placement = &cluster_, .clock = &clock_, .key_staleness_max = kStalenessMax});
 };
 
-TEST_F(MapForAuthTest, IsTrustedOnlyForALimitedTimeAfterPlacementConfirmedIt) {
+TEST_F(MapForAuthTest, FailsOnceLastSuccessfulRefreshIsTooOld) {
   EXPECT_EQ(ReasonOf(table_->MapForAuth().status()), Reason::kUnavailable);
   Refresh();
   clock_.now += kStalenessMax;

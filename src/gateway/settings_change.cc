@@ -40,7 +40,7 @@ void SubmitSettingsChange(const std::shared_ptr<PendingSettingsChange>& change,
 
 void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change) {
   using Infos = std::vector<cluster::CollectionInfo>;
-  // Read the current settings from placement instead of the cached map.
+  // Read the current settings from the placement driver instead of the cached map.
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
     if (!infos.ok()) return change->done(infos.status());
     const auto found = std::find_if(infos->begin(), infos->end(), [&](const auto& info) {

@@ -39,7 +39,7 @@ constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kIn
     {"max_collection_vector_size_bytes", &StrictMode::max_collection_vector_size_bytes},
 };
 constexpr std::string_view kOversamplingField = "search_max_oversampling";
-// Shards do not track the size of their payloads.
+// This limit is not supported, because shards do not track the size of their payloads.
 constexpr std::string_view kUnsupportedLimit = "max_collection_payload_size_bytes";
 
 // A field of the form {VECTOR_NAME: {LIMIT: number}, ...}.
@@ -75,7 +75,7 @@ bool ParseScalarField(const Fields& fields, std::string_view name, Value value, 
   return false;
 }
 
-Status ReadVectorLimits(const VectorLimitsField& field, Value value, StrictMode* mode) {
+Status ParseVectorLimits(const VectorLimitsField& field, Value value, StrictMode* mode) {
   const auto malformed = [&] {
     return InvalidArgument(fmt::format(
         R"(strict_mode_config.{}: expected {{"<vector name>": {{"{}": <positive integer>}}}})",
@@ -97,7 +97,7 @@ Status ReadVectorLimits(const VectorLimitsField& field, Value value, StrictMode*
   return OkStatus();
 }
 
-Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
+Status ParseField(std::string_view name, Value value, StrictMode* mode) {
   const bool is_null = value.is_null();  // Null is treated as absent.
   Status status;
   if (ParseScalarField<bool>(kBoolFields, name, value, mode, &status) ||
@@ -113,7 +113,7 @@ Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
     return InvalidArgument(fmt::format("strict_mode_config.{}: expected a number", name));
   }
   for (const VectorLimitsField& field : kVectorLimits) {
-    if (name == field.name) return is_null ? OkStatus() : ReadVectorLimits(field, value, mode);
+    if (name == field.name) return is_null ? OkStatus() : ParseVectorLimits(field, value, mode);
   }
   const bool is_known = name == kUnsupportedLimit;
   if (is_known && is_null) return OkStatus();
@@ -137,12 +137,12 @@ uint64_t ConditionValueCount(const Condition& condition) {
 }
 
 bool IndexSupports(const PayloadIndex& index, const MatchValues& match) {
-  const bool finds_integers = index.type == Type::kInteger && index.lookup.value_or(true);
-  const bool finds_strings = index.type == Type::kKeyword || index.type == Type::kUuid;
+  const bool supports_integers = index.type == Type::kInteger && index.lookup.value_or(true);
+  const bool supports_strings = index.type == Type::kKeyword || index.type == Type::kUuid;
   if (match.boolean.has_value()) return index.type == Type::kBool;
-  if (!match.strings.empty() && !finds_strings) return false;
-  if (!match.integers.empty() && !finds_integers) return false;
-  return finds_integers || finds_strings || index.type == Type::kBool;
+  if (!match.strings.empty() && !supports_strings) return false;
+  if (!match.integers.empty() && !supports_integers) return false;
+  return supports_integers || supports_strings || index.type == Type::kBool;
 }
 
 // Returns whether Qdrant would use `index` to evaluate `predicate`.
@@ -182,7 +182,7 @@ StatusOr<StrictMode> ParseStrictMode(std::string_view json) {
     return InvalidArgument("strict_mode_config: expected an object");
   }
   for (const auto member : object) {
-    VECTRON_RETURN_IF_ERROR(ReadMember(std::string_view(member.key), member.value, &mode));
+    VECTRON_RETURN_IF_ERROR(ParseField(std::string_view(member.key), member.value, &mode));
   }
   return mode;
 }
@@ -333,9 +333,9 @@ Status StrictModeChecker::CheckQuery(const QueryTree& tree) const {
 Status StrictModeChecker::CheckFormula(const Expression& term) const {
   using Op = Expression::Op;
   if (term.op == Op::kCondition) return CheckReadFilter(term.condition);
-  const bool names_field =
+  const bool reads_field =
       term.op == Op::kField || term.op == Op::kTimeField || term.op == Op::kGeoDistance;
-  if (names_field && !mode_.unindexed_filtering_retrieve.value_or(true) &&
+  if (reads_field && !mode_.unindexed_filtering_retrieve.value_or(true) &&
       !info_.payload_schema.contains(term.path.ToString())) {
     return MissingIndexError(term.path.ToString(), " in the formula expression");
   }
@@ -386,7 +386,8 @@ Status StrictModeChecker::CheckGrowth(uint64_t point_count) const {
                     name, *limit));
   };
   VECTRON_RETURN_IF_ERROR(check(mode_.max_points_count, point_count, "max_points_count"));
-  // An estimate: each point counts as having every dense vector, and one row of each multivector.
+  // Estimate the size by assuming that each point has exactly one vector in every dense or
+  // multivector field.
   uint64_t point_bytes = 0;
   for (const VectorConfig& vector : info_.config.vectors) {
     point_bytes += vector.dimension * sizeof(float);

@@ -36,13 +36,13 @@ struct StrictMode {
   std::optional<bool> unindexed_filtering_retrieve;
   std::optional<bool> unindexed_filtering_update;
   std::optional<double> search_max_oversampling;
-  // Has no effect. The node's own memory limit throttles writes.
+  // Accepted but has no effect. Writes are throttled by the node's own memory limit instead.
   std::optional<uint64_t> max_resident_memory_percent;
   // Once the collection reaches one of these limits, writes of vectors are rejected.
   std::optional<uint64_t> max_points_count;
   std::optional<uint64_t> max_collection_vector_size_bytes;
-  // Maps a vector name to the maximum number of vectors in a multivector (multivector_config) or of
-  // values in a sparse vector (sparse_config).
+  // Maps the name of a vector field to the maximum number of vectors in a multivector
+  // (multivector_config) or of values in a sparse vector (sparse_config).
   using VectorLimits = std::optional<std::map<std::string, uint64_t>>;
   VectorLimits multivector_config;
   VectorLimits sparse_config;

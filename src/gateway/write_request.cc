@@ -52,11 +52,12 @@ std::string FormatPointIds(const std::vector<PointId>& ids) {
   return text;
 }
 
-// Builds the status of a failed write. `worst` is the error to report, and the id lists in `report`
-// must be complete.
+// Builds the status of a failed write. `worst` is the most severe error of any shard: an unknown
+// outcome takes precedence over a definite failure. The id lists in `report` must be complete.
 Status FailedWriteStatus(const WriteReport& report, const Status& worst) {
   const bool is_partial = !report.token.seen.empty();  // Some shard committed its part.
-  if (is_partial && report.done.empty()) {             // A change to an id set has no point ids.
+  // A change to a stored id set does not write points, so there are no point ids to report.
+  if (is_partial && report.done.empty()) {
     return PartialWriteError(worst, "the change was applied on only some shards; retry it",
                              report.changed_count);
   }
@@ -125,8 +126,9 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split
 
 void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
-  // The write skips points that changed after their versions were read. One bound per shard is
-  // enough, because all versions from a shard were read from the same state.
+  // The write skips points that changed after their versions were read. Sending only the highest
+  // version is enough: all of a shard's versions were read from the same state, so any later change
+  // has a higher version.
   uint64_t max_mod_index = 0;
   if (options.versions != nullptr) {
     for (const PointId& id : IdsOf(part.input)) {

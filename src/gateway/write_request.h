@@ -9,7 +9,8 @@
 namespace vectron::gateway {
 
 // The write operation that FanOut executes. The whole write is validated before any part is sent.
-// Each shard applies its part atomically, and all parts share one session and sequence.
+// Each shard applies its part atomically. All parts share one write session and sequence number,
+// which the shards use to deduplicate retries.
 class WriteOperation : public OperationBase {
  public:
   using Input = WriteOp;
@@ -21,7 +22,8 @@ class WriteOperation : public OperationBase {
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   Status CheckFeatures(const CollectionView& collection) const;
-  // Enables the strict mode limits on the size of the collection.
+  // Sets the collection's current point count. Without it, Validate does not check the strict mode
+  // limits on the size of the collection.
   void set_stored_point_count(uint64_t count) { stored_point_count_ = count; }
   void Begin(Core& core, const CollectionView& collection);
   WriteOp TakeInput() { return std::move(op_); }

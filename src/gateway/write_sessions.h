@@ -20,8 +20,8 @@ namespace vectron::gateway {
 // client sessions.
 //
 // A shard retains a bounded number of outcomes per session, and one write that is retried for a
-// long time would keep acked_below from advancing. A session therefore issues at most kWindow
-// sequences beyond acked_below and is then replaced by a new one.
+// long time would keep acked_below from advancing. Therefore, once a session has issued kWindow
+// sequence numbers beyond acked_below, it is replaced by a new session.
 class WriteSessions {
  public:
   // Must be below the 1,024 outcomes per session that consensus::SessionTable retains.
@@ -33,8 +33,8 @@ class WriteSessions {
   struct Window {
     uint64_t session = 0;
     uint64_t acked_below = 1;
-    // Whether the outcome is known, for each sequence from acked_below on.
-    std::deque<bool> known;
+    // Whether the outcome is known, for each sequence number starting at acked_below.
+    std::deque<bool> is_outcome_known;
   };
 
  public:

@@ -32,7 +32,7 @@ vectron_library(vectron_index
     quantizer.cc
     rabitq_quantizer.cc
     random_rotation.cc
-    search/rounding_error_model.cc
+    search/quantization_error_model.cc
     search/example_search.cc
     search/full_scan.cc
     search/search_cursor.cc
@@ -98,7 +98,7 @@ vectron_test(index_test
     testing/synthetic_datasets.cc
     vectors_on_disk_test.cc
   DEPS vectron_index roaring::roaring
-  ONE_THREAD
+  SINGLE_THREADED
   SHARDS 4
   TIMEOUT 600)
 

@@ -1,5 +1,6 @@
 // Tests that deleted and replaced vectors are not returned, and that their slots and memory are
-// reclaimed.
+// reclaimed. A slot is the internal id of a vector. Consolidation removes deleted nodes
+// (tombstones) from the graph and frees their slots.
 
 #include <gtest/gtest.h>
 
@@ -15,7 +16,7 @@ namespace {
 
 using testing::ClusteredVectors;
 using testing::ConsolidateAll;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::PutAll;
 using testing::RecallAt10;
@@ -27,7 +28,7 @@ TEST(Deletion, DeletedVectorsAreNotFound) {
   const Vectors vectors = ClusteredVectors(2000, 16, 1);
   const auto index = MakeIndex({.dimension = 16});
   const auto slots = PutAll(*index, vectors);
-  index->LinkPending(1500);
+  index->IndexPending(1500);
   for (size_t i = 0; i < vectors.size(); i += 2) index->Delete(slots[i]);
   EXPECT_EQ(index->Stats().live_count, 1000u);
   EXPECT_EQ(index->Stats().deleted_count, 1000u);
@@ -40,7 +41,7 @@ TEST(Deletion, DeletedVectorsAreNotFound) {
       for (const Hit& hit : hits) EXPECT_EQ(hit.slot % 2, 1u);
     }
     EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 16, 2), 128), 0.97);
-    LinkAll(*index);
+    IndexAll(*index);
     ConsolidateAll(*index);
     EXPECT_EQ(index->Stats().deleted_count, 0u);
   }
@@ -54,25 +55,25 @@ TEST(Deletion, DeletedVectorsAreNotFound) {
   EXPECT_EQ(live, 1000u);
 }
 
-// LinkPending also consolidates, so tombstones cannot accumulate while linking is continuously
-// busy.
+// IndexPending also consolidates, so tombstones cannot accumulate even if there are always new
+// vectors to index.
 TEST(Deletion, ContinuousReplacementKeepsSlotCountBounded) {
   const auto index = MakeIndex({.dimension = 8});
   const Vectors vectors = ClusteredVectors(2000, 8, 1);
   auto slots = PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   for (int round = 0; round < 5; ++round) {
     for (size_t i = 0; i < vectors.size(); ++i) {
       Replace(*index, &slots[i], vectors[i], i);
-      if (i % 64 == 0) index->LinkPending(64);
+      if (i % 64 == 0) index->IndexPending(64);
     }
   }
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_LE(index->Stats().slot_count, 2600u);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 8, 2), 128), 0.97);
 }
 
-// Replacing all vectors faster than they are linked temporarily doubles memory usage.
+// Replacing all vectors faster than they are indexed temporarily doubles memory usage.
 TEST(Deletion, ReleasesMemoryAfterPeak) {
   constexpr size_t kCount = 3 * FreeSlots::kGroupSlots;
   IndexOptions options = {.dimension = 8};
@@ -81,14 +82,14 @@ TEST(Deletion, ReleasesMemoryAfterPeak) {
   const auto index = MakeIndex(options);
   const Vectors vectors = ClusteredVectors(kCount, 8, 1, 1);
   auto slots = PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   const uint64_t initial_bytes = index->Stats().memory_bytes;
   for (int round = 0; round < 3; ++round) {
     for (size_t i = 0; i < kCount; ++i) {
       Replace(*index, &slots[i], vectors[i], i);
     }
     EXPECT_GT(index->Stats().memory_bytes, initial_bytes * 3 / 2);
-    LinkAll(*index);
+    IndexAll(*index);
     ConsolidateAll(*index);
     EXPECT_EQ(index->Stats().slot_count, 2 * kCount);
     EXPECT_LT(index->Stats().memory_bytes, initial_bytes * 3 / 2);
@@ -99,7 +100,7 @@ TEST(Deletion, ReleasesMemoryAfterPeak) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 8, 2, 1), 200), 0.97);
 }
 
-TEST(Deletion, DeletionFreesMemoryAndReusesSlots) {
+TEST(Deletion, FreesMemoryAndReusesSlots) {
   const IndexOptions options = {.dimension = 2048};
   HnswIndex index(options);
   const Vectors vectors = ClusteredVectors(256, options.dimension, 1);
@@ -109,7 +110,7 @@ TEST(Deletion, DeletionFreesMemoryAndReusesSlots) {
       ASSERT_EQ(index.GetVector(slots[i]).value(), vectors[i]);
       index.Delete(slots[i]);
     }
-    LinkAll(index);
+    IndexAll(index);
     ConsolidateAll(index);
     std::vector<float> scratch;
     for (const Slot slot : slots) ASSERT_EQ(*index.core().vectors.Vector(slot, &scratch), 0);
@@ -121,7 +122,7 @@ TEST(Deletion, IndexWorksAfterDeletingEverything) {
   const auto index = MakeIndex({.dimension = 16});
   for (int round = 0; round < 3; ++round) {
     const auto slots = PutAll(*index, ClusteredVectors(500, 16, 1));
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_GE(RecallAt10(*index, ClusteredVectors(20, 16, 2), 200), 0.97);
     for (const Slot slot : slots) index->Delete(slot);
     EXPECT_TRUE(SearchOrDie(*index, ClusteredVectors(1, 16, 2)[0], {}).empty());
@@ -132,14 +133,14 @@ TEST(Deletion, IndexWorksAfterDeletingEverything) {
   EXPECT_LE(index->Stats().slot_count, 1500u);
 }
 
-// The deleted nodes are below the consolidation threshold, but they fill the beam of nearby
-// searches.
+// There are too few deleted nodes to trigger consolidation by their number alone, but they fill the
+// beam of nearby searches.
 TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
   constexpr size_t kCount = 20'000;
   const auto index = MakeIndex({.dimension = 8, .m = 8, .ef_construction = 32});
   const Vectors vectors = ClusteredVectors(kCount, 8, 1);
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   // Searches get past the smaller cluster of deleted nodes by widening the beam.
   for (const size_t deleted : {40, 1000}) {
     SearchOptions options;
@@ -162,19 +163,19 @@ TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
   }
 }
 
-// No neighbor list refers to an unlinked vector, so its slot can be freed without sweeping the
+// No neighbor list refers to an unindexed vector, so its slot can be freed without sweeping the
 // graph.
-TEST(Deletion, FreesUnlinkedVectorsWithoutGraphSweep) {
-  constexpr size_t kLinked = 50'000;
+TEST(Deletion, FreesUnindexedVectorsWithoutGraphSweep) {
+  constexpr size_t kIndexedCount = 50'000;
   constexpr size_t kReplaced = 4'500;
   const auto index = MakeIndex({.dimension = 4, .m = 4, .ef_construction = 8});
-  PutAll(*index, ClusteredVectors(kLinked, 4, 1));
-  LinkAll(*index);
+  PutAll(*index, ClusteredVectors(kIndexedCount, 4, 1));
+  IndexAll(*index);
   const Vectors vectors = ClusteredVectors(kReplaced, 4, 2);
   std::vector<Slot> slots = PutAll(*index, vectors);
   auto snapshot = index->TakeSnapshot();
   for (size_t i = 0; i < kReplaced; ++i) index->Delete(slots[i]);
-  LinkAll(*index);
+  IndexAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, kReplaced);  // Pinned by the snapshot.
   snapshot.reset();
@@ -182,9 +183,9 @@ TEST(Deletion, FreesUnlinkedVectorsWithoutGraphSweep) {
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 
   slots = PutAll(*index, vectors);
-  EXPECT_EQ(index->Stats().slot_count, kLinked + kReplaced);
-  index->Delete(slots[7]);  // A single tombstone is below the threshold.
-  LinkAll(*index);
+  EXPECT_EQ(index->Stats().slot_count, kIndexedCount + kReplaced);
+  index->Delete(slots[7]);  // A single tombstone does not trigger consolidation.
+  IndexAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 1u);
   SearchOptions options;
@@ -195,19 +196,19 @@ TEST(Deletion, FreesUnlinkedVectorsWithoutGraphSweep) {
 TEST(Deletion, ReusesSlotsOnlyAfterConsolidation) {
   const auto index = MakeIndex({.dimension = 8});
   const auto slots = PutAll(*index, ClusteredVectors(100, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   for (size_t i = 0; i < 50; ++i) index->Delete(slots[i]);
   EXPECT_EQ(*index->Put(std::vector<float>(8, 1.0f), 0), 100u);
   ConsolidateAll(*index);
   EXPECT_LT(*index->Put(std::vector<float>(8, 1.0f), 0), 50u);
 }
 
-TEST(Deletion, SurvivesReplacingEverythingSeveralTimes) {
+TEST(Deletion, KeepsRecallAfterReplacingAllVectorsSeveralTimes) {
   const size_t count = 1500;
   Vectors vectors = ClusteredVectors(count, 32, 1);
   const auto index = MakeIndex({.dimension = 32});
   auto slots = PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   const Vectors queries = ClusteredVectors(100, 32, 99);
   const double recall = RecallAt10(*index, queries, 64);
   const uint64_t memory = index->Stats().memory_bytes;
@@ -216,36 +217,36 @@ TEST(Deletion, SurvivesReplacingEverythingSeveralTimes) {
     for (size_t i = 0; i < count; ++i) {
       Replace(*index, &slots[i], replacements[i], i);
       if (i % 50 == 0) {
-        LinkAll(*index);
+        IndexAll(*index);
         ConsolidateAll(*index);
       }
     }
   }
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_EQ(index->Stats().live_count, count);
   EXPECT_GE(RecallAt10(*index, queries, 64), recall - 0.01);
   EXPECT_LE(static_cast<double>(index->Stats().memory_bytes), 1.3 * static_cast<double>(memory));
 }
 
-// Clusters are connected by few links, which repair must preserve.
-TEST(Deletion, SurvivesReplacingClusters) {
+// Clusters are connected by few links, which graph repair after deletions must preserve.
+TEST(Deletion, KeepsRecallAfterReplacingClusters) {
   constexpr size_t kCount = 8000;
   constexpr uint32_t kDimension = 128;
   constexpr size_t kClusters = 16;
   const auto index = MakeIndex({.dimension = kDimension});
   auto slots = PutAll(*index, ClusteredVectors(kCount, kDimension, 1, kClusters));
-  LinkAll(*index);
+  IndexAll(*index);
   const Vectors queries = ClusteredVectors(100, kDimension, 99, kClusters);
   const double recall = RecallAt10(*index, queries, 200);
   const Vectors replacements = ClusteredVectors(kCount, kDimension, 2, kClusters);
   for (size_t i = 0; i < kCount; ++i) {
     Replace(*index, &slots[i], replacements[i], i);
     if (i % 64 == 0) {
-      LinkAll(*index);
+      IndexAll(*index);
       ConsolidateAll(*index);
     }
   }
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_GE(RecallAt10(*index, queries, 200), recall - 0.01);
 }
 

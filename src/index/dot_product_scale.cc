@@ -10,7 +10,7 @@ namespace vectron::index {
 namespace {
 
 // Exponent of the largest component after scaling. Products with the smallest floats are then
-// normal numbers, and products with the longest supported vectors do not overflow.
+// normal numbers, and products with vectors of the largest supported norm do not overflow.
 constexpr int kScaledExponent = 30;
 
 // Returns the largest absolute value in `vector`. Compares bit patterns without the sign bit, which

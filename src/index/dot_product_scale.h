@@ -12,8 +12,8 @@ namespace vectron::index {
 // converts the resulting distances back.
 class DotProductScale {
  public:
-  // A vector is scaled if its largest component is below this value. Larger vectors keep full
-  // precision in products with vectors of magnitude 1e-30.
+  // A vector is scaled if its largest component is below this value. Larger vectors need no
+  // scaling: their products keep full precision even if the other vector is as small as 1e-30.
   static constexpr float kScalingThreshold = 1.0f / 128;
 
   // No scaling.

@@ -9,7 +9,8 @@
 namespace vectron::index {
 namespace {
 
-// Enough for an index that is too small to have codes, and for the candidates of one insertion.
+// The cache must hold all vectors of an index that is too small to train a quantizer, and all
+// candidate neighbors of one graph insertion.
 constexpr uint64_t kCacheEntryCount = 1024;
 
 Status& ThreadReadError() {

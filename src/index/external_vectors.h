@@ -15,9 +15,10 @@
 
 namespace vectron::index {
 
-// The vectors of an index that has a VectorSource. Keeps a fingerprint per slot and a small cache,
-// and reads everything else from the source. A cache miss costs microseconds if the source has the
-// vector in memory, and a disk read otherwise, so graph traversals should use codes.
+// Provides the full vectors of an index that keeps them on disk, in a VectorSource. Only a small
+// cache and a fingerprint (hash) per slot (internal vector id) are in memory. A cache miss costs
+// microseconds if the source has the vector in memory, and a disk read otherwise, so graph
+// traversals should use the quantized codes.
 //
 // A deleted node stays in the graph for longer than its vector stays in the source. Such a node
 // only guides traversals and is never a result, so reading it returns an approximation.
@@ -42,7 +43,7 @@ class ExternalVectors {
   void RestoreFingerprint(Slot slot, uint64_t fingerprint) { fingerprints_[slot] = fingerprint; }
   uint64_t fingerprint(Slot slot) const { return fingerprints_[slot]; }
 
-  // Copies the vector of `slot`, or else an approximation, to `vector`.
+  // Copies the vector of `slot` to `vector`. Writes an approximation if it cannot be read.
   void Read(Slot slot, float* vector) const;
   // Like Read, but returns false instead of approximating.
   bool TryRead(Slot slot, float* vector) const;
@@ -51,8 +52,8 @@ class ExternalVectors {
   // errors, so Read substitutes an approximation and records the error instead. An operation that
   // must return exact results calls this before it starts and when it ends.
   static Status TakeError();
-  // Returns how many reads the source has failed, on all threads. A vector that no longer exists is
-  // not a failure.
+  // Returns how many reads from the source have failed, on all threads. Reading a vector that no
+  // longer exists does not count as a failure.
   uint64_t failed_read_count() const { return failed_read_count_.load(std::memory_order_relaxed); }
 
   uint64_t memory_bytes() const { return fingerprints_.memory_bytes() + cache_.memory_bytes(); }

@@ -50,7 +50,8 @@ std::vector<FreeSlots::Range> FreeSlots::PlanEvacuation() {
   MutexLock lock(mutex_);
   uint64_t free_count = 0;
   for (const uint64_t group_index : resident_) free_count += groups_[group_index].slots.size();
-  // Emptying a group removes group_slots_ free slots: its own, plus one for each vector it holds.
+  // Emptying a group uses up group_slots_ free slots: the group's own free slots, plus one in
+  // another group for each vector that has to move.
   std::vector<Range> ranges;
   for (auto it = resident_.rbegin(); free_count >= group_slots_; ++it, free_count -= group_slots_) {
     ranges.push_back({*it * group_slots_, (*it + 1) * group_slots_});

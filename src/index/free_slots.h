@@ -14,12 +14,13 @@
 
 namespace vectron::index {
 
-// The free list of reusable slots. Slots are managed in fixed-size groups. When a whole group is
-// free, for example after a bulk replacement or deletion, its memory is returned to the OS. A
-// released group is reused only when no other group has a free slot. Thread-safe.
+// The free list of slots (positions of vectors in the index). Slots are managed in fixed-size
+// groups. When a whole group is free, for example after a bulk replacement or deletion, its memory
+// is released to the OS. A released group is reused only when no other group has a free slot.
+// Thread-safe.
 class FreeSlots {
  public:
-  // Default and maximum group size. At m = 16, the neighbor lists of a group fill one huge page.
+  // Default and maximum group size. At HNSW m = 16, a group's neighbor lists fill one huge page.
   static constexpr uint64_t kGroupSlots = 16'384;
 
   // Releases the memory of slots [first, first + count) and returns the number of bytes released.

@@ -12,7 +12,7 @@ namespace vectron::index {
 namespace {
 
 constexpr uint64_t kGroups = 4;
-constexpr uint64_t kBytesPerGroup = 1000;  // Bytes per group.
+constexpr uint64_t kBytesPerGroup = 1000;
 
 class FreeSlotsTest : public ::testing::Test {
  protected:

@@ -19,10 +19,10 @@ namespace {
 // Slots are reserved in batches to amortize locking in the components.
 constexpr uint64_t kSlotBatch = 64;
 
-// Backpressure: once more than a ninth of the nodes are deleted, LinkPending runs one consolidation
-// step per kLinksPerStep linked vectors.
+// Backpressure: once more than a ninth of the nodes are deleted, IndexPending runs one
+// consolidation step for every kInsertsPerConsolidationStep vectors that it adds to the graph.
 constexpr uint64_t kBackpressureDeadDivisor = 9;
-constexpr size_t kLinksPerStep = 16;
+constexpr size_t kInsertsPerConsolidationStep = 16;
 
 // Borrows the calling thread's reusable scratch memory. A nested call, such as a filter that
 // searches another index, gets a separate allocation.
@@ -147,7 +147,7 @@ HnswIndex::HnswIndex(const IndexOptions& options)
       builder_(core_.graph, core_.live, removing_, core_.slot_count, options.ef_construction),
       consolidator_({core_.epochs, core_.graph, builder_, core_.live, removing_,
                      [this] { return core_.MakeRepairScorer(); },
-                     [this] { return OldestSnapshot(); }, [this] { return InSnapshots(); },
+                     [this] { return OldestSnapshot(); }, [this] { return MakeSnapshotPinCheck(); },
                      core_.slot_count, core_.indexed_vector_count, core_.dead_count,
                      core_.obstructed_count}),
       free_(
@@ -234,15 +234,15 @@ void HnswIndex::Delete(Slot slot) {
   core_.dead_count.fetch_add(1, std::memory_order_relaxed);
   core_.live.Clear(slot);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
-  // This races with LinkOne, which sets kLinked. Whichever runs second sees the other's bit, so the
-  // count is decremented exactly once.
-  if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kLinked)) {
+  // This races with LinkOne, which sets kIndexed. Whichever runs second sees the other's bit, so
+  // the count is decremented exactly once.
+  if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kIndexed)) {
     core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
   }
   consolidator_.AddDead(slot, sequence_);
 }
 
-size_t HnswIndex::LinkPending(size_t count_max) {
+size_t HnswIndex::IndexPending(size_t count_max) {
   // Fast path for empty shards, which are common and polled often.
   if (core_.SlotCount() == 0) return 0;
   if (core_.options.quantization != Quantization::kNone && core_.unindexed.length() > 0) {
@@ -250,37 +250,37 @@ size_t HnswIndex::LinkPending(size_t count_max) {
   }
   ThreadScratch<LinkScratch> scratch;
   size_t count = 0;
-  UnindexedQueue::Claimed claimed;
+  UnindexedQueue::ClaimedEntry claimed;
   while (count < count_max && core_.unindexed.Claim(&claimed)) {
     LinkOne(claimed, scratch.get());
     ++count;
   }
   core_.epochs.Collect();
   core_.codes.FreeOldGenerations();
-  // While vectors arrive faster than they are linked, background threads never get to call
-  // Consolidate. Do it here so that tombstones and their memory stay bounded.
+  // While vectors arrive faster than they are indexed, background threads never get to call
+  // Consolidate. Call it here so that tombstones and their memory stay bounded.
   const uint64_t indexed_vector_count = core_.indexed_vector_count.load(std::memory_order_relaxed);
   if (core_.dead_count.load(std::memory_order_relaxed) * kBackpressureDeadDivisor >
       indexed_vector_count) {
-    const size_t steps = count / kLinksPerStep + 1;
+    const size_t steps = count / kInsertsPerConsolidationStep + 1;
     for (size_t i = 0; i < steps && Consolidate(); ++i) {
     }
   }
   return count;
 }
 
-void HnswIndex::LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scratch) {
+void HnswIndex::LinkOne(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch* scratch) {
   const EpochManager::Guard guard = core_.epochs.Enter();
   const uint8_t state = core_.graph.State(claimed.slot);
   if (state & Graph::kDead) {
-    // Deleted vectors do not need to be linked.
-  } else if (state & Graph::kLinked) {
-    // Relink a weakly connected node.
+    // Deleted vectors do not need to be added to the graph.
+  } else if (state & Graph::kIndexed) {
+    // The node is already in the graph but has lost many links. Find new neighbors for it.
     builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
   } else {
     builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
     core_.indexed_vector_count.fetch_add(1, std::memory_order_relaxed);
-    if (!(core_.graph.AddState(claimed.slot, Graph::kLinked) & Graph::kDead)) {
+    if (!(core_.graph.AddState(claimed.slot, Graph::kIndexed) & Graph::kDead)) {
       core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
     }
   }
@@ -322,11 +322,11 @@ uint64_t HnswIndex::OldestSnapshot() const {
                                             : snapshots_->open_snapshots.begin()->first;
 }
 
-std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::InSnapshots() const {
+std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::MakeSnapshotPinCheck() const {
   MutexLock lock(snapshots_->mutex);
   return [open_snapshots = snapshots_->open_snapshots](Slot slot, uint64_t sequence) {
     return std::any_of(open_snapshots.begin(), open_snapshots.upper_bound(sequence),
-                       [slot](const auto& entry) { return entry.second->Live(slot); });
+                       [slot](const auto& entry) { return entry.second->IsLive(slot); });
   };
 }
 

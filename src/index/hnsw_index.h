@@ -18,8 +18,8 @@ class SlotFilter;
 struct SearchScratch;
 
 // The HNSW implementation of VectorIndex. Owns the index components and manages the slot lifecycle.
-// Writes go through Put and then LinkPending, reads through Search, and slots are reclaimed through
-// Delete and Consolidate. See VectorIndex for thread safety.
+// Put stores a vector in a slot, and IndexPending later adds it to the graph. Delete leaves a
+// tombstone, and Consolidate later reclaims the slot. See VectorIndex for thread safety.
 class HnswIndex final : public VectorIndex {
  public:
   // `options` must be valid.
@@ -32,7 +32,7 @@ class HnswIndex final : public VectorIndex {
   uint64_t Label(Slot slot) const override;
   uint64_t FingerprintOf(Slot slot) const override;
   void Delete(Slot slot) override;
-  size_t LinkPending(size_t count_max) override;
+  size_t IndexPending(size_t count_max) override;
   bool Consolidate() override;
   StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                     const SearchOptions& options) const override;
@@ -70,9 +70,10 @@ class HnswIndex final : public VectorIndex {
   StatusOr<Slot> TakeSlot();
   Status OutOfMemoryError() const;
   Status Reserve(uint64_t slots);
-  void LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scratch);
+  void LinkOne(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch* scratch);
   uint64_t OldestSnapshot() const;
-  std::function<bool(Slot slot, uint64_t sequence)> InSnapshots() const;
+  // Returns a function that tests whether a slot deleted at `sequence` is live in an open snapshot.
+  std::function<bool(Slot slot, uint64_t sequence)> MakeSnapshotPinCheck() const;
 
   IndexCore core_;
   SlotBitmap removing_;
@@ -87,8 +88,8 @@ class HnswIndex final : public VectorIndex {
   Mutex consolidate_mutex_;  // Held while slots move from consolidator_ to free_.
   FreeSlots free_;
 
-  // The open snapshots, by sequence number. Ownership is shared with them because a snapshot may
-  // outlive the index.
+  // The open snapshots, by sequence number. Each snapshot shares ownership of the registry, because
+  // a snapshot may outlive the index.
   struct SnapshotRegistry {
     using OpenSnapshots = std::multimap<uint64_t, std::shared_ptr<const LiveSlots>>;
 

@@ -23,7 +23,7 @@ namespace {
 using testing::ByteVectors;
 using testing::ClusteredVectors;
 using testing::ConsolidateAll;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::PutAll;
 using testing::RecallAt10;
@@ -48,14 +48,14 @@ struct Config {
   Quantization quantization;
 };
 
-class EveryConfig : public ::testing::TestWithParam<Config> {
+class IndexConfigTest : public ::testing::TestWithParam<Config> {
  protected:
   IndexOptions Options(uint32_t dimension) const {
     return OptionsOf(dimension, GetParam().metric, GetParam().quantization);
   }
 };
 
-INSTANTIATE_TEST_SUITE_P(Index, EveryConfig,
+INSTANTIATE_TEST_SUITE_P(Index, IndexConfigTest,
                          ::testing::Values(Config{Metric::kL2, Quantization::kSq8},
                                            Config{Metric::kL2, Quantization::kNone},
                                            Config{Metric::kCosine, Quantization::kSq8},
@@ -69,28 +69,28 @@ INSTANTIATE_TEST_SUITE_P(Index, EveryConfig,
                                   std::string(QuantizationName(info.param.quantization));
                          });
 
-TEST_P(EveryConfig, HasHighRecall) {
+TEST_P(IndexConfigTest, HasHighRecall) {
   const auto index = MakeIndex(Options(48));
   PutAll(*index, ClusteredVectors(2500, 48, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_EQ(index->Stats().unindexed_vector_count, 0u);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(100, 48, 2), 128), 0.97);
 }
 
-TEST_P(EveryConfig, UnlinkedVectorsAreFoundExactly) {
+TEST_P(IndexConfigTest, FindsVectorsNotYetInGraph) {
   const auto index = MakeIndex(Options(20));
   PutAll(*index, ClusteredVectors(500, 20, 1));
-  // Link only some of the vectors.
-  EXPECT_EQ(index->LinkPending(100), 100u);
+  // Add only some of the vectors to the graph.
+  EXPECT_EQ(index->IndexPending(100), 100u);
   EXPECT_EQ(index->Stats().unindexed_vector_count, 400u);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 20, 2), 300), 0.999);
 }
 
-TEST_P(EveryConfig, ReturnsExactFloatDistances) {
+TEST_P(IndexConfigTest, ReturnsExactFloatDistances) {
   const Vectors vectors = ClusteredVectors(300, 33, 1);
   const auto index = MakeIndex(Options(33));
   const auto slots = PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   for (const auto& query : ClusteredVectors(20, 33, 2)) {
     float last = -kInfinity;
     for (const Hit& hit : SearchOrDie(*index, query, {})) {
@@ -104,12 +104,12 @@ TEST_P(EveryConfig, ReturnsExactFloatDistances) {
   }
 }
 
-TEST_P(EveryConfig, GetVectorIsBitExact) {
+TEST_P(IndexConfigTest, GetVectorIsBitExact) {
   Vectors vectors = ClusteredVectors(50, 7, 1);
   vectors[3] = {1e-30f, -0.0f, FLT_MIN, 3e38f, -3e38f, 0.1f, 1.0f};
   const auto index = MakeIndex(Options(7));
   const auto slots = PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   for (size_t i = 0; i < vectors.size(); ++i) {
     const auto stored = index->GetVector(slots[i]);
     ASSERT_TRUE(stored.ok());
@@ -117,11 +117,11 @@ TEST_P(EveryConfig, GetVectorIsBitExact) {
   }
 }
 
-TEST_P(EveryConfig, FiltersAtEverySelectivity) {
+TEST_P(IndexConfigTest, FiltersAtEverySelectivity) {
   const Vectors vectors = ClusteredVectors(3000, 24, 1);
   const auto index = MakeIndex(Options(24));
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   for (const Slot modulus : {1u, 2u, 10u, 100u, 1000u, 3000u}) {
     size_t expected_count = 0;
     size_t found = 0;
@@ -144,7 +144,7 @@ TEST_P(EveryConfig, FiltersAtEverySelectivity) {
   }
 }
 
-TEST_P(EveryConfig, SurvivesExtremeComponents) {
+TEST_P(IndexConfigTest, SurvivesExtremeComponents) {
   const auto index = MakeIndex(Options(4));
   const Vectors vectors = {{3.4e38f, -3.4e38f, 3.4e38f, 1},
                            {-3.4e38f, 3.4e38f, 1, 3.4e38f},
@@ -154,7 +154,7 @@ TEST_P(EveryConfig, SurvivesExtremeComponents) {
                            {-1, -1, -1, -1},
                            {3.4e38f, 3.4e38f, 3.4e38f, 3.4e38f}};
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   for (const auto& query : vectors) {
     for (const bool exact : {false, true}) {
       SearchOptions options;
@@ -166,13 +166,14 @@ TEST_P(EveryConfig, SurvivesExtremeComponents) {
   }
 }
 
-// Scores are exact whether or not the codes are lossless and the search rescores.
+// Scores must be exact both while the codes are lossless, when the search can skip rescoring, and
+// after a non-integer vector has made them lossy.
 TEST(Index, IntegerVectorScoresStayExactWhenMixedWithFloats) {
   const Vectors vectors = ByteVectors(1100, 300, 1);
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     const auto index = MakeIndex(OptionsOf(300, metric));
     PutAll(*index, vectors);
-    LinkAll(*index);
+    IndexAll(*index);
     Vectors queries = ByteVectors(10, 300, 2);
     queries.push_back(queries[0]);
     queries.back()[7] += 0.25f;
@@ -200,7 +201,7 @@ TEST(Index, ByteVectorsHaveHighRecall) {
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     const auto index = MakeIndex(OptionsOf(64, metric));
     PutAll(*index, ByteVectors(2500, 64, 1));
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_GE(RecallAt10(*index, ByteVectors(100, 64, 2), 128), 0.98);
   }
 }
@@ -222,7 +223,7 @@ TEST(Index, FindsTrueNeighborsInSiftsmall) {
   if (!base.ok() || !queries.ok() || !truth.ok()) GTEST_SKIP() << base.status();
   const auto index = MakeIndex(OptionsOf(static_cast<uint32_t>((*base)[0].size())));
   const auto slots = PutAll(*index, *base);
-  LinkAll(*index);
+  IndexAll(*index);
   size_t found = 0;
   for (size_t i = 0; i < queries->size(); ++i) {
     const auto nearest = truth->Row(i).first(10);
@@ -240,7 +241,7 @@ TEST(Index, HandlesDimensionsWithDifferentScales) {
     const std::vector<float> scales = {10.0f, 0.3f, 1.0f, 0.01f};
     const auto index = MakeIndex(OptionsOf(64, metric));
     PutAll(*index, ClusteredVectors(2500, 64, 1, 50, scales));
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_GE(RecallAt10(*index, ClusteredVectors(100, 64, 2, 50, scales), 128), 0.97)
         << MetricName(metric);
   }
@@ -249,15 +250,15 @@ TEST(Index, HandlesDimensionsWithDifferentScales) {
 TEST(Index, RetrainsQuantizerWhenDataDrifts) {
   const auto index = MakeIndex(OptionsOf(16));
   PutAll(*index, ClusteredVectors(1500, 16, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   // These vectors are far outside the trained ranges.
   const std::vector<float> scales = {100.0f};
   PutAll(*index, ClusteredVectors(3000, 16, 2, 50, scales));
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(100, 16, 3, 50, scales), 128), 0.97);
 }
 
-TEST(Index, CreateErrorNamesInvalidOption) {
+TEST(Index, CreateReportsWhichOptionIsInvalid) {
   const auto error_of = [](const IndexOptions& options) {
     const auto index = VectorIndex::Create(options);
     EXPECT_EQ(ReasonOf(index.status()), Reason::kInvalidArgument);
@@ -282,8 +283,8 @@ TEST(Index, CreateErrorNamesInvalidOption) {
               HasSubstr("quantization"));
 }
 
-// The true neighbors here have a similarity below 0.5, which is what the code of a zero vector
-// would score if it were taken for a unit vector.
+// If the code of a zero vector were treated as a unit vector, it would get a similarity of 0.5. The
+// true neighbors here have a lower similarity than that, so the zero vectors would displace them.
 TEST(Index, ZeroVectorsScoreZeroAndDisplaceNoNeighbors) {
   constexpr size_t kDimension = 64;
   Random random(5);
@@ -300,7 +301,7 @@ TEST(Index, ZeroVectorsScoreZeroAndDisplaceNoNeighbors) {
   for (const Quantization quantization : {Quantization::kNone, Quantization::kSq8}) {
     const auto index = MakeIndex(OptionsOf(kDimension, Metric::kCosine, quantization));
     PutAll(*index, vectors);
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_GT(RecallAt10(*index, queries, 200), 0.85);
     EXPECT_EQ(*index->Distance(queries[0], 0), 1);
     SearchOptions options;
@@ -327,7 +328,7 @@ TEST(Index, ErrorDescribesInvalidVector) {
 TEST(Index, RejectedVectorLeavesIndexUnchanged) {
   const auto index = MakeIndex(OptionsOf(3, Metric::kCosine));
   PutAll(*index, ClusteredVectors(100, 3, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   const std::vector<float> query = {1, 2, 3};
   const auto before = SearchOrDie(*index, query, {});
   for (const auto& vector : Vectors{{1, 2}, {1, kNan, 2}}) {
@@ -344,7 +345,7 @@ TEST(Index, RejectsPutUntilSlotsAreFreed) {
   options.slots_max = 200;
   const auto index = MakeIndex(options);
   const auto slots = PutAll(*index, ClusteredVectors(200, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   const std::vector<float> vector(8, 1.0f);
   for (int attempt = 0; attempt < 2; ++attempt) {
     const Status status = index->Put(vector, 7).status();
@@ -365,7 +366,7 @@ TEST(Index, RejectsPutUntilSlotsAreFreed) {
 TEST(Index, RaisesEfToK) {
   const auto index = MakeIndex(OptionsOf(16));
   PutAll(*index, ClusteredVectors(2000, 16, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   for (const auto& query : ClusteredVectors(20, 16, 2)) {
     SearchOptions options;
     options.k = 50;
@@ -403,7 +404,7 @@ TEST(Index, EmptyIndexFindsNothing) {
     options.exact = exact;
     EXPECT_TRUE(SearchOrDie(*index, query, options).empty());
   }
-  EXPECT_EQ(index->LinkPending(10), 0u);
+  EXPECT_EQ(index->IndexPending(10), 0u);
   EXPECT_FALSE(index->Consolidate());
   EXPECT_EQ(ReasonOf(index->GetVector(0).status()), Reason::kPointNotFound);
   EXPECT_EQ(ReasonOf(index->Distance(query, 0).status()), Reason::kPointNotFound);
@@ -417,8 +418,8 @@ TEST(Index, EmptyIndexIsSmall) {
 TEST(Index, ReturnsAllVectorsWhenKExceedsSize) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(300, 8, 1));
-  for (const size_t link : {0, 100, 200}) {
-    if (link > 0) index->LinkPending(link);
+  for (const size_t batch_size : {0, 100, 200}) {
+    if (batch_size > 0) index->IndexPending(batch_size);
     for (const bool exact : {false, true}) {
       SearchOptions options;
       options.k = std::numeric_limits<uint32_t>::max();
@@ -435,7 +436,7 @@ TEST(Index, ReturnsAllVectorsWhenKExceedsSize) {
 TEST(Index, BreaksTiesBySlot) {
   const auto index = MakeIndex(OptionsOf(2));
   PutAll(*index, Vectors(100, {1, 1}));
-  LinkAll(*index);
+  IndexAll(*index);
   SearchOptions options;
   options.k = 100;
   const auto hits = SearchOrDie(*index, {1, 1}, options);
@@ -460,7 +461,7 @@ TEST(Index, BreaksTiesAtKthResultByLabel) {
       for (size_t i = 0; i < vectors.size(); ++i) {
         ASSERT_TRUE(index->Put(vectors[i], labels[i]).ok());
       }
-      LinkAll(*index);
+      IndexAll(*index);
       for (const auto& [k, ef] :
            {std::pair(10u, 10u), {10u, 12u}, {10u, 64u}, {50u, 64u}, {100u, 64u}, {200u, 200u}}) {
         SearchOptions options;
@@ -479,7 +480,7 @@ TEST(Index, BreaksTiesAtKthResultByLabel) {
 TEST(Index, FilterWithoutMatchesReturnsNoHits) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(500, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   SearchOptions options;
   options.filter = [](Slot) { return false; };
   EXPECT_TRUE(SearchOrDie(*index, ClusteredVectors(1, 8, 2)[0], options).empty());
@@ -488,7 +489,7 @@ TEST(Index, FilterWithoutMatchesReturnsNoHits) {
 TEST(Index, ExpiredDeadlineAbortsSearch) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(500, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   const BudgetScope scope(&expired);
   ASSERT_FALSE(CheckBudget().ok());
@@ -503,7 +504,7 @@ TEST(Index, ExpiredDeadlineAbortsSearch) {
 TEST(Index, CancellationAbortsSearch) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(5000, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   const auto query = ClusteredVectors(1, 8, 2)[0];
   for (const bool exact : {false, true}) {
     std::atomic<bool> cancelled = false;
@@ -533,12 +534,12 @@ TEST(Index, QuantizerTrainingWaitsUntilItsCodesFitTheMemoryLimit) {
   const auto index = MakeIndex(options);
   const Vectors vectors = ClusteredVectors(1100, 8, 1);
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_EQ(index->Stats().cold_bytes, 0u) << "there must be no codes";
   EXPECT_GT(testing::RecallAt10(*index, ClusteredVectors(10, 8, 2), 100), 0.9);
   used_bytes = 0;
   ASSERT_TRUE(index->Put(vectors[0], 1).ok());
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_GT(index->Stats().cold_bytes, 0u);
 }
 
@@ -548,7 +549,7 @@ TEST(Index, SingleThreadedBuildIsDeterministic) {
   const auto b = MakeIndex(OptionsOf(16));
   for (const auto* index : {&a, &b}) {
     PutAll(**index, vectors);
-    LinkAll(**index);
+    IndexAll(**index);
   }
   for (const auto& query : ClusteredVectors(50, 16, 2)) {
     SearchOptions options;

@@ -18,7 +18,8 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
 
 void IndexCore::SubstituteVector(Slot slot, float* vector) const {
   constexpr uint64_t kTriesMax = 64;
-  // Searches reach duplicates through the head of their chain, so a deleted head must stay exact.
+  // Searches reach duplicates through the head of their chain, so even a deleted head needs its
+  // exact vector. Read it from one of the live duplicates.
   Slot duplicate = graph.NextDuplicate(slot);
   for (uint64_t i = 0; i < kTriesMax && duplicate != kNoSlot; ++i) {
     if (live.Test(duplicate) && external->TryRead(duplicate, vector)) return;

@@ -48,7 +48,7 @@ struct IndexCore {
       return set.fallback_tracker.ShouldTryCodes(BuildFallbackRateMax(set));
     });
   }
-  // Returns a scorer for link repair, which has no fallback.
+  // Returns a scorer for repairing neighbor lists. A repair cannot fall back to floats midway.
   Scorer MakeRepairScorer() const {
     return MakeScorerIf([this](const CodeSet& set) {
       return set.fallback_tracker.fallback_rate() <= BuildFallbackRateMax(set);
@@ -65,9 +65,9 @@ struct IndexCore {
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
-  // Maximum fallback rate at which codes are used to modify the graph. It is higher if the floats
-  // are on disk or, as with low-bit codes, probably paged out, because building on floats is then
-  // very slow.
+  // Maximum fallback rate (the fraction of operations that had to fall back from codes to floats)
+  // at which codes are still used to modify the graph. It is higher if the floats are on disk or,
+  // as with low-bit codes, probably paged out, because building the graph from floats is then slow.
   double BuildFallbackRateMax(const CodeSet& set) const {
     return external != nullptr || set.rabitq != nullptr ? 0.25 : 0.02;
   }
@@ -87,7 +87,7 @@ struct IndexCore {
   PlanCostCache plan_costs;  // Cost model for filtered searches.
 
   std::atomic<uint64_t> live_count{0};
-  std::atomic<uint64_t> unindexed_vector_count{0};  // Live vectors that are not linked yet.
+  std::atomic<uint64_t> unindexed_vector_count{0};  // Live vectors not yet in the graph.
   std::atomic<uint64_t> indexed_vector_count{0};    // Nodes in the graph, including deleted ones.
   // Deleted vectors whose slots are not free yet. Incremented before the live bit is cleared.
   std::atomic<uint64_t> dead_count{0};

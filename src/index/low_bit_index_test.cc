@@ -1,3 +1,5 @@
+// Tests indexes with low-bit quantization (RaBitQ with 1, 2 or 4 bits per dimension).
+
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -35,11 +37,11 @@ class LowBitIndex : public ::testing::TestWithParam<std::pair<Quantization, Metr
     queries_.assign(vectors_.end() - 30, vectors_.end());
     vectors_.resize(vectors_.size() - queries_.size());
     slots_ = testing::PutAll(*index_, vectors_);
-    testing::LinkAll(*index_);
+    testing::IndexAll(*index_);
     ASSERT_NE(CodesIn(*index_).rabitq, nullptr);
   }
 
-  // Counts a hit only if it has the same distance as in an exact search.
+  // Returns the recall. A hit counts only if it has the same distance as in an exact search.
   double Recall(const VectorIndex& index, const SearchOptions& options) const {
     SearchOptions exact = options;
     exact.exact = true;
@@ -108,9 +110,9 @@ TEST_P(LowBitIndex, RetrainsAfterDistributionShift) {
   }
   for (size_t i = 0; i < slots_.size(); ++i) {
     testing::Replace(*index_, &slots_[i], vectors_[i], i);
-    index_->LinkPending(1);
+    index_->IndexPending(1);
   }
-  testing::LinkAll(*index_);
+  testing::IndexAll(*index_);
   testing::ConsolidateAll(*index_);
   EXPECT_NE(CodesIn(*index_).rabitq->centroid(), centroid);
   EXPECT_EQ(testing::CountUnreachable(*index_), 0u);
@@ -137,7 +139,7 @@ TEST_P(LowBitIndex, CheckpointRestoresTheSameCodesAndDetectsCorruption) {
   EXPECT_EQ(ReasonOf(VectorIndex::Load(options_, corrupt.path()).status()), Reason::kCorruption);
 }
 
-INSTANTIATE_TEST_SUITE_P(Widths, LowBitIndex,
+INSTANTIATE_TEST_SUITE_P(BitWidths, LowBitIndex,
                          ::testing::Values(std::pair(Quantization::kRabitq1, Metric::kCosine),
                                            std::pair(Quantization::kRabitq2, Metric::kL2),
                                            std::pair(Quantization::kRabitq4, Metric::kDot)),
@@ -177,7 +179,7 @@ TEST(LowBitRecall, IsHighOnAdversarialData) {
     const auto index =
         testing::CreateOrDie(LowBitOptions(Quantization::kRabitq1, test_case.metric));
     testing::PutAll(*index, vectors);
-    testing::LinkAll(*index);
+    testing::IndexAll(*index);
     size_t found_count = 0;
     for (const std::vector<float>& query : queries) {
       const float kth_distance =
@@ -196,19 +198,19 @@ TEST(LowBitMemory, OneBitIndexOfLargeEmbeddingsFitsIn450BytesPerVector) {
   const auto index = testing::CreateOrDie(options);
   constexpr size_t kCount = 1280;
   testing::PutAll(*index, testing::ClusteredVectors(kCount, options.dimension, 2));
-  testing::LinkAll(*index);
+  testing::IndexAll(*index);
   const IndexStats stats = index->Stats();
   EXPECT_LE((stats.memory_bytes - stats.cold_bytes) / kCount, 450u);
 }
 
-TEST(LowBitMemory, ManhattanAndFewDimensionsUseEightBits) {
+TEST(LowBitMemory, FallsBackToSq8ForManhattanOrLowDimension) {
   EXPECT_EQ(CodeBytes(Quantization::kRabitq1, Metric::kL2, 1536), 208u);
   EXPECT_EQ(CodeBytes(Quantization::kRabitq1, Metric::kManhattan, 1536), 1536u);
   EXPECT_EQ(CodeBytes(Quantization::kRabitq1, Metric::kL2, 64), 64u);
   const auto index =
       testing::CreateOrDie(LowBitOptions(Quantization::kRabitq1, Metric::kManhattan));
   testing::PutAll(*index, testing::ClusteredVectors(1100, kLowBitDimension, 3));
-  index->LinkPending(1);
+  index->IndexPending(1);
   EXPECT_NE(CodesIn(*index).sq8, nullptr);
 }
 

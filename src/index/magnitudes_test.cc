@@ -11,7 +11,7 @@
 namespace vectron::index {
 namespace {
 
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::SearchOrDie;
 using testing::TrueDistance;
 using testing::Vectors;
@@ -30,9 +30,9 @@ void PrintTo(const MagnitudeCase& c, std::ostream* out) {
        << ", query magnitude " << c.query_magnitude;
 }
 
-Vectors Scaled(Vectors vectors, float size) {
+Vectors Scaled(Vectors vectors, float factor) {
   for (auto& vector : vectors) {
-    for (float& x : vector) x *= size;
+    for (float& x : vector) x *= factor;
   }
   return vectors;
 }
@@ -83,7 +83,7 @@ TEST_P(Magnitudes, ReturnsNearestFirst) {
     const auto graph_index = testing::MakeIndex(options);
     for (VectorIndex* index : {full_scan_index.get(), graph_index.get()}) {
       testing::PutAll(*index, vectors_);
-      LinkAll(*index);
+      IndexAll(*index);
     }
     double recall = 0;
     for (const auto& query : queries_) {
@@ -97,8 +97,8 @@ TEST_P(Magnitudes, ReturnsNearestFirst) {
 std::vector<MagnitudeCase> Cases() {
   std::vector<MagnitudeCase> cases;
   for (const Metric metric : kMetrics) {
-    for (const float size : {1e-30f, 1e-18f, 1.0f, 1e15f}) {
-      cases.push_back({metric, size, size});
+    for (const float magnitude : {1e-30f, 1e-18f, 1.0f, 1e15f}) {
+      cases.push_back({metric, magnitude, magnitude});
     }
   }
   for (const auto& [vectors, query] : {std::pair{1e-30f, 1e15f}, {1e15f, 1e-30f}, {1e-30f, 1.0f}}) {

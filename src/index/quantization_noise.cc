@@ -23,19 +23,20 @@ QuantizationNoise::QuantizationNoise(const float* exact, const float* approximat
   // factor converts it to the standard deviation of a normal distribution.
   constexpr double kMadToStddev = 1.2533;
   double sum = 0;
-  for (size_t i = 0; i < count; ++i) sum += std::abs(exact[i] - Exact(approximate[i]));
+  for (size_t i = 0; i < count; ++i) sum += std::abs(exact[i] - Debias(approximate[i]));
   deviation_ = kMadToStddev * sum / static_cast<double>(count);
 }
 
 double QuantizationNoise::ExpectedRecallLoss(const float* nearest, size_t count,
                                              double bound) const {
   if (count == 0 || std::isinf(bound)) return 0;
-  const double end = Exact(bound);
+  const double exact_bound = Debias(bound);
   double lost = 0;
   for (size_t i = 0; i < count; ++i) {
-    // Without noise, a vector at the bound is no worse than one that was pruned.
+    // If the noise is no larger than float rounding, the ranking is exact. A vector at the bound
+    // then merely ties with the pruned ones, which is not a loss.
     if (deviation_ <= kFloatRelativeError * std::abs(nearest[i])) continue;
-    lost += NormalTailProbability((end - nearest[i]) / deviation_);
+    lost += NormalTailProbability((exact_bound - nearest[i]) / deviation_);
   }
   return lost / static_cast<double>(count);
 }

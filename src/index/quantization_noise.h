@@ -21,9 +21,10 @@ class QuantizationNoise {
   double bias() const { return bias_; }
   double deviation() const { return deviation_; }
   // Returns the expected exact distance of a vector with the approximate distance `approximate`.
-  double Exact(double approximate) const { return approximate + bias_; }
-  // Returns the expected fraction of vectors at the exact distances `nearest` that a search missed
-  // because noise pushed them past `bound`, the approximate distance at which it pruned.
+  double Debias(double approximate) const { return approximate + bias_; }
+  // Estimates the recall that a search lost to noise. `nearest` holds the exact distances of its
+  // best results, and `bound` is the approximate distance beyond which it dropped candidates.
+  // Returns the mean probability that noise pushes a vector at one of those distances past `bound`.
   double ExpectedRecallLoss(const float* nearest, size_t count, double bound) const;
 
  private:
@@ -32,7 +33,7 @@ class QuantizationNoise {
 };
 
 // Tracks the moving average of how often an operation on quantized codes had to be repeated on
-// floats. Each generation of codes has its own tracker. Thread-safe; a race can only lose a single
+// floats. Retraining the quantizer starts a new tracker. Thread-safe; a race can only lose a single
 // sample.
 class FallbackTracker {
  public:

@@ -102,8 +102,8 @@ TEST(Quantizer, DistancesApproximateExactDistances) {
 
 // Covers both the float and the double code path of Sq8Quantizer::PrepareDot.
 TEST(Quantizer, InnerProductsAreAccurateAtAllMagnitudes) {
-  for (const float size : {1e-16f, 1e-8f, 1.0f, 1e8f, 1e16f}) {
-    const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {size});
+  for (const float magnitude : {1e-16f, 1e-8f, 1.0f, 1e8f, 1e16f}) {
+    const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {magnitude});
     const Sq8Quantizer quantizer = TrainOn(Metric::kDot, vectors);
     double truth_squares = 0;
     double error = 0;
@@ -113,7 +113,7 @@ TEST(Quantizer, InnerProductsAreAccurateAtAllMagnitudes) {
       truth_squares += truth * truth;
       error += difference * difference;
     }
-    EXPECT_LT(std::sqrt(error / truth_squares), 0.01) << size;
+    EXPECT_LT(std::sqrt(error / truth_squares), 0.01) << magnitude;
   }
 }
 
@@ -162,7 +162,8 @@ TEST(Quantizer, DetectsDeviationFromConstantDimension) {
   }
 }
 
-// Another dimension varies widely, so the step is much wider than the narrow range requires.
+// Dimension 1 has a narrow range. Dimension 0 varies widely, which makes the step of dimension 1
+// much wider than its range requires.
 TEST(Quantizer, DetectsValuesOnBothSidesOfNarrowRange) {
   Vectors vectors(300, std::vector<float>(8));
   for (size_t i = 0; i < vectors.size(); ++i) {

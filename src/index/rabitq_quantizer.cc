@@ -45,8 +45,8 @@ double Quantile(std::vector<double> values, double fraction) {
   return values[static_cast<size_t>(rank)];
 }
 
-// Returns the mean of the sample without its far outliers, one of which could move the mean away
-// from all other rows. A large outlier can mask smaller ones, so they are removed in rounds.
+// Returns the mean of the sample without its outliers, because a single outlier could move the mean
+// away from all other rows. A large outlier can mask smaller ones, so they are removed in rounds.
 std::vector<float> TrimmedMean(size_t dimension, size_t count, const Quantizer::SampleRow& sample) {
   constexpr int kTrimRoundsMax = 4;
   constexpr double kSquareRatioMax = 100;  // Relative to the median squared distance.
@@ -77,9 +77,10 @@ std::vector<float> TrimmedMean(size_t dimension, size_t count, const Quantizer::
   }
 }
 
-// Estimates the cosine between two residuals from the cosine between their grid points. Rounding
-// shrinks small cosines by the product of the `gains`, and leaves a cosine of 1 unchanged. This
-// cubic meets both conditions. For one bit it is within 0.025 of the exact sin(cosine * pi / 2).
+// Estimates the cosine between two residuals from the cosine between their grid points (quantized
+// directions). Quantization divides small cosines by `gains`, the product of the two codes'
+// Factors::gain, and leaves a cosine of 1 unchanged. The cubic used here is correct in both cases.
+// For one-bit codes it is within 0.025 of the exact result, sin(cosine * pi / 2).
 double UndoShrinkage(double cosine, double gains) {
   const double slope = std::min(gains, 1.5);  // A steeper cubic is not monotonic.
   return cosine * (slope - (slope - 1) * cosine * cosine);
@@ -117,7 +118,8 @@ RabitqQuantizer::RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float
       rotation_(packed_bytes_ * 8 / bits) {
   static_assert(sizeof(Factors) == kLowBitFactorBytes);
   VECTRON_CHECK(metric != Metric::kManhattan && (bits == 1 || bits == 2 || bits == 4));
-  // The kernels read whole planes, which may extend into the factors.
+  // The kernel reads plane_bytes_ bytes of each code (see Kernels::dot_packed). The read may extend
+  // into the factors, but not past the end of the code.
   VECTRON_CHECK(radius > 0 && plane_bytes_ <= padded_bytes());
   const double length = std::sqrt(SumOfProducts(axis_.data(), axis_.data(), axis_.size()));
   for (double& x : axis_) x = length > 0 ? x / length : 0;
@@ -130,8 +132,8 @@ RabitqQuantizer::Split RabitqQuantizer::SplitVector(const float* vector, double*
   if (metric() == Metric::kL2) {
     for (size_t d = 0; d < count; ++d) residual[d] = static_cast<double>(vector[d]) - centroid_[d];
   } else {
-    split.along = SumOfProducts(vector, axis_.data(), count);
-    for (size_t d = 0; d < count; ++d) residual[d] = vector[d] - split.along * axis_[d];
+    split.projection = SumOfProducts(vector, axis_.data(), count);
+    for (size_t d = 0; d < count; ++d) residual[d] = vector[d] - split.projection * axis_[d];
   }
   split.norm = std::sqrt(SumOfProducts(residual, residual, count));
   return split;
@@ -153,11 +155,11 @@ const float* RabitqQuantizer::RotatedResidual(const float* vector, Split* split)
 
 double RabitqQuantizer::ResidualRadius(const Split& split) const {
   if (metric() == Metric::kL2 || split.norm == 0) return split.norm;
-  return split.norm / std::hypot(split.along, split.norm);
+  return split.norm / std::hypot(split.projection, split.norm);
 }
 
-// Each component is stored as a level u in [0, max_level], which represents the grid coordinate 2u
-// - max_level, an odd integer.
+// Each component is stored as a level u in [0, max_level], which represents the odd grid coordinate
+// 2u - max_level.
 size_t RabitqQuantizer::Encode(const float* vector, uint8_t* code) const {
   Split split;
   const float* const direction = RotatedResidual(vector, &split);
@@ -180,7 +182,7 @@ size_t RabitqQuantizer::Encode(const float* vector, uint8_t* code) const {
   }
   const double length = std::sqrt(SumOfProducts(grid, grid, count));
   const double product = SumOfProducts(grid, direction, count);
-  const Factors factors{.along = Saturate(split.along),
+  const Factors factors{.projection = Saturate(split.projection),
                         .norm = Saturate(split.norm),
                         .gain = product > 0 ? std::max(Saturate(length / product), 1.0f) : 1.0f,
                         .inverse_length = static_cast<float>(1 / length)};
@@ -200,7 +202,7 @@ void RabitqQuantizer::Decode(const uint8_t* code, float* vector) const {
   const Factors factors = FactorsOf(code);
   const double scale = static_cast<double>(factors.norm) * factors.inverse_length;
   for (size_t d = 0; d < dimension(); ++d) {
-    const double exact = metric() == Metric::kL2 ? centroid_[d] : factors.along * axis_[d];
+    const double exact = metric() == Metric::kL2 ? centroid_[d] : factors.projection * axis_[d];
     vector[d] = Saturate(exact + scale * grid[d]);
   }
 }
@@ -213,13 +215,14 @@ RabitqQuantizer::Factors RabitqQuantizer::FactorsOf(const void* code) const {
 
 bool RabitqQuantizer::IsValid(const uint8_t* code) const {
   const Factors row = FactorsOf(code);
-  return std::isfinite(row.along) && std::isfinite(row.norm) && row.norm >= 0 &&
+  return std::isfinite(row.projection) && std::isfinite(row.norm) && row.norm >= 0 &&
          std::isfinite(row.gain) && row.gain >= 1 && row.inverse_length > 0 &&
          row.inverse_length <= 1;
 }
 
 int8_t* RabitqQuantizer::ResetQuery(const Split& split, PreparedQuery* prepared) const {
-  prepared->residual = {.along = split.along, .norm = split.norm, .unit = distance_scale_};
+  prepared->residual = {
+      .projection = split.projection, .norm = split.norm, .scale = distance_scale_};
   const size_t bytes = plane_bytes_ * 8 / bits_;
   return static_cast<int8_t*>(std::memset(prepared->values.Resize(bytes), 0, bytes));
 }
@@ -251,7 +254,7 @@ void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const
 
 void RabitqQuantizer::PrepareCode(const uint8_t* code, PreparedQuery* prepared) const {
   const Factors factors = FactorsOf(code);
-  int8_t* plane = ResetQuery({factors.along, factors.norm}, prepared);
+  int8_t* plane = ResetQuery({factors.projection, factors.norm}, prepared);
   const int max_level = (1 << bits_) - 1;
   const size_t bytes = packed_bytes_;
   int32_t sum = 0;
@@ -271,7 +274,7 @@ double RabitqQuantizer::BaseDistance(const ResidualQuery& query, const Factors& 
   if (metric() == Metric::kL2) {
     return query.norm * query.norm + static_cast<double>(row.norm) * row.norm;
   }
-  return (is_dot() ? 0 : 1) - query.along * row.along;
+  return (is_dot() ? 0 : 1) - query.projection * row.projection;
 }
 
 double RabitqQuantizer::CosineWeight(const ResidualQuery& query, const Factors& row) const {
@@ -282,7 +285,7 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
                                 size_t count, float* distances) const {
   constexpr size_t kRowsPerCall = 64;
   const ResidualQuery query = prepared.residual;
-  const int32_t excess = ((1 << bits_) - 1) * query.sum;
+  const int32_t level_offset = ((1 << bits_) - 1) * query.sum;
   int32_t sums[kRowsPerCall];
   for (size_t first = 0; first < count; first += kRowsPerCall) {
     const size_t batch = std::min(count - first, kRowsPerCall);
@@ -290,7 +293,7 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
                          sums);
     for (size_t i = 0; i < batch; ++i) {
       const Factors row = FactorsOf(rows[first + i]);
-      const double cosine = (2 * sums[i] - excess) * query.step * row.inverse_length;
+      const double cosine = (2 * sums[i] - level_offset) * query.step * row.inverse_length;
       const double base = BaseDistance(query, row);
       double distance = 0;
       if (query.code_gain == 0) {
@@ -303,7 +306,7 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
           distance = 0;
         }
       }
-      distances[first + i] = Saturate(distance * query.unit);
+      distances[first + i] = Saturate(distance * query.scale);
     }
   }
 }
@@ -316,7 +319,7 @@ double RabitqQuantizer::ToMetric(float distance) const {
 
 float RabitqQuantizer::Norm(const uint8_t* code) const {
   const Factors factors = FactorsOf(code);
-  return Saturate(std::hypot(static_cast<double>(factors.along), factors.norm));
+  return Saturate(std::hypot(static_cast<double>(factors.projection), factors.norm));
 }
 
 // The scaled grid point is the residual's direction plus an orthogonal error of squared norm
@@ -328,7 +331,7 @@ double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* cod
   const ResidualQuery& query = prepared.residual;
   const Factors row = FactorsOf(code);
   // Saturated values carry no information about the distance.
-  if (std::abs(estimate) == FLT_MAX || row.norm == FLT_MAX || std::abs(row.along) == FLT_MAX) {
+  if (std::abs(estimate) == FLT_MAX || row.norm == FLT_MAX || std::abs(row.projection) == FLT_MAX) {
     return 0;
   }
   const double mean = metric() == Metric::kL2 ? distance * distance : distance;
@@ -341,8 +344,8 @@ double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* cod
       gain_square * query.step * query.step / 12;
   const double rounding =
       kFactorError * (metric() == Metric::kCosine ? 1 : std::abs(base) + weight) +
-      FLT_TRUE_MIN / query.unit;
-  return (estimate / query.unit - mean) / (weight * std::sqrt(variance) + rounding);
+      FLT_TRUE_MIN / query.scale;
+  return (estimate / query.scale - mean) / (weight * std::sqrt(variance) + rounding);
 }
 
 }  // namespace vectron::index

@@ -19,8 +19,8 @@ namespace vectron::index {
 // and rounded to a grid. Inner products with it have an unbiased estimator whose error is nearly
 // normal, with a known variance of order 1 / dimension, whatever the data.
 //
-// The second paper searches for the best grid step of each vector. This class uses the step that is
-// best for normal components, which the rotation produces.
+// The second paper searches for the best grid step of each vector. This class instead uses the step
+// that is best for normally distributed components, which the rotation produces.
 //
 // No vector is ever clipped, and a poor centroid only increases the variance, which the error
 // bounds reflect. Manhattan distance is not rotation-invariant and is not supported.
@@ -34,13 +34,13 @@ class RabitqQuantizer final : public Quantizer {
   RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float> centroid, float radius,
                   const Kernels& kernels);
 
-  // Returns dimension(), meaning that all components are out of range, if the residual exceeds
-  // radius(). Otherwise returns 0.
+  // Returns dimension(), meaning that all components are out of range, if the norm of the residual
+  // exceeds radius(). Otherwise returns 0.
   size_t Encode(const float* vector, uint8_t* code) const override;
   void Decode(const uint8_t* code, float* vector) const override;
   void Prepare(const float* query, PreparedQuery* prepared) const override;
-  // Distances between two codes are symmetric, and equal vectors are at their exact distance. They
-  // are slightly biased and have no error bound.
+  // Distances between two codes are symmetric, and exact if the two vectors are equal. Otherwise
+  // they are slightly biased and have no error bound.
   void PrepareCode(const uint8_t* code, PreparedQuery* prepared) const override;
   void Distances(const PreparedQuery& prepared, const std::byte* const* rows, size_t count,
                  float* distances) const override;
@@ -53,27 +53,27 @@ class RabitqQuantizer final : public Quantizer {
   double ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
                 float estimate) const;
 
-  // Returns whether the factors of `code` are finite and in range. Used on codes loaded from a
-  // file.
+  // Returns whether the floats stored at the end of `code` (see Factors) are finite and in range.
+  // Used on codes loaded from a file.
   bool IsValid(const uint8_t* code) const;
 
   uint32_t bits() const { return bits_; }
   const std::vector<float>& centroid() const { return centroid_; }
-  // An upper bound on the residual norm of nearly all training vectors. It is relative to the norm
-  // of the vector for cosine and dot.
+  // An upper bound on the residual norm of nearly all training vectors. For cosine and dot, it
+  // bounds the residual norm divided by the norm of the vector.
   float radius() const { return radius_; }
 
  private:
   // Stored after the packed components of each code.
   struct Factors {
-    float along;           // The component along the centroid. 0 for l2.
+    float projection;      // The component along the centroid. 0 for l2.
     float norm;            // The norm of the residual.
     float gain;            // 1 / the cosine between the residual and its grid point.
     float inverse_length;  // 1 / the norm of the grid point.
   };
   // A vector's component along the centroid and the norm of its residual.
   struct Split {
-    double along = 0;
+    double projection = 0;
     double norm = 0;
   };
 
@@ -81,11 +81,12 @@ class RabitqQuantizer final : public Quantizer {
   Split SplitVector(const float* vector, double* residual) const;
   // Returns the rotated direction of the residual. It is valid until this thread's next call.
   const float* RotatedResidual(const float* vector, Split* split) const;
-  // Returns the quantity that radius() bounds.
+  // Returns the norm of the residual, divided by the norm of the vector for cosine and dot. This
+  // is the value that is compared with radius().
   double ResidualRadius(const Split& split) const;
   Factors FactorsOf(const void* code) const;
-  // A distance is BaseDistance() - CosineWeight() * the cosine between the residuals. It is squared
-  // for l2.
+  // The distance (for l2, the squared distance) is BaseDistance() - CosineWeight() * c, where c is
+  // the cosine of the angle between the two residuals.
   double BaseDistance(const ResidualQuery& query, const Factors& row) const;
   double CosineWeight(const ResidualQuery& query, const Factors& row) const;
   // Initializes `prepared` from `split` and returns its zeroed buffer for the components.

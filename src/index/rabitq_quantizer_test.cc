@@ -37,7 +37,7 @@ float EstimateTo(const Quantizer& quantizer, const PreparedQuery& from,
   return estimate;
 }
 
-TEST(RandomRotation, PreservesInnerProductsAndSpreadsEveryAxis) {
+TEST(RandomRotation, PreservesInnerProductsAndSpreadsBasisVectorsOverAllComponents) {
   Random random(1);
   for (const size_t dimension : {96, 128, 384, 992, 1056}) {
     const RandomRotation rotation(dimension);
@@ -113,7 +113,7 @@ TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
     const double bound = 5.75 / (1 << bits) / std::sqrt(kDimension);
     for (const float correlation : {0.0f, 1.0f}) {
       double sum = 0;
-      int beyond_count = 0;
+      int over_bound_count = 0;
       for (int i = 0; i < kPairs; ++i) {
         const std::vector<float> vector = NormalVector(kDimension, random);
         std::vector<float> query = NormalVector(kDimension, random);
@@ -124,10 +124,10 @@ TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
                               InnerProduct(vector, query)) /
                              std::sqrt(InnerProduct(vector, vector) * InnerProduct(query, query));
         sum += error;
-        beyond_count += std::abs(error) > bound;
+        over_bound_count += std::abs(error) > bound;
       }
       EXPECT_LT(std::abs(sum / kPairs), bound / 25) << bits;
-      EXPECT_LE(beyond_count, 5) << bits;
+      EXPECT_LE(over_bound_count, 5) << bits;
     }
   }
 }
@@ -152,10 +152,10 @@ TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
       for (size_t i = 1; i < vectors.size(); ++i) {
         const std::vector<uint8_t> code = LowBitCode(quantizer, vectors[i]);
         quantizer.Prepare(vectors[i - 1].data(), &prepared);
-        const double deviations = quantizer.ZScore(
+        const double z_score = quantizer.ZScore(
             prepared, code.data(), testing::TrueDistance(metric, vectors[i - 1], vectors[i]),
             EstimateTo(quantizer, prepared, code));
-        squares += deviations * deviations;
+        squares += z_score * z_score;
         std::vector<float> decoded(kDimension);
         quantizer.Decode(code.data(), decoded.data());
         ASSERT_LT(testing::TrueDistance(Metric::kCosine, decoded, vectors[i]), 0.3 / bits);

@@ -22,7 +22,8 @@ void Butterflies(float* __restrict low, float* __restrict high, size_t count) {
 // In-place unnormalized Walsh-Hadamard transform, which multiplies the norm by sqrt(size). `size`
 // must be a power of two and at least 4.
 void WalshHadamard(float* values, size_t size) {
-  // The first two levels are too narrow for the compiler to vectorize as loops.
+  // The first two stages are unrolled, because their loops are too short for the compiler to
+  // vectorize.
   for (float* x = values; x < values + size; x += 4) {
     const float a = x[0] + x[1];
     const float b = x[0] - x[1];

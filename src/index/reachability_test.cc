@@ -13,7 +13,7 @@ namespace {
 
 using testing::ConsolidateAll;
 using testing::CountUnreachable;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::SearchOrDie;
 using testing::SyntheticDataset;
@@ -85,7 +85,7 @@ TEST_P(EveryDataset, StaysConnectedAfterInsertsDeletesAndReload) {
   for (size_t i = 0; i < 2000; ++i) {
     slots.push_back(*index->Put(vectors[i], i));
     if (i % 500 != 499) continue;
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_EQ(CountUnreachable(*index), 0u) << i;
   }
   // Delete a contiguous range first, then scattered vectors.
@@ -95,7 +95,7 @@ TEST_P(EveryDataset, StaysConnectedAfterInsertsDeletesAndReload) {
   EXPECT_EQ(CountUnreachable(*index), 0u);
   for (size_t i = 700; i < 2000; i += 2) index->Delete(slots[i]);
   for (size_t i = 2000; i < 3000; ++i) ASSERT_TRUE(index->Put(vectors[i], i).ok());
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_EQ(CountUnreachable(*index), 0u);
 
   const testing::TempFile file;
@@ -114,13 +114,13 @@ TEST_P(EveryDataset, RecallGrowsWithEfAndReachesOne) {
   const SyntheticDataset data = *testing::GenerateDataset(GetParam(), kCount, 100, 9);
   const auto index = MakeIndex(OptionsOf(data));
   testing::PutAll(*index, RowsOf(data));
-  LinkAll(*index);
+  IndexAll(*index);
   double recall = 0;
   double best_recall = 0;
   for (uint32_t ef = data.k;; ef *= 2) {
     recall = RecallOf(*index, data, ef);
-    // A search that ends in a tie is repeated with a larger k, so a larger ef without a tie can
-    // have slightly lower recall.
+    // A search whose last hits have equal distances is repeated with a larger k, which raises its
+    // recall. A search with a larger ef that has no such tie can therefore be slightly worse.
     EXPECT_GE(recall + best_recall / 100, best_recall) << ef;
     best_recall = std::max(recall, best_recall);
     if (ef >= kCount) break;
@@ -128,14 +128,15 @@ TEST_P(EveryDataset, RecallGrowsWithEfAndReachesOne) {
   EXPECT_EQ(recall, 1.0);
 }
 
-// When far more than ef vectors share a code, code distances cannot rank them.
+// When far more than ef vectors have the same quantized code, distances computed from the codes
+// cannot rank them.
 TEST(Reachability, FindsVectorsThatShareACode) {
   for (const std::string_view kind : {"places", "versions"}) {
     const SyntheticDataset data = *testing::GenerateDataset(kind, 6000, 1, 2);
     const Vectors vectors = RowsOf(data);
     const auto index = MakeIndex(OptionsOf(data));
     testing::PutAll(*index, vectors);
-    LinkAll(*index);
+    IndexAll(*index);
     const Vectors subset(vectors.begin(), vectors.begin() + 300);
     size_t missed_count_max = subset.size() / 100;
     for (const uint32_t ef : {64, 64, 256, 1024, 4096, 6000}) {
@@ -149,22 +150,22 @@ TEST(Reachability, FindsVectorsThatShareACode) {
 // Each cluster is several times larger than ef_construction, so its nodes' nearest neighbors are
 // all within the cluster.
 TEST(Reachability, FindsAllMembersOfDistantClusters) {
-  constexpr size_t kGroups = 100;
-  const Vectors centers = testing::ClusteredVectors(kGroups, 16, 1, kGroups);
+  constexpr size_t kGroupCount = 100;
+  const Vectors centers = testing::ClusteredVectors(kGroupCount, 16, 1, kGroupCount);
   Vectors vectors = testing::ClusteredVectors(12'000, 16, 2, 1, {0.001f});
   for (size_t i = 0; i < vectors.size(); ++i) {
-    for (size_t d = 0; d < 16; ++d) vectors[i][d] += centers[i % kGroups][d];
+    for (size_t d = 0; d < 16; ++d) vectors[i][d] += centers[i % kGroupCount][d];
   }
   const auto index = MakeIndex({.dimension = 16, .m = 8, .ef_construction = 40});
   testing::PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_LE(CountMissed(*index, vectors, 64), vectors.size() / 200);
 }
 
 // The first vectors in an empty region have no nearby nodes that link to them.
 TEST(Reachability, NewDistantClustersStayConnected) {
   constexpr size_t kOld = 12'000;
-  constexpr size_t kGroups = 60;
+  constexpr size_t kGroupCount = 60;
   // The existing vectors follow a random walk.
   Vectors old = testing::ClusteredVectors(kOld, 8, 1, 1, {2.0f});
   const Vectors steps = testing::ClusteredVectors(kOld, 8, 5, 1, {0.4f});
@@ -181,17 +182,17 @@ TEST(Reachability, NewDistantClustersStayConnected) {
   }
   const auto index = MakeIndex({.dimension = 8});
   testing::PutAll(*index, old);
-  LinkAll(*index);
-  const Vectors centers = testing::ClusteredVectors(kGroups, 8, 2, kGroups, {40.0f});
+  IndexAll(*index);
+  const Vectors centers = testing::ClusteredVectors(kGroupCount, 8, 2, kGroupCount, {40.0f});
   Vectors new_vectors = testing::ClusteredVectors(6'000, 8, 3, 1, {0.2f});
   Random random(3);
   for (size_t i = 0; i < new_vectors.size(); ++i) {
-    const std::vector<float>& center = centers[random.Below(kGroups)];
+    const std::vector<float>& center = centers[random.Below(kGroupCount)];
     for (size_t d = 0; d < 8; ++d) new_vectors[i][d] += center[d];
     ASSERT_TRUE(index->Put(new_vectors[i], kOld + i).ok());
-    if (i % 100 == 0) LinkAll(*index);
+    if (i % 100 == 0) IndexAll(*index);
   }
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_LE(CountMissed(*index, new_vectors, 100), new_vectors.size() / 1000);
 }
 
@@ -201,9 +202,9 @@ TEST(Reachability, FindsOutliersAfterDeletionsAndReload) {
     const Vectors vectors = RowsOf(data);
     auto index = MakeIndex(OptionsOf(data));
     const std::vector<Slot> slots = testing::PutAll(*index, vectors);
-    LinkAll(*index);
-    // The deleted range includes the first node of each cluster and the parents of many other
-    // nodes.
+    IndexAll(*index);
+    // The deleted range includes the first node of each cluster and the spanning-tree parents of
+    // many other nodes.
     constexpr size_t kDeleted = 4'000;
     Vectors outliers;
     for (const uint32_t row : data.outliers) {
@@ -220,12 +221,13 @@ TEST(Reachability, FindsOutliersAfterDeletionsAndReload) {
   }
 }
 
-TEST(Reachability, DotFindsShortestAndLongestVectors) {
-  for (const std::string_view kind : {"averse", "few-long"}) {
+TEST(Reachability, DotProductSearchFindsVectorsWithSmallestAndLargestNorms) {
+  // The best results have the smallest norms in the first dataset and the largest in the second.
+  for (const std::string_view kind : {"negative-products", "few-long"}) {
     const SyntheticDataset data = *testing::GenerateDataset(kind, 8'000, 100, 4);
     const auto index = MakeIndex(OptionsOf(data));
     testing::PutAll(*index, RowsOf(data));
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_GE(RecallOf(*index, data, 64), 0.98) << kind;
   }
 }
@@ -240,7 +242,7 @@ TEST(Reachability, FindsEquidistantVectors) {
     vectors[i][(i + 97) % kCount] = 0.001f;
   }
   testing::PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   EXPECT_EQ(CountUnreachable(*index), 0u);
   EXPECT_EQ(CountMissed(*index, vectors, kCount), 0u);
 }
@@ -253,7 +255,7 @@ TEST(Reachability, StaysConnectedWithMinimumM) {
     options.m = kMMin;
     const auto index = MakeIndex(options);
     std::vector<Slot> slots = testing::PutAll(*index, RowsOf(data));
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_EQ(CountUnreachable(*index), 0u) << kind;
     for (size_t i = 0; i < slots.size(); i += 3) index->Delete(slots[i]);
     ConsolidateAll(*index);
@@ -265,19 +267,19 @@ TEST(Reachability, StaysConnectedWithMinimumM) {
 // deleted.
 TEST(Duplicates, SearchReturnsAllCopies) {
   for (const Metric metric : kMetrics) {
-    constexpr size_t kGroups = 150;
-    const Vectors vectors = testing::ClusteredVectors(kGroups, 16, 3);
+    constexpr size_t kGroupCount = 150;
+    const Vectors vectors = testing::ClusteredVectors(kGroupCount, 16, 3);
     std::unique_ptr<VectorIndex> index =
         MakeIndex({.dimension = 16, .metric = metric, .m = 8, .ef_construction = 40});
-    std::vector<std::vector<Slot>> members(kGroups);
-    for (size_t i = 0; i < kGroups * 30; ++i) {
-      members[i % kGroups].push_back(*index->Put(vectors[i % kGroups], i));
-      if (i % 1000 == 0) LinkAll(*index);
+    std::vector<std::vector<Slot>> members(kGroupCount);
+    for (size_t i = 0; i < kGroupCount * 30; ++i) {
+      members[i % kGroupCount].push_back(*index->Put(vectors[i % kGroupCount], i));
+      if (i % 1000 == 0) IndexAll(*index);
     }
-    LinkAll(*index);
+    IndexAll(*index);
     const auto expect_found = [&](const char* when) {
       EXPECT_EQ(CountUnreachable(*index), 0u) << when;
-      for (size_t group = 0; group < kGroups; ++group) {
+      for (size_t group = 0; group < kGroupCount; ++group) {
         // With the dot metric, the best hits may belong to other groups.
         const auto count = static_cast<uint32_t>(members[group].size());
         if (count == 0) continue;
@@ -289,8 +291,9 @@ TEST(Duplicates, SearchReturnsAllCopies) {
       }
     };
     expect_found("built");
-    // Delete chain heads, some chained duplicates, and entire groups.
-    for (size_t group = 0; group < kGroups; ++group) {
+    // The copies of a vector are kept in a linked list. Delete the heads of such lists, entries in
+    // the middle, and entire lists.
+    for (size_t group = 0; group < kGroupCount; ++group) {
       std::vector<Slot>& slots = members[group];
       for (size_t i = group % 20 == 0 ? slots.size() : group % 7; i > 0; --i) {
         index->Delete(slots[i - 1]);
@@ -306,7 +309,7 @@ TEST(Duplicates, SearchReturnsAllCopies) {
     index = *VectorIndex::Load(index->options(), file.path());
     expect_found("loaded");
     ConsolidateAll(*index);
-    LinkAll(*index);
+    IndexAll(*index);
     expect_found("loaded and consolidated");
   }
 }
@@ -321,14 +324,14 @@ TEST(Reachability, StaysConnectedUnderConcurrentReplacement) {
   RunInParallel("churn", 4, [&](int thread) {
     if (thread > 0) {
       while (!done || index->Stats().unindexed_vector_count > 0) {
-        index->LinkPending(16);
+        index->IndexPending(16);
         index->Consolidate();
       }
       return;
     }
     for (size_t i = 2000; i < vectors.size(); ++i) {
       testing::Replace(*index, &slots[i % slots.size()], vectors[i], i);
-      if (i % 64 == 0) index->LinkPending(64);
+      if (i % 64 == 0) index->IndexPending(64);
     }
     done = true;
   });

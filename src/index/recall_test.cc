@@ -15,7 +15,7 @@ namespace vectron::index {
 namespace {
 
 using testing::ClusteredVectors;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::Normal;
 using testing::PutAll;
@@ -54,8 +54,9 @@ struct Case {
   std::string name;
   Metric metric;
   std::function<Data()> make;
-  // Link after this many puts, like a server without a backlog. If 0, link only at the end.
-  size_t link_every = 0;
+  // New vectors are inserted into the graph after every this many puts, as on a server without an
+  // indexing backlog. If 0, they are inserted only at the end.
+  size_t index_every = 0;
 };
 
 void PrintTo(const Case& test_case, std::ostream* out) { *out << test_case.name; }
@@ -105,8 +106,8 @@ const Case kCases[] = {
     {"CommonOffset01", Metric::kCosine, [] { return CommonOffset(.01); }},
     {"CommonOffset03", Metric::kCosine, [] { return CommonOffset(.03); }},
     {"LognormalNorms", Metric::kDot, LognormalNorms},
-    {"LognormalNormsInSteps", Metric::kDot, LognormalNorms, 100},
-    {"TinyThenWide", Metric::kL2,
+    {"LognormalNormsIndexedIncrementally", Metric::kDot, LognormalNorms, 100},
+    {"SmallThenLargeVariance", Metric::kL2,
      [] {
        return Data{Join(Gaussian(1200, kDimension, 1, .01), Gaussian(kCount, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
@@ -137,7 +138,7 @@ const Case kCases[] = {
      }},
     {"OneOutlierManhattan", Metric::kManhattan, [] { return OneOutlier(1e6); }},
     {"CommonOffsetManhattan", Metric::kManhattan, [] { return CommonOffset(.01); }},
-    {"TinyThenWideManhattan", Metric::kManhattan,
+    {"SmallThenLargeVarianceManhattan", Metric::kManhattan,
      [] {
        return Data{Join(Gaussian(1200, kDimension, 1, .01), Gaussian(kCount, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
@@ -159,7 +160,7 @@ TEST(QuantizationNoise, EstimatesFractionPushedOutOfBeam) {
     exact.push_back(static_cast<float>(2 * i + 10 + (i % 2 == 0 ? 1 : -1)));
   }
   const QuantizationNoise noise(exact.data(), coded.data(), coded.size());
-  EXPECT_NEAR(noise.Exact(6), 16, 1e-6);
+  EXPECT_NEAR(noise.Debias(6), 16, 1e-6);
   EXPECT_NEAR(noise.deviation(), 1.25, 0.01);
   EXPECT_EQ(noise.ExpectedRecallLoss(exact.data(), 10, std::numeric_limits<float>::infinity()), 0);
   EXPECT_LT(noise.ExpectedRecallLoss(exact.data(), 10, 78), 1e-6);
@@ -209,7 +210,7 @@ std::unique_ptr<VectorIndex> Build(const Case& test_case, const Data& data,
   auto index = MakeIndex(options);
   for (size_t i = 0; i < data.vectors.size(); ++i) {
     EXPECT_TRUE(index->Put(data.vectors[i], i).ok());
-    if (test_case.link_every != 0 && (i + 1) % test_case.link_every == 0) LinkAll(*index);
+    if (test_case.index_every != 0 && (i + 1) % test_case.index_every == 0) IndexAll(*index);
   }
   return index;
 }
@@ -221,8 +222,8 @@ TEST_P(QuantizedVersusFloat, HaveSimilarRecall) {
   const auto floats = Build(test_case, data, Quantization::kNone);
   // Some or all vectors are still unindexed and are scanned.
   EXPECT_GE(Recall(*codes, data.queries, 64), Recall(*floats, data.queries, 64) - 0.02);
-  LinkAll(*codes);
-  LinkAll(*floats);
+  IndexAll(*codes);
+  IndexAll(*floats);
   for (const uint32_t ef : {64u, 256u}) {
     const double float_recall = Recall(*floats, data.queries, ef);
     const double quantized_recall = Recall(*codes, data.queries, ef);
@@ -233,7 +234,7 @@ TEST_P(QuantizedVersusFloat, HaveSimilarRecall) {
 TEST(Recall, StatsReportFallbackRate) {
   const auto fallback_rate = [](const Case& test_case) {
     const auto index = Build(test_case, test_case.make(), Quantization::kSq8);
-    LinkAll(*index);
+    IndexAll(*index);
     return index->Stats().fallback_rate;
   };
   EXPECT_LT(fallback_rate(kCases[0]), 0.1);
@@ -241,8 +242,8 @@ TEST(Recall, StatsReportFallbackRate) {
   EXPECT_GT(fallback_rate(outlier), 0.02);
 }
 
-// Uses real vectors with a different scale and offset per dimension, so that neither integral codes
-// nor a uniform step apply.
+// Uses real vectors with a different scale and offset per dimension, so that the quantizer can
+// neither store the components losslessly as bytes nor use the same step for all dimensions.
 TEST(Recall, QuantizationKeepsRecallOnRealDataWithMixedScales) {
   const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 4000);
   const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
@@ -265,8 +266,8 @@ TEST(Recall, QuantizationKeepsRecallOnRealDataWithMixedScales) {
       const Case test_case{"", metric, {}, 0};
       const auto codes = Build(test_case, data, Quantization::kSq8);
       const auto floats = Build(test_case, data, Quantization::kNone);
-      LinkAll(*codes);
-      LinkAll(*floats);
+      IndexAll(*codes);
+      IndexAll(*floats);
       for (const uint32_t ef : {32u, 64u, 128u}) {
         EXPECT_GE(Recall(*codes, data.queries, ef), Recall(*floats, data.queries, ef) - 0.01)
             << MetricName(metric) << ", " << orders << " orders, ef " << ef;
@@ -300,8 +301,8 @@ TEST(Recall, RetrainsWhenDataDrifts) {
     const Case test_case{"", metric, {}, 500};
     const auto codes = Build(test_case, data, Quantization::kSq8);
     const auto floats = Build(test_case, data, Quantization::kNone);
-    LinkAll(*codes);
-    LinkAll(*floats);
+    IndexAll(*codes);
+    IndexAll(*floats);
     EXPECT_GE(Recall(*codes, data.queries, 64), Recall(*floats, data.queries, 64) - 0.02)
         << MetricName(metric);
     // Check that the recall comes from the codes and not from falling back to floats.
@@ -329,14 +330,14 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
   const auto fallback_rate_after_replacing = [&](const Vectors& before, const Vectors& after) {
     const auto index = MakeIndex({.dimension = static_cast<uint32_t>(after[0].size())});
     std::vector<Slot> slots = PutAll(*index, before);
-    LinkAll(*index);
+    IndexAll(*index);
     // The second round inserts the same distribution again.
     for (int round = 0; round < 2; ++round) {
       for (size_t i = 0; i < after.size(); ++i) {
         testing::Replace(*index, &slots[i], after[i], i);
-        if (i % 100 == 0) LinkAll(*index);
+        if (i % 100 == 0) IndexAll(*index);
       }
-      LinkAll(*index);
+      IndexAll(*index);
       testing::ConsolidateAll(*index);
     }
     Recall(*index, Vectors(after.begin(), after.begin() + 100), 64);
@@ -348,8 +349,9 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
       0.1);
 }
 
-// One non-integer component in 128 is below the 1% out-of-range threshold, yet it is what
-// distinguishes these vectors.
+// The quantizer is first trained on integer values, which it stores losslessly. The later vectors
+// have one non-integer component in 128, fewer than the 1% of out-of-range components that triggers
+// retraining. Retraining is still needed, because that component distinguishes these vectors.
 TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
   Random random(3);
   const auto sparse = [&](size_t count, bool integer_values) {
@@ -362,10 +364,10 @@ TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
   };
   const auto index = MakeIndex({.dimension = 128, .m = 8, .ef_construction = 50});
   PutAll(*index, sparse(1500, true));
-  LinkAll(*index);  // Trains the quantizer.
+  IndexAll(*index);  // Trains the quantizer.
   for (int i = 0; i < 3; ++i) {
     PutAll(*index, sparse(2000, false));
-    LinkAll(*index);
+    IndexAll(*index);
   }
   Recall(*index, sparse(200, false), 64);
   EXPECT_LT(index->Stats().fallback_rate, 0.02);
@@ -378,7 +380,7 @@ TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
     const Data data{Join(IdenticalVectors(1000, 32, 1), Gaussian(3000, 32, 1)),
                     Gaussian(50, 32, 2)};
     const auto index = Build(test_case, data, quantization);
-    LinkAll(*index);
+    IndexAll(*index);
     EXPECT_GE(Recall(*index, data.queries, 64), 0.95);
     EXPECT_GE(Recall(*index, data.queries, 512), 0.98);
     EXPECT_EQ(Recall(*index, IdenticalVectors(1, 32, 1), 64), 1);
@@ -402,7 +404,7 @@ TEST(Recall, FindsDistantCluster) {
   options.dimension = 32;
   const auto index = MakeIndex(options);
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   // Recall is 0.67 if neighbor lists are always full.
   EXPECT_GE(RecallAt10(*index, distant_cluster, 128), 0.75);
 }

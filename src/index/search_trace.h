@@ -4,9 +4,9 @@
 
 namespace vectron::index {
 
-// Records statistics for `explain` about the searches that the current thread runs during the
-// object's lifetime. Like RocksDB's PerfContext, it is thread-local, so it need not be passed down
-// the call stack. If traces are nested, only the innermost one records.
+// Records statistics about the searches that the current thread runs during the object's lifetime,
+// for the `explain` option of a query. Like RocksDB's PerfContext, it is thread-local, so it need
+// not be passed down the call stack. If traces are nested, only the innermost one records.
 class SearchTrace {
  public:
   SearchTrace() : outer_(current_) { current_ = this; }

@@ -14,15 +14,15 @@
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
 
-// Runs all operations concurrently. These tests are intended for ThreadSanitizer as much as for
-// their assertions.
+// Runs all operations concurrently. Besides checking their assertions, these tests let
+// ThreadSanitizer find data races.
 
 namespace vectron::index {
 namespace {
 
 using testing::ClusteredVectors;
 using testing::ConsolidateAll;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::RecallAt10;
 using testing::SearchOrDie;
@@ -92,7 +92,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   };
 
   ThreadGroup threads;
-  for (int i = 0; i < 2; ++i) threads.Add("link", [&] { index->LinkPending(7); });
+  for (int i = 0; i < 2; ++i) threads.Add("index", [&] { index->IndexPending(7); });
   threads.Add("consolidate", [&] { index->Consolidate(); });
   for (uint64_t i = 0; i < 2; ++i) {
     threads.Add("search", [&, random = std::make_shared<Random>(i)] {
@@ -163,7 +163,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   threads.Join();
 
   snapshot.reset();
-  LinkAll(*index);
+  IndexAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().live_count, kPoints);
   EXPECT_EQ(index->Stats().unindexed_vector_count, 0u);
@@ -175,7 +175,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
 // The first vectors of an index are not representative. Quantization ranges (the minimum and
 // maximum of each dimension) that are trained on those vectors must not cause later vectors to be
 // missed.
-TEST(Stress, FindsFirstVectorsDuringLinking) {
+TEST(Stress, FindsFirstVectorsWhileTheyAreBeingIndexed) {
   constexpr uint32_t kDimension = 8;
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     IndexOptions options;
@@ -183,7 +183,7 @@ TEST(Stress, FindsFirstVectorsDuringLinking) {
     const auto index = MakeIndex(options);
     const Vectors vectors = ClusteredVectors(60, kDimension, seed, 60);
     ThreadGroup threads;
-    for (int i = 0; i < 2; ++i) threads.Add("link", [&] { index->LinkPending(64); });
+    for (int i = 0; i < 2; ++i) threads.Add("index", [&] { index->IndexPending(64); });
     SearchOptions nearest;
     nearest.k = 1;
     for (const std::vector<float>& vector : vectors) {
@@ -191,7 +191,7 @@ TEST(Stress, FindsFirstVectorsDuringLinking) {
       ASSERT_EQ(SearchOrDie(*index, vector, nearest).at(0).distance, 0.0f) << seed;
     }
     threads.Join();
-    LinkAll(*index);
+    IndexAll(*index);
     for (const std::vector<float>& vector : vectors) {
       EXPECT_EQ(SearchOrDie(*index, vector, nearest).at(0).distance, 0.0f) << seed;
     }
@@ -207,7 +207,7 @@ TEST(Stress, SnapshotPinsLiveSlots) {
   const Vectors vectors = ClusteredVectors(1000, kDimension, 1);
   std::vector<Slot> slots =
       testing::PutAll(*index, Vectors(vectors.begin(), vectors.begin() + 200));
-  LinkAll(*index);
+  IndexAll(*index);
   ThreadGroup threads;
   for (int i = 0; i < 4; ++i) threads.Add("consolidate", [&] { index->Consolidate(); });
   Random random(3);
@@ -225,7 +225,7 @@ TEST(Stress, SnapshotPinsLiveSlots) {
       slots.push_back(index->Put(vectors[random.Below(vectors.size())], 1).value());
       ASSERT_FALSE(used_slots.contains(slots.back())) << "round " << round;
     }
-    LinkAll(*index);
+    IndexAll(*index);
   }
 }
 
@@ -234,13 +234,14 @@ TEST(Stress, SnapshotPinsLiveSlots) {
 TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   constexpr uint32_t kDimension = 4;
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});
-  // Spans several slot groups. Most vectors are deleted before they are linked.
+  // The vectors fill several of the slot groups whose memory FreeSlots releases as a unit. Most
+  // vectors are deleted before they are inserted into the graph.
   const Vectors vectors = ClusteredVectors(2 * FreeSlots::kGroupSlots + 100, kDimension, 1);
   const Vectors stable_vectors(vectors.begin(), vectors.begin() + 100);
   const std::vector<Slot> stable_slots = testing::PutAll(*index, stable_vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   ThreadGroup threads;
-  threads.Add("link", [&] { index->LinkPending(64); });
+  threads.Add("index", [&] { index->IndexPending(64); });
   threads.Add("consolidate", [&] { index->Consolidate(); });
   threads.Add("search", [&] {
     for (const auto& vector : stable_vectors) {
@@ -264,7 +265,7 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
     slots.clear();
   }
   threads.Join();
-  LinkAll(*index);
+  IndexAll(*index);
   ConsolidateAll(*index);
   for (size_t i = 0; i < stable_vectors.size(); ++i) {
     EXPECT_EQ(index->GetVector(stable_slots[i]).value(), stable_vectors[i]);
@@ -281,12 +282,12 @@ TEST(Stress, ReplacedPointIsNeverMissed) {
   constexpr uint64_t kPoint = 1'000'000;
   const std::vector<float> far_vector(kDimension, 20.0f);  // Far from all other vectors.
   testing::PutAll(*index, ClusteredVectors(300, kDimension, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   Slot slot = index->Put(far_vector, kPoint).value();
 
   std::atomic<uint64_t> searches{0};
   ThreadGroup threads;
-  threads.Add("link", [&] { index->LinkPending(1); });
+  threads.Add("index", [&] { index->IndexPending(1); });
   threads.Add("consolidate", [&] { index->Consolidate(); });
   for (int kind = 0; kind < 3; ++kind) {
     threads.Add("search", [&, kind] {

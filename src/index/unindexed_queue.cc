@@ -52,7 +52,7 @@ size_t UnindexedQueue::Read(Cursor* cursor, size_t count_max, Slot* slots) const
   return count;
 }
 
-bool UnindexedQueue::Claim(Claimed* claimed) {
+bool UnindexedQueue::Claim(ClaimedEntry* claimed) {
   MutexLock lock(mutex_);
   if (claimed_ == end_.load(std::memory_order_acquire)) return false;
   while (!claim_chunk_->Contains(claimed_)) {
@@ -65,7 +65,7 @@ bool UnindexedQueue::Claim(Claimed* claimed) {
   return true;
 }
 
-void UnindexedQueue::Complete(const Claimed& claimed) {
+void UnindexedQueue::Complete(const ClaimedEntry& claimed) {
   MutexLock lock(mutex_);
   Chunk* first = head_chunk_.load(std::memory_order_relaxed);
   Chunk* chunk = first;

@@ -12,12 +12,13 @@
 namespace vectron::index {
 
 // A FIFO queue of the slots that are not in the graph yet. Positions increase from 0 and are never
-// reused. Entries before the head are complete: they were inserted into the graph, or deleted
-// first. Searches scan the entries from the head to the end.
+// reused. Entries before the head are complete: their vectors were either inserted into the graph
+// or deleted before that could happen. Searches scan the entries from the head to the end.
 //
-// Thread safety: only the apply thread calls Append. Any graph builder thread may call Claim and
-// Complete. Any thread may call Head, End and Read, but must hold one epoch guard from before Head
-// or End until after Read, because consumed chunks are reclaimed by epoch.
+// Thread safety: only the thread that calls VectorIndex::Put (the apply thread) calls Append. Any
+// graph builder thread may call Claim and Complete. Any thread may call Head, End and Read, but
+// must hold one epoch guard from before Head or End until after Read, because consumed chunks are
+// freed by epoch-based reclamation.
 class UnindexedQueue {
  public:
   struct Cursor;
@@ -48,14 +49,14 @@ class UnindexedQueue {
     return count;
   }
 
-  struct Claimed {
+  struct ClaimedEntry {
     uint64_t position = 0;
     Slot slot = kNoSlot;
   };
   // Claims the first unclaimed entry, or returns false if there is none. The caller must pass the
   // entry to Complete.
-  bool Claim(Claimed* claimed);
-  void Complete(const Claimed& claimed);
+  bool Claim(ClaimedEntry* claimed);
+  void Complete(const ClaimedEntry& claimed);
 
   // Returns the number of entries that a search has to scan.
   uint64_t length() const {

@@ -39,13 +39,14 @@ struct IndexOptions {
   uint32_t ef_construction = 200;
   uint64_t seed = 1;               // Seeds the assignment of node levels.
   uint64_t slots_max = kSlotsMax;  // Put fails beyond this many slots.
-  // Used to time filter plans and checkpoints. Must outlive the index.
+  // Used to measure the costs of filter plans and to rate-limit checkpoints. Must outlive the
+  // index.
   const Clock* clock = &SystemClock();
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
   MemoryLimit* memory = nullptr;
   // If not null, the index and its checkpoints hold only the graph and the codes, and full vectors
-  // are read from here. A search then also returns the errors of these reads.
+  // are read from this source. A search then fails if one of these reads fails.
   std::shared_ptr<const VectorSource> vector_source;
   // A collection with at most this many vector components in total (plus 128 per vector for
   // overhead) is searched exhaustively, because exact results are cheap at that size. See
@@ -150,11 +151,11 @@ struct IndexStats {
   // The part of memory_bytes that a graph search on codes does not touch (the full-precision
   // vectors).
   uint64_t cold_bytes = 0;
-  // Fraction of recent operations on codes that were too inaccurate and were repeated on
-  // floats. Above 0.5, most operations start on floats.
+  // Fraction of recent operations for which the quantized codes were too inaccurate, so that they
+  // were repeated on the full-precision vectors. Above 0.5, most operations skip the codes.
   double fallback_rate = 0;
   // Whether the index has a VectorSource but was loaded from a checkpoint that also contains the
-  // full vectors, and is therefore larger than necessary.
+  // full vectors. Such a checkpoint is larger than necessary.
   bool has_oversized_checkpoint = false;
 };
 
@@ -162,12 +163,12 @@ struct IndexStats {
 // using Hierarchical Navigable Small World graphs", TPAMI 2020) over vectors of one dimension and
 // metric.
 //
-// Put makes a vector searchable immediately. Background threads later call LinkPending to insert it
-// into the graph. Every search also scans the unindexed vectors, so it sees everything that was put
-// before it started.
+// Put makes a vector searchable immediately. Background threads later call IndexPending to insert
+// it into the graph. Every search also scans the unindexed vectors, so it sees everything that was
+// put before it started.
 //
 // Thread safety: Put and Delete must be called by one thread at a time (the apply thread). Search,
-// GetVector, LinkPending, Consolidate, WriteCheckpoint and Stats may run on any number of threads,
+// GetVector, IndexPending, Consolidate, WriteCheckpoint and Stats may run on any number of threads,
 // concurrently with each other and with Put and Delete. Readers take no locks.
 //
 // A search that runs concurrently with a replacement (Put of the new vector, then Delete of the old
@@ -208,15 +209,15 @@ class VectorIndex {
 
   // Inserts up to `count_max` unindexed vectors into the graph and returns the number processed.
   // Returns 0 if there are none, or if other threads have claimed them all.
-  virtual size_t LinkPending(size_t count_max) = 0;
+  virtual size_t IndexPending(size_t count_max) = 0;
 
   // Performs a bounded amount of work to repair the links around deleted nodes and free their
   // slots. Returns true if there was work to do.
   virtual bool Consolidate() = 0;
 
   // Returns up to k nearest live vectors that pass the filter, nearest first. Ties are broken by
-  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, or an error if this
-  // thread's budget (base/budget.h) is exhausted, past its deadline or cancelled.
+  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, or an error if the
+  // request has exhausted its work budget, timed out or been cancelled (see base/budget.h).
   virtual StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                             const SearchOptions& options) const = 0;
 
@@ -249,9 +250,9 @@ class VectorIndex {
   virtual std::unique_ptr<Snapshot> TakeSnapshot() = 0;
 
   // Creates and fsyncs a checkpoint at `path`, without renaming it. Vectors and labels are exactly
-  // as of `snapshot`, while links are a fuzzy copy: Load drops links to newer vectors and treats
-  // vectors without saved links as unindexed. The write rate is limited to `bytes_per_second_max`
-  // unless it is 0. Blocks on disk I/O. Thread-safe.
+  // as of `snapshot`, but the graph's links are copied while they keep changing. Load therefore
+  // drops links to newer vectors and treats vectors without saved links as unindexed. The write
+  // rate is limited to `bytes_per_second_max` unless it is 0. Blocks on disk I/O. Thread-safe.
   virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
 
@@ -259,8 +260,9 @@ class VectorIndex {
   // that no later checkpoint contains it. Until then, each call makes Consolidate run even if the
   // number of deleted vectors is below its threshold. Thread-safe.
   virtual bool PurgeDeleted(const Snapshot& snapshot) = 0;
-  // Returns the labels of the vectors that keep sparsely used memory from being released. Putting
-  // each again and deleting its old slot compacts the index. Thread-safe.
+  // Returns the labels of the live vectors in mostly empty groups of slots, which keep the memory
+  // of those groups from being released. The caller can compact the index by putting each of these
+  // vectors again and deleting its old slot. Thread-safe.
   virtual std::vector<uint64_t> FragmentedLabels() = 0;
 
   virtual IndexStats Stats() const = 0;

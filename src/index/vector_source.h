@@ -13,8 +13,8 @@ uint64_t Fingerprint(std::span<const float> vector);
 
 // Provides the full vectors of an index that does not store them itself (ADR 70). Thread-safe.
 //
-// A vector must be readable from before its Put until it is deleted and the searches that were
-// running then have finished. After that, the index no longer needs it.
+// A vector must already be readable when it is passed to VectorIndex::Put. It must stay readable
+// until it has been deleted and all searches that were running at that time have finished.
 class VectorSource {
  public:
   virtual ~VectorSource() = default;

@@ -11,11 +11,11 @@ namespace vectron::index {
 namespace {
 
 // Number of components processed per branch-free inner loop, which the compiler vectorizes. With
-// 16, gcc 12 unrolls the loop instead.
+// a chunk size of 16, gcc 12 unrolls the loop instead of vectorizing it.
 constexpr size_t kChunkSize = 32;
 
 // Adding 2^23 moves an integer below 2^23 into the low mantissa bits. The result is arbitrary for
-// values that are not bytes.
+// values that are not integers in 0..255.
 int32_t ToByte(float x) {
   constexpr float k2To23 = 8'388'608.0f;
   return std::bit_cast<int32_t>(x + k2To23) & 255;
@@ -76,20 +76,20 @@ Status VectorStore::Reserve(uint64_t count) {
   if (external_ != nullptr) {
     return external_->Reserve(count) ? OkStatus() : NoMemory(count, dimension_);
   }
-  const uint64_t reserved = reserved_.load(std::memory_order_relaxed);
+  const uint64_t reserved = reserved_count_.load(std::memory_order_relaxed);
   if (count <= reserved) return OkStatus();
   while (slabs_.size() << shift_ < count) {
     if (!AddSlab()) return NoMemory(count, dimension_);
   }
-  reserved_.store(count, std::memory_order_release);
+  reserved_count_.store(count, std::memory_order_release);
   EnableHugePagesIfLarge();
   return OkStatus();
 }
 
 // Once the store is large, enables huge pages for the slabs that were mapped while it was small.
 void VectorStore::EnableHugePagesIfLarge() {
-  if (huge_ || memory_bytes() <= kSmallBytesMax) return;
-  huge_ = true;
+  if (uses_huge_pages_ || memory_bytes() <= kSmallArrayBytesMax) return;
+  uses_huge_pages_ = true;
   for (const auto& slab : slabs_) slab->EnableHugePages();
 }
 
@@ -97,8 +97,8 @@ bool VectorStore::AddSlab() {
   if (directory_ == nullptr || slabs_.size() == slabs_max_) return false;
   auto slab = std::make_shared<Slab>(SlabBytes(prefer_bytes_ ? byte_stride_ : float_stride_));
   if (slab->start() == nullptr) return false;
-  if (huge_) slab->EnableHugePages();
-  directory_[slabs_.size()].store(slab->start() + (prefer_bytes_ ? kBytesMark : 0),
+  if (uses_huge_pages_) slab->EnableHugePages();
+  directory_[slabs_.size()].store(slab->start() + (prefer_bytes_ ? kByteRowTag : 0),
                                   std::memory_order_release);
   slabs_.push_back(std::move(slab));
   return true;
@@ -108,9 +108,9 @@ bool VectorStore::ConvertToFloats(uint64_t number) {
   auto slab = std::make_shared<Slab>(SlabBytes(float_stride_));
   if (slab->start() == nullptr) return false;
   const uint64_t first = number << shift_;
-  if (huge_) slab->EnableHugePages();
+  if (uses_huge_pages_) slab->EnableHugePages();
   auto* to = reinterpret_cast<float*>(slab->start());
-  for (uint64_t slot = first; slot < std::min(written_, first + mask_ + 1); ++slot) {
+  for (uint64_t slot = first; slot < std::min(written_end_, first + mask_ + 1); ++slot) {
     Vector(Row(static_cast<Slot>(slot)), to + (slot - first) * dimension_);
   }
   directory_[number].store(slab->start(), std::memory_order_release);
@@ -123,7 +123,7 @@ bool VectorStore::Write(Slot slot, const float* vector) {
   const bool fits = external_ != nullptr || !IsBytes(Row(slot)) || FitsInBytes(vector, dimension_);
   if (!fits && !ConvertToFloats(slot >> shift_)) return false;
   Restore(slot, vector);
-  written_ = std::max(written_, uint64_t{slot} + 1);
+  written_end_ = std::max(written_end_, uint64_t{slot} + 1);
   return true;
 }
 
@@ -142,7 +142,7 @@ void VectorStore::Restore(Slot slot, const float* vector) {
   if (external_ != nullptr) return external_->Write(slot, vector);
   std::byte* row = At(slot);
   if (IsBytes(row)) {
-    Narrow(vector, dimension_, reinterpret_cast<uint8_t*>(row - kBytesMark));
+    Narrow(vector, dimension_, reinterpret_cast<uint8_t*>(row - kByteRowTag));
   } else {
     std::memcpy(row, vector, float_stride_);
   }
@@ -156,7 +156,7 @@ void VectorStore::RestoreBytes(Slot slot, const uint8_t* bytes) {
   }
   std::byte* row = At(slot);
   if (IsBytes(row)) {
-    std::memcpy(row - kBytesMark, bytes, dimension_);
+    std::memcpy(row - kByteRowTag, bytes, dimension_);
   } else {
     Widen(bytes, dimension_, reinterpret_cast<float*>(row));
   }
@@ -179,7 +179,7 @@ uint64_t VectorStore::Discard(uint64_t first, uint64_t count) {
   for (uint64_t slot = first; slot < first + count;) {
     const uint64_t contiguous = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
     std::byte* row = At(static_cast<Slot>(slot));
-    bytes += IsBytes(row) ? index::Discard(row - kBytesMark, contiguous * byte_stride_)
+    bytes += IsBytes(row) ? index::Discard(row - kByteRowTag, contiguous * byte_stride_)
                           : index::Discard(row, contiguous * float_stride_);
     slot += contiguous;
   }
@@ -188,7 +188,7 @@ uint64_t VectorStore::Discard(uint64_t first, uint64_t count) {
 
 uint64_t VectorStore::memory_bytes() const {
   if (external_ != nullptr) return external_->memory_bytes();
-  const uint64_t count = reserved_.load(std::memory_order_acquire);
+  const uint64_t count = reserved_count_.load(std::memory_order_acquire);
   uint64_t used = 0;
   for (uint64_t first = 0; first < count; first += mask_ + 1) {
     const std::byte* slab = directory_[first >> shift_].load(std::memory_order_relaxed);

@@ -20,26 +20,28 @@ bool FitsInBytes(const float* vector, size_t dimension);
 void Narrow(const float* vector, size_t dimension, uint8_t* bytes);
 void Widen(const uint8_t* bytes, size_t dimension, float* vector);
 
-// Stores the original vectors by slot, in slabs that are reached through a directory at a fixed
-// address.
+// Stores the original (unquantized) vectors by slot, a vector's position in the index. The vectors
+// are held in slabs (large blocks of memory). The directory, an array that never moves, points to
+// each slab.
 //
-// Image descriptors and pixels are integers in 0..255, so a slab can start with one byte per
-// component. That takes a quarter of the memory (half at dimension 1). The slab is converted to
-// floats when the first vector needs them, and the byte slab is freed after its last reader
-// finishes.
+// In some data sets, such as image descriptors and pixels, all components are integers in 0..255.
+// A slab can therefore initially store one byte per component, which takes a quarter of the memory
+// (half at dimension 1). When a vector with any other value is written, its slab is converted to
+// floats, and the byte slab is freed after its last reader finishes.
 //
-// A row is a pointer into a slab. Byte rows are tagged with an odd address, one past their first
-// byte. Float rows are aligned.
+// A row is a tagged pointer to one vector in a slab. The low bit is set if the vector is stored as
+// bytes (a byte row), and clear if it is stored as floats.
 //
-// With ExternalVectors there are no slabs. A row is then the slot number with the same tag, and
-// Vector copies it from the source.
+// If the vectors are on disk (ExternalVectors), there are no slabs. A row then encodes the slot
+// number and has the low bit set, and Vector() reads the vector from ExternalVectors.
 //
 // Thread safety: only the apply thread calls Reserve and Write. Any thread that has seen a slot
 // become visible may call Row, and must hold an epoch guard while it uses the row.
 class VectorStore {
  public:
-  // Byte rows must be widened for every distance computation, so set `prefer_bytes` only if graph
-  // searches use codes. `external` may be null, and must otherwise outlive this object.
+  // Byte rows must be converted to floats for every distance computation, so set `prefer_bytes`
+  // only if graph searches use quantized codes instead of these vectors. `external` may be null,
+  // and must otherwise outlive this object.
   VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs,
               ExternalVectors* external = nullptr);
   VectorStore(const VectorStore&) = delete;
@@ -59,12 +61,12 @@ class VectorStore {
   [[nodiscard]] bool KeepAsFloats(uint64_t first, uint64_t count);
   void Restore(Slot slot, const float* vector);
   void RestoreBytes(Slot slot, const uint8_t* bytes);
-  void FinishRestore(uint64_t slot_count) { written_ = slot_count; }
+  void FinishRestore(uint64_t slot_count) { written_end_ = slot_count; }
 
   const std::byte* Row(Slot slot) const {
     if (external_ == nullptr) return At(slot);
     // NOLINTNEXTLINE(performance-no-int-to-ptr): never dereferenced.
-    return reinterpret_cast<const std::byte*>(uintptr_t{slot} * 2 + kBytesMark);
+    return reinterpret_cast<const std::byte*>(uintptr_t{slot} * 2 + kByteRowTag);
   }
   // Returns the row as floats. Unless IsFloats(row), they are written to `scratch`, which must hold
   // dimension() floats.
@@ -73,7 +75,7 @@ class VectorStore {
     if (external_ != nullptr) {
       external_->Read(static_cast<Slot>(reinterpret_cast<uintptr_t>(row) / 2), scratch);
     } else {
-      Widen(reinterpret_cast<const uint8_t*>(row - kBytesMark), dimension_, scratch);
+      Widen(reinterpret_cast<const uint8_t*>(row - kByteRowTag), dimension_, scratch);
     }
     return scratch;
   }
@@ -90,7 +92,7 @@ class VectorStore {
   // Whether the row points directly to floats.
   static bool IsFloats(const std::byte* row) { return !IsBytes(row); }
   static bool IsBytes(const std::byte* row) {
-    return reinterpret_cast<uintptr_t>(row) % 2 == kBytesMark;
+    return reinterpret_cast<uintptr_t>(row) % 2 == kByteRowTag;
   }
   [[gnu::always_inline]] void Prefetch(const std::byte* row) const {
     const size_t bytes = IsBytes(row) ? byte_stride_ : float_stride_;
@@ -108,7 +110,7 @@ class VectorStore {
   uint64_t memory_bytes() const;
 
  private:
-  static constexpr ptrdiff_t kBytesMark = 1;
+  static constexpr ptrdiff_t kByteRowTag = 1;
 
   size_t SlabBytes(size_t stride) const { return stride << shift_; }
   bool AddSlab();
@@ -121,9 +123,10 @@ class VectorStore {
 
   const size_t dimension_;
   const size_t float_stride_;
-  // Even, so that all byte rows have odd addresses. 0 for external rows: nothing to prefetch.
+  // Always even, so that the low bit of a row's address is free for the tag. 0 if the vectors are
+  // on disk, so that Prefetch does nothing.
   const size_t byte_stride_;
-  const uint32_t shift_;
+  const uint32_t shift_;  // log2 of the number of slots per slab.
   const uint64_t mask_;
   const bool prefer_bytes_;
   const uint64_t slabs_max_;
@@ -132,11 +135,11 @@ class VectorStore {
   const Slab directory_memory_;
   // slabs_max_ pointers, each to the first row of a slab. Null if allocation failed.
   std::atomic<std::byte*>* const directory_;
-  std::atomic<uint64_t> reserved_{0};  // Number of reserved slots.
+  std::atomic<uint64_t> reserved_count_{0};
   // Accessed only by the thread that calls Reserve.
   std::vector<std::shared_ptr<Slab>> slabs_;
-  uint64_t written_ = 0;  // Slots at or above this were never written.
-  bool huge_ = false;
+  uint64_t written_end_ = 0;  // Slots at or above this were never written.
+  bool uses_huge_pages_ = false;
 };
 
 }  // namespace vectron::index

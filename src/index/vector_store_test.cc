@@ -25,7 +25,7 @@ using testing::Vectors;
 constexpr size_t kDimension = 37;  // Odd, and not a multiple of the vectorized chunk size.
 
 // Returns a vector of byte values that depends on `slot`.
-std::vector<float> BytesOf(uint64_t slot, size_t dimension = kDimension) {
+std::vector<float> ByteValuedVector(uint64_t slot, size_t dimension = kDimension) {
   std::vector<float> vector(dimension);
   for (size_t d = 0; d < dimension; ++d) vector[d] = static_cast<float>((slot * 31 + d * 7) % 256);
   return vector;
@@ -44,7 +44,7 @@ bool SameBits(const std::vector<float>& a, const std::vector<float>& b) {
 // Fills slots [0, count).
 void FillWithBytes(uint64_t count, VectorStore* store) {
   for (uint64_t i = 0; i < count; ++i) {
-    ASSERT_TRUE(store->Write(static_cast<Slot>(i), BytesOf(i).data()));
+    ASSERT_TRUE(store->Write(static_cast<Slot>(i), ByteValuedVector(i).data()));
   }
 }
 
@@ -52,13 +52,13 @@ void ExpectBytes(const VectorStore& store, uint64_t count, bool kept_as_bytes) {
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(i);
     EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), kept_as_bytes) << i;
-    EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), BytesOf(i))) << i;
+    EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), ByteValuedVector(i))) << i;
   }
 }
 
 TEST(FitsInBytes, AcceptsOnlyIntegersInByteRange) {
   for (const size_t dimension : {size_t{1}, size_t{15}, size_t{16}, size_t{17}, size_t{100}}) {
-    const std::vector<float> bytes = BytesOf(3, dimension);
+    const std::vector<float> bytes = ByteValuedVector(3, dimension);
     EXPECT_TRUE(FitsInBytes(bytes.data(), dimension)) << dimension;
     for (size_t d = 0; d < dimension; ++d) {
       for (const float non_byte :
@@ -86,9 +86,9 @@ TEST(VectorStore, StoresFloatsUnlessBytesArePreferred) {
   EpochManager epochs;
   VectorStore store(kDimension, false, epochs);
   ASSERT_TRUE(store.Reserve(1).ok());
-  ASSERT_TRUE(store.Write(0, BytesOf(0).data()));
+  ASSERT_TRUE(store.Write(0, ByteValuedVector(0).data()));
   EXPECT_FALSE(VectorStore::IsBytes(store.Row(0)));
-  EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), BytesOf(0)));
+  EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), ByteValuedVector(0)));
 }
 
 TEST(VectorStore, ConvertsToFloatsOnFirstNonByteVector) {
@@ -99,13 +99,14 @@ TEST(VectorStore, ConvertsToFloatsOnFirstNonByteVector) {
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   FillWithBytes(kNonByteSlot, &store);
   const uint64_t bytes_before = store.memory_bytes();
-  std::vector<float> non_byte = BytesOf(kNonByteSlot);
+  std::vector<float> non_byte = ByteValuedVector(kNonByteSlot);
   non_byte[5] = -0.0f;
   ASSERT_TRUE(store.Write(kNonByteSlot, non_byte.data()));
-  ASSERT_TRUE(store.Write(kNonByteSlot + 1, BytesOf(kNonByteSlot + 1).data()));
+  ASSERT_TRUE(store.Write(kNonByteSlot + 1, ByteValuedVector(kNonByteSlot + 1).data()));
   ExpectBytes(store, kNonByteSlot, false);
   EXPECT_TRUE(SameBits(ReadStoredVector(store, kNonByteSlot), non_byte));
-  EXPECT_TRUE(SameBits(ReadStoredVector(store, kNonByteSlot + 1), BytesOf(kNonByteSlot + 1)));
+  EXPECT_TRUE(
+      SameBits(ReadStoredVector(store, kNonByteSlot + 1), ByteValuedVector(kNonByteSlot + 1)));
   EXPECT_GT(store.memory_bytes(), 3 * bytes_before);
 }
 
@@ -117,12 +118,12 @@ TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
   VectorStore store(kLargeDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   for (uint64_t i = 0; i < kSlots; ++i) {
-    std::vector<float> vector = BytesOf(i, kLargeDimension);
+    std::vector<float> vector = ByteValuedVector(i, kLargeDimension);
     if (i == 64) vector[kLargeDimension - 1] = 0.5f;
     ASSERT_TRUE(store.Write(static_cast<Slot>(i), vector.data()));
   }
   for (uint64_t i = 0; i < kSlots; ++i) {
-    std::vector<float> vector = BytesOf(i, kLargeDimension);
+    std::vector<float> vector = ByteValuedVector(i, kLargeDimension);
     if (i == 64) vector[kLargeDimension - 1] = 0.5f;
     const auto slot = static_cast<Slot>(i);
     EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), i < 64 || i >= 128) << i;
@@ -134,7 +135,7 @@ TEST(VectorStore, RowStaysReadableWhileGuardIsHeld) {
   EpochManager epochs;
   VectorStore store(kDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(2).ok());
-  ASSERT_TRUE(store.Write(0, BytesOf(0).data()));
+  ASSERT_TRUE(store.Write(0, ByteValuedVector(0).data()));
   std::vector<float> before(kDimension);
   {
     const EpochManager::Guard guard = epochs.Enter();
@@ -145,8 +146,8 @@ TEST(VectorStore, RowStaysReadableWhileGuardIsHeld) {
     store.Vector(row, before.data());
   }
   epochs.Collect();
-  EXPECT_TRUE(SameBits(before, BytesOf(0)));
-  EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), BytesOf(0)));
+  EXPECT_TRUE(SameBits(before, ByteValuedVector(0)));
+  EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), ByteValuedVector(0)));
 }
 
 TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
@@ -158,7 +159,7 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
   std::atomic<uint64_t> visible{0};
   std::atomic<uint64_t> mismatch_count{0};
   const auto vector_of = [](uint64_t slot) {
-    std::vector<float> vector = BytesOf(slot, kLargeDimension);
+    std::vector<float> vector = ByteValuedVector(slot, kLargeDimension);
     if (slot % 1024 == 1000) vector[0] = 0.5f;
     return vector;
   };
@@ -232,7 +233,7 @@ TEST(VectorStore, RestoresFromCheckpoint) {
   options.m = 4;
   options.ef_construction = 8;
   const auto vector_of = [](size_t i) {
-    std::vector<float> vector = BytesOf(i, kLargeDimension);
+    std::vector<float> vector = ByteValuedVector(i, kLargeDimension);
     if (i == 1500 || i >= 4000) vector[i % kLargeDimension] = -0.0f;
     return vector;
   };

@@ -11,7 +11,7 @@ namespace vectron::index {
 namespace {
 
 using testing::ClusteredVectors;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::SearchOrDie;
 using testing::TempFile;
 using testing::Vectors;
@@ -56,7 +56,7 @@ class VectorsOnDisk : public ::testing::Test {
       source_->vectors[first_label + i] = vectors[i];
       slots.push_back(index.Put(vectors[i], first_label + i).value());
     }
-    LinkAll(index);
+    IndexAll(index);
     return slots;
   }
   void Remove(VectorIndex& index, Slot slot) {
@@ -148,7 +148,7 @@ TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
   EXPECT_EQ(ExternalVectors::TakeError(), OkStatus());
 }
 
-TEST_F(VectorsOnDisk, CheckpointRecordsThatIntegralCodesAreLossy) {
+TEST_F(VectorsOnDisk, DistancesStayExactAfterReloadIfOneVectorIsNotByteValued) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   Vectors vectors = testing::ByteVectors(kDiskCount, kDiskDimension, 1);
   Add(*index, vectors);
@@ -212,9 +212,9 @@ TEST_F(VectorsOnDisk, ReadErrorDuringTrainingLeavesNoWrongCode) {
     ASSERT_TRUE(index->Put(vectors[i], i).ok());
   }
   source_->unreadable_label = 500;
-  index->LinkPending(1);
+  index->IndexPending(1);
   source_->unreadable_label.reset();
-  index->LinkPending(1);
+  index->IndexPending(1);
   EXPECT_NE(static_cast<const HnswIndex&>(*index).core().codes.current(), nullptr);
   EXPECT_EQ(SearchOrDie(*index, vectors[500], {.k = 1, .exact = true}).front().label, 500u);
 }
@@ -229,7 +229,8 @@ TEST_F(VectorsOnDisk, SearchWithoutRescoringReadsNoVectors) {
     const Vectors vectors = ClusteredVectors(1100, kDiskDimension, 1);
     Add(*built, vectors);
     const auto index = Reload(*built, options);
-    // As on data for which the codes are too coarse.
+    // Simulate data for which the codes are so coarse that most searches fall back to the full
+    // vectors.
     const CodeSet& codes = *static_cast<const HnswIndex&>(*index).core().codes.current();
     while (index->Stats().fallback_rate < 0.9) codes.fallback_tracker.RecordFallback(true);
     source_->error = Internal("must not be read");

@@ -37,22 +37,22 @@ Status ValidateTenant(const TenantBinding& tenant) {
   return OkStatus();
 }
 
-Status ValidateRights(const Rights& rights) {
-  if (rights.collections.size() > kApiKeyCollectionsMax) {
+Status ValidatePermissions(const Permissions& permissions) {
+  if (permissions.collections.size() > kApiKeyCollectionsMax) {
     return InvalidArgument(
         absl::StrCat("an API key can name at most ", kApiKeyCollectionsMax, " collections"));
   }
-  Access highest = rights.global;
-  for (const auto& [collection, access] : rights.collections) {
+  Access highest = permissions.global;
+  for (const auto& [collection, access] : permissions.collections) {
     VECTRON_RETURN_IF_ERROR(ValidateCollectionName(collection));
     highest = std::max(highest, access);
   }
   if (highest == Access::kNone || highest > Access::kManage) {
     return InvalidArgument("an API key must grant read, write or manage access");
   }
-  if (!rights.tenant) return OkStatus();
+  if (!permissions.tenant) return OkStatus();
   if (highest == Access::kManage) return InvalidArgument("a tenant key cannot have manage access");
-  return ValidateTenant(*rights.tenant);
+  return ValidateTenant(*permissions.tenant);
 }
 
 }  // namespace
@@ -103,7 +103,7 @@ Status ValidateApiKey(const ApiKey& key) {
     return InvalidArgument("the hash of an API key must be a SHA-256 digest");
   }
   if (key.expires_at_ms < 0) return InvalidArgument("the expiry of an API key cannot be negative");
-  return ValidateRights(key.rights);
+  return ValidatePermissions(key.permissions);
 }
 
 }  // namespace vectron

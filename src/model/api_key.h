@@ -33,13 +33,13 @@ struct TenantBinding {
   bool operator==(const TenantBinding&) const = default;
 };
 
-struct Rights {
+struct Permissions {
   Access global = Access::kNone;  // Applies to every collection.
   // Keyed by collection name, never by alias. The higher of this and `global` applies.
   std::map<std::string, Access> collections = {};
   std::optional<TenantBinding> tenant = std::nullopt;  // Incompatible with kManage.
 
-  bool operator==(const Rights&) const = default;
+  bool operator==(const Permissions&) const = default;
 };
 
 // A named API key, as stored in the catalog. The secret itself is never stored.
@@ -48,7 +48,7 @@ struct ApiKey {
   std::string secret_hash;    // HashApiKeySecret of the secret.
   int64_t created_at_ms = 0;  // Wall-clock time.
   int64_t expires_at_ms = 0;  // Wall-clock time, or 0 if the key does not expire.
-  Rights rights = {};
+  Permissions permissions = {};
   uint32_t requests_per_minute_max = 0;  // Enforced by each gateway separately. 0 means no limit.
 
   bool operator==(const ApiKey&) const = default;

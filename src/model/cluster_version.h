@@ -20,9 +20,9 @@ using ClusterVersion = uint32_t;
 inline constexpr ClusterVersion kClusterVersionMin = 1;
 inline constexpr ClusterVersion kClusterVersionMax = 3;
 
-// A version-gated feature: anything that an older node would reject, ignore or evaluate
-// differently: a catalog command, a shard command format, a file format, analyzer behavior or a
-// search option.
+// A version-gated feature is anything that an older node would reject, ignore or evaluate
+// differently, such as a catalog command, a shard command format, a file format, text analyzer
+// behavior or a search option.
 struct Feature {
   ClusterVersion since;   // The first version that enables it.
   std::string_view name;  // For error messages.

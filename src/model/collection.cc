@@ -82,16 +82,16 @@ Status ValidateVectorConfig(const VectorConfig& config) {
     VECTRON_RETURN_IF_ERROR(ValidateName("vector name", config.name));
   }
   if (config.datatype > (config.is_sparse() ? Datatype::kFloat32 : Datatype::kUint8)) {
-    return InvalidArgument(fmt::format("vector '{}' has an invalid datatype", config.name));
+    return InvalidArgument(fmt::format("vector field '{}' has an invalid datatype", config.name));
   }
   if (config.is_sparse()) return ValidateSparseConfig(config);
   if (config.idf_weighting) {
-    return InvalidArgument(
-        fmt::format("vector '{}' is dense; IDF weighting requires a sparse vector", config.name));
+    return InvalidArgument(fmt::format(
+        "vector field '{}' is dense, but IDF weighting requires a sparse one", config.name));
   }
   if (config.is_multi() && config.on_disk) {
     return InvalidArgument(fmt::format(
-        "vector '{}' is a multivector; on_disk is not supported for multivectors", config.name));
+        "vector field '{}' holds multivectors, which do not support on_disk", config.name));
   }
   VECTRON_RETURN_IF_ERROR(CheckRange("dimension", config.dimension, 1, kDimensionMax));
   VECTRON_RETURN_IF_ERROR(CheckRange("hnsw m", config.hnsw.m, kHnswMMin, kHnswMMax));
@@ -192,7 +192,8 @@ Status CollectionNotFound(std::string_view name) {
 }
 
 Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors) {
-  VECTRON_RETURN_IF_ERROR(CheckRange("the number of vectors", vectors.size(), 0, kVectorNamesMax));
+  VECTRON_RETURN_IF_ERROR(
+      CheckRange("the number of vector fields", vectors.size(), 0, kVectorFieldsMax));
   StringSet names;
   for (const VectorConfig& vector : vectors) {
     VECTRON_RETURN_IF_ERROR(ValidateVectorConfig(vector));
@@ -229,17 +230,17 @@ VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired
   return current;
 }
 
-const VectorConfig* FindVectorByName(const std::vector<VectorConfig>& vectors,
-                                     std::string_view name) {
+const VectorConfig* FindVectorField(const std::vector<VectorConfig>& vectors,
+                                    std::string_view name) {
   for (const VectorConfig& vector : vectors) {
     if (vector.name == name) return &vector;
   }
   return nullptr;
 }
 
-Status AddVector(VectorConfig vector, CollectionConfig* config) {
+Status AddVectorField(VectorConfig vector, CollectionConfig* config) {
   VECTRON_RETURN_IF_ERROR(ValidateName("vector name", vector.name));
-  const VectorConfig* const existing = FindVectorByName(config->vectors, vector.name);
+  const VectorConfig* const existing = FindVectorField(config->vectors, vector.name);
   if (existing == nullptr) {
     config->vectors.push_back(std::move(vector));
     return OkStatus();
@@ -248,10 +249,10 @@ Status AddVector(VectorConfig vector, CollectionConfig* config) {
     return OkStatus();
   }
   return InvalidArgument(
-      fmt::format("vector '{}' already exists with different settings", vector.name));
+      fmt::format("vector field '{}' already exists with different settings", vector.name));
 }
 
-void RemoveVector(std::string_view name, CollectionConfig* config) {
+void RemoveVectorField(std::string_view name, CollectionConfig* config) {
   std::erase_if(config->vectors, [&](const VectorConfig& vector) { return vector.name == name; });
 }
 

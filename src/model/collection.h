@@ -76,8 +76,9 @@ enum class VectorKind : uint8_t {
 // rounded to the datatype (model/vector_values.h) and then stored like any other floats.
 enum class Datatype : uint8_t { kFloat32 = 0, kFloat16 = 1, kUint8 = 2 };
 
+// The settings of a vector field: a named vector that each point of the collection can have.
 struct VectorConfig {
-  std::string name;        // Empty for the default vector, which is dense.
+  std::string name;        // Empty for the default vector field, which is dense.
   uint32_t dimension = 0;  // 0 for sparse vectors.
   Metric metric = Metric::kL2;
   Quantization quantization = Quantization::kSq8;
@@ -89,8 +90,8 @@ struct VectorConfig {
   // store when needed (ADR 70). Not supported for kMulti.
   bool on_disk = false;
   Datatype datatype = Datatype::kFloat32;
-  // The cluster map version that added the vector to an existing collection, or 0. Set by the
-  // catalog. It distinguishes the vector from an earlier one with the same name.
+  // The cluster map version that added this field to an existing collection, or 0. Set by the
+  // catalog. It distinguishes the field from a removed field that had the same name.
   uint64_t added_version = 0;
 
   bool is_sparse() const { return kind == VectorKind::kSparse; }
@@ -102,11 +103,11 @@ struct VectorConfig {
 // differ at most in settings that can be changed.
 bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
 // Returns `current` with the settings of `desired` that determine how its index is built. Only
-// dense vectors have such settings.
+// dense vector fields have such settings.
 VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired);
-// Returns the vector with this name, or null.
-const VectorConfig* FindVectorByName(const std::vector<VectorConfig>& vectors,
-                                     std::string_view name);
+// Returns the vector field with this name, or null.
+const VectorConfig* FindVectorField(const std::vector<VectorConfig>& vectors,
+                                    std::string_view name);
 
 // The settings that a user specifies when creating a collection.
 struct CollectionConfig {
@@ -120,15 +121,17 @@ struct CollectionConfig {
 
 inline constexpr uint32_t kDimensionMax = 65'535;
 inline constexpr size_t kCollectionNameBytesMax = 255;
-inline constexpr size_t kVectorNamesMax = 16;
+inline constexpr size_t kVectorFieldsMax = 16;
 inline constexpr uint32_t kShardCountMax = 1024;
 inline constexpr uint32_t kReplicationFactorMax = 7;
 
-// Checks a collection or vector name. A valid name has 1 to 255 bytes of UTF-8, is not "." or "..",
-// and contains no '/', '\', control characters, line separators or text direction marks.
+// Checks the name of a collection or vector field. A valid name has 1 to 255 bytes of UTF-8, is not
+// "." or "..", and contains no '/', '\', control characters, line separators or text direction
+// marks.
 Status ValidateCollectionName(std::string_view name);
-// A restore builds a staging collection under a reserved name, and then renames it (ADR 61).
-// Staging collections are not listed, fenced or rebalanced, and do not delay a node's startup.
+// Restoring a backup builds a staging collection under a reserved name, and then renames it
+// (ADR 61). Staging collections are not listed, fenced (model/fence.h) or rebalanced, and do not
+// delay a node's startup.
 std::string MakeStagingName(uint64_t random);
 bool IsStagingName(std::string_view name);
 // Like ValidateCollectionName, but also rejects staging names.
@@ -136,20 +139,20 @@ Status ValidateNewCollectionName(std::string_view name);
 // Id set names follow the same rules as collection names.
 Status ValidateIdSetName(std::string_view name);
 
-// Checks the number of vectors and their names, dimensions, metrics and HNSW parameters.
+// Checks the number of vector fields and their names, dimensions, metrics and HNSW parameters.
 Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors);
 // Returns a COLLECTION_NOT_FOUND error.
 Status CollectionNotFound(std::string_view name);
 
-// Checks everything in `config` that does not depend on cluster state: the name, the vectors, and
-// the shard and replica counts. The error identifies the invalid field.
+// Checks everything in `config` that does not depend on cluster state: the name, the vector
+// fields, and the shard and replica counts. The error identifies the invalid setting.
 Status ValidateCollectionConfig(const CollectionConfig& config);
 
-// Adds a named vector. Has no effect if the same vector exists, so that the request is idempotent.
-// Returns INVALID_ARGUMENT if the name is empty or belongs to a different vector.
-Status AddVector(VectorConfig vector, CollectionConfig* config);
-// Removes the vector with this name, if there is one.
-void RemoveVector(std::string_view name, CollectionConfig* config);
+// Adds a vector field. Has no effect if the same field exists, so that the request is idempotent.
+// Returns INVALID_ARGUMENT if the name is empty or belongs to a field with different settings.
+Status AddVectorField(VectorConfig vector, CollectionConfig* config);
+// Removes the vector field with this name, if there is one.
+void RemoveVectorField(std::string_view name, CollectionConfig* config);
 
 // A contiguous range of the 64-bit hash space. Both ends are inclusive, so that the whole space is
 // representable.

@@ -101,7 +101,7 @@ TEST(CollectionTest, RejectsOnDiskMultivector) {
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());
   config.vectors[0].on_disk = true;
   EXPECT_EQ(ValidateCollectionConfig(config).message(),
-            "vector 'pages' is a multivector; on_disk is not supported for multivectors");
+            "vector field 'pages' holds multivectors, which do not support on_disk");
 }
 
 TEST(CollectionTest, HashRangesCoverTheSpaceWithoutOverlap) {

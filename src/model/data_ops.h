@@ -107,8 +107,8 @@ struct Select {
   bool vectors = false;
   std::vector<std::string> vector_names;  // Used if `vectors` is set. Empty selects all.
   // Used if `payload` is set: the payload paths to return (see SelectPaths) or to omit. Only one
-  // list is set. The response may contain more, so front ends must still apply the client's exact
-  // selection.
+  // list is set. The shard may return more than was selected, so the REST and gRPC handlers must
+  // still apply the client's exact selection.
   std::vector<PayloadPath> payload_include = {};
   std::vector<PayloadPath> payload_exclude = {};
 
@@ -129,7 +129,8 @@ struct QueryVector {
 // l2).
 struct ExampleScoring {
   enum class Kind : uint8_t {
-    // Uses the most similar example: sigmoid(s) if it is positive, otherwise -sigmoid(s).
+    // Uses the most similar example: sigmoid(s) if that example is one of `positives`, otherwise
+    // -sigmoid(s).
     kBestScore = 1,
     kSumScores = 2,  // The sum of s over the positives minus the sum over the negatives.
     // Each (positive, negative) pair contributes +1 if the point is nearer to the positive, and -1
@@ -148,7 +149,7 @@ struct ExampleScoring {
 };
 
 struct SearchQuery {
-  std::string vector_name;  // Empty for the default vector.
+  std::string vector_name;  // Empty for the default vector field.
   std::vector<float> vector;
   uint32_t k = 10;
   model::SearchParams params = {};
@@ -234,9 +235,9 @@ struct ScrollQuery {
   std::optional<PointId> from;  // Inclusive.
   uint32_t limit = 10;
   FilterRef filter = {};
-  // Alternative orders, which support neither `from` nor a next page. `order_by` sorts by a field
-  // and breaks ties by id. `sample_seed` sorts by a hash of the seed and the id, which yields a
-  // random sample.
+  // Alternatives to id order, which support neither `from` nor pagination. `order_by` sorts by a
+  // payload field and breaks ties by id. `sample_seed` sorts by a hash of the seed and the id,
+  // which yields a random sample.
   std::optional<OrderBy> order_by = {};
   std::optional<uint64_t> sample_seed = {};
   // If not empty, returns only the ids of the stored id set with this name, instead of points.
@@ -250,7 +251,8 @@ struct ScrollPage {
   std::optional<SearchExplanation> explanation = {};
 };
 
-// Aggregations count points per payload field value (a facet) or per sparse vector index.
+// Aggregations count points per payload field value (a facet), or per index (dimension) of a sparse
+// vector field.
 struct FieldAggregation {
   PayloadPath path;     // A field of strings, integers or booleans.
   uint32_t limit = 10;  // Number of most frequent values to return. 0 returns all.
@@ -293,8 +295,8 @@ struct SessionToken {
 
 struct ShardStats {
   uint64_t point_count = 0;
-  uint64_t indexed_vector_count = 0;    // Vectors in the graph, summed over all named vectors.
-  uint64_t unindexed_vector_count = 0;  // Unindexed vectors, which are searched by an exact scan.
+  uint64_t indexed_vector_count = 0;    // Vectors in the graph, summed over all vector fields.
+  uint64_t unindexed_vector_count = 0;  // Not yet in the graph, so searched by an exact scan.
   uint64_t index_bytes = 0;             // In memory.
   uint64_t store_bytes = 0;             // On disk.
   LogIndex applied;

@@ -12,8 +12,8 @@ namespace vectron {
 
 // Sent with a request to record how the gateway resolved its collection name.
 struct CatalogStamp {
-  // Version of the cached cluster map that was used. 0 means that the gateway confirmed during this
-  // request that the result is current, so no fence applies.
+  // Version of the cached cluster map in which the name was looked up. 0 means that the gateway
+  // confirmed during this request that the collection's metadata is current, so no fence applies.
   uint64_t version = 0;
   bool via_alias = false;
 };
@@ -56,8 +56,9 @@ inline FenceScope ScopeUnion(FenceScope a, FenceScope b) {
   return ScopeIncludes(b, a) ? b : FenceScope::kAliasesAndSettings;
 }
 
-// Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write, the
-// outcome is definite: no attempt with that stamp has been or will be applied.
+// Returns the STALE_EPOCH error with which a shard rejects a request whose CatalogStamp is below
+// the fence. For a write, this guarantees that no attempt with that stamp has been or will be
+// applied.
 inline Status FencedError() {
   return MakeError(Reason::kStaleEpoch, "the request was resolved with outdated metadata",
                    {{"fence", "rejected"}});
@@ -66,8 +67,8 @@ inline bool IsFenced(const Status& status) {
   return DetailsOf(status) == ErrorDetails{{"fence", "rejected"}};
 }
 
-// Returns the UNAVAILABLE error with which placement abandons a change because a shard did not
-// commit the fence.
+// Returns the UNAVAILABLE error with which the placement driver abandons a metadata change because
+// a shard did not commit the new fence.
 inline Status FenceFailed(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{"fence", "failed"}});
 }

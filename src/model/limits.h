@@ -9,7 +9,7 @@ namespace vectron {
 inline constexpr size_t kPayloadDepthMax = 256;
 
 // Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry:
-// per point written, per payload key or path step deleted, and per new sparse vector index.
+// per point written, per payload key or path step deleted, and per new term of a sparse vector.
 inline constexpr size_t kWritePointBytes = 512;
 inline constexpr size_t kDeletedKeyBytes = 512;
 inline constexpr size_t kSparseTermBytes = 192;
@@ -26,8 +26,9 @@ struct Limits {
   size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
   size_t connections_max = 4'096;        // Per interface.
 
-  // Budgets (base/budget.h). A shard applies nothing else while it applies a write, so writes get a
-  // much smaller work budget than reads.
+  // Work and memory budgets (base/budget.h). A work unit is roughly one nanosecond of CPU time. A
+  // write blocks all later writes to its shard while it is applied, so writes get a much smaller
+  // work budget than reads.
   uint64_t read_work_max = 100'000'000'000;
   uint64_t write_work_max = 1'000'000'000;  // Per shard.
   size_t request_memory_bytes_max = 256 << 20;

@@ -7,8 +7,8 @@
 namespace vectron {
 namespace {
 
-// A union with more paths than this selects the whole payload, because projection builds a trie of
-// the paths for each record.
+// If the union of two selections has more paths than this, it selects the whole payload instead.
+// Projection builds a trie of the paths for each record, which is slow with many paths.
 constexpr size_t kUnionPathsMax = 256;
 
 // Returns the paths in `exclude` that lie in top-level fields that `select` does not read.

@@ -18,8 +18,8 @@ Select SelectPaths(std::vector<PayloadPath> paths);
 Select UnionOf(Select a, const Select& b);
 
 // Removes the unselected fields from `payload` (a JSON object, or "" for none). Array elements
-// keep their positions, so every selected path leads to the same values as before. Fails if this
-// thread's budget (base/budget.h) is exceeded.
+// keep their positions, so every selected path leads to the same values as before. Fails if the
+// current request's work or memory budget (base/budget.h) is exceeded.
 StatusOr<std::string> ProjectPayload(std::string_view payload, const Select& select);
 
 }  // namespace vectron

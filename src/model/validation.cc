@@ -87,7 +87,8 @@ Status ValidateDense(const VectorConfig& config, std::span<const float> values) 
   return SquaredNorm(values) < kSquaredNormMax ? OkStatus() : InvalidNormError(values);
 }
 
-// Only stored vectors are rounded to the datatype, so this does not apply to queries.
+// Checks that the values fit the field's datatype. Query vectors are not rounded to the datatype,
+// so they skip this check.
 Status ValidateDatatype(const VectorConfig& config, std::span<const float> values) {
   for (size_t i = 0; config.datatype == Datatype::kFloat16 && i < values.size(); ++i) {
     if (std::abs(values[i]) < kFloat16Overflow) continue;
@@ -118,7 +119,7 @@ std::string VectorLabel(std::string_view name) {
   return name.empty() ? "vector" : fmt::format("vector '{}'", name);
 }
 
-std::string VectorNames(const CollectionConfig& config) {
+std::string VectorFieldNames(const CollectionConfig& config) {
   std::string names;
   for (const VectorConfig& vector : config.vectors) {
     names += fmt::format("{}'{}'", names.empty() ? "" : ", ", vector.name);
@@ -144,7 +145,7 @@ Status ValidateVectorCount(const VectorConfig& config, const NamedVector& vector
                                      vector.values.size() / vector.vector_count, config.dimension));
 }
 
-// A point may omit vectors. Searches on an omitted vector do not return the point.
+// A point may omit vector fields. A search on a field that the point omits does not return it.
 Status ValidateVectors(const CollectionConfig& config, const Point& point) {
   for (const NamedVector& vector : point.vectors) {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* expected, FindVectorConfig(config, vector.name));
@@ -191,8 +192,8 @@ Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
   return LimitExceeded(fmt::format("the number of {}", what), count, count_max);
 }
 
-// A committed write cannot be aborted, so its per-point cost is checked against the budgets before
-// it is proposed.
+// A committed write cannot be aborted, so its per-point cost is checked against the memory and work
+// budgets before it is proposed to Raft.
 Status ValidateWriteSize(size_t point_count, const Limits& limits) {
   const uint64_t points_max_by_memory = limits.request_memory_bytes_max / kWritePointBytes;
   const uint64_t points_max_by_work = limits.write_work_max / work::kRecord;
@@ -298,7 +299,7 @@ Status Validate(const CollectionConfig& config, const UpdateVectors& op, const L
 
 Status Validate(const CollectionConfig& config, const DeleteVectors& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(op.ids, limits));
-  VECTRON_RETURN_IF_ERROR(ValidateCount("vector names", op.names.size(), kVectorNamesMax));
+  VECTRON_RETURN_IF_ERROR(ValidateCount("vector names", op.names.size(), kVectorFieldsMax));
   for (const std::string& name : op.names) {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(config, name).status());
   }
@@ -324,7 +325,8 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
   const size_t count = examples.positives.size() + examples.negatives.size();
   const bool is_paired = examples.kind == ExampleScoring::Kind::kDiscover ||
                          examples.kind == ExampleScoring::Kind::kContext;
-  // Discovery needs no pairs. Without them it is a nearest neighbor search for the target.
+  // A discovery query may have no example pairs. It is then a nearest neighbor search for its
+  // target vector.
   if (examples.kind != ExampleScoring::Kind::kDiscover) {
     VECTRON_RETURN_IF_ERROR(RequireNonEmpty("examples", count));
   }
@@ -447,8 +449,8 @@ StatusOr<const VectorConfig*> FindVectorConfig(const CollectionConfig& config,
     if (vector.name == name) return &vector;
   }
   return MakeError(Reason::kInvalidArgument,
-                   fmt::format("collection '{}' has no vector '{}', it has {}", config.name, name,
-                               VectorNames(config)),
+                   fmt::format("collection '{}' has no vector field '{}'; its vector fields are {}",
+                               config.name, name, VectorFieldNames(config)),
                    {{"unknown_vector", std::string(name)}});
 }
 

@@ -8,8 +8,8 @@ namespace vectron {
 
 // Request validation. The gateway runs it before sending a request, and the worker runs it again
 // before proposing or searching. Errors are INVALID_ARGUMENT or LIMIT_EXCEEDED, and identify the
-// point ("point 17 (id 42): ...") and the field or limit. Validation work counts toward this
-// thread's budget (base/budget.h).
+// point ("point 17 (id 42): ...") and the field or limit. Validation is charged to the work
+// budget of the current request (base/budget.h).
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits);
 Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query);
@@ -22,7 +22,7 @@ Status ValidateIds(const std::vector<PointId>& ids);
 // their own message.
 Status PointNotFound(const PointId& id);
 
-// Returns the vector of `config` with this name, or INVALID_ARGUMENT listing the valid names.
+// Returns the vector field with this name, or INVALID_ARGUMENT listing the valid names.
 StatusOr<const VectorConfig*> FindVectorConfig(const CollectionConfig& config,
                                                std::string_view name);
 

@@ -107,12 +107,14 @@ TEST(ValidationTest, ChecksVectorNames) {
   // A point may omit some or all vectors.
   EXPECT_EQ(upsert_error({{"", {1, 2}}}), "");
   EXPECT_EQ(upsert_error({}), "");
-  EXPECT_EQ(upsert_error({{"x", {1, 2}}}),
-            "point 0 (id 5): collection 'c' has no vector 'x', it has '', 'image'");
+  EXPECT_EQ(
+      upsert_error({{"x", {1, 2}}}),
+      "point 0 (id 5): collection 'c' has no vector field 'x'; its vector fields are '', 'image'");
   EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1, 2}}}),
             "point 0 (id 5): vector 'image': dimension 2, expected 1");
   EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1}}, {"sound", {1}}}),
-            "point 0 (id 5): collection 'c' has no vector 'sound', it has '', 'image'");
+            "point 0 (id 5): collection 'c' has no vector field 'sound'; its vector fields are '', "
+            "'image'");
   EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1}}, {"image", {2}}}),
             "point 0 (id 5): vector 'image' is given twice");
 }
@@ -227,9 +229,9 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
     EXPECT_THAT(MessageOf(status), StartsWith("a payload of 100 bytes for 11 points would write "
                                               "1100 bytes, the limit is 1000"));
   }
-  // Existing payloads are checked by the shard. A single point is exempt, because such a request
-  // cannot be split.
+  // The size of the points' existing payloads is checked by the shard, not by validation.
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{ids, {"a"}}, limits).ok());
+  // A write to a single point is exempt from the limit, because it cannot be split.
   limits.request_bytes_max = 10;
   EXPECT_TRUE(ValidateWrite(config, SetPayload{{ids[0]}, payload}, limits).ok());
   // The number of ids and the payload size are each within the default limits, but their product is
@@ -239,7 +241,7 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
   EXPECT_EQ(ReasonOf(ValidateWrite(config, OverwritePayload{many, large}, Limits{})),
             Reason::kLimitExceeded);
   const std::vector<std::string> keys(1'001, "a");
-  // The product of keys and points is limited by the write budget on the shard, not by validation.
+  // Validation does not limit keys times points. The shard does, with the write's work budget.
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{many, keys}, Limits{}).ok());
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{{ids[0]}, keys}, Limits{}).ok());
 }
@@ -260,7 +262,7 @@ TEST(ValidationTest, ChecksSearches) {
   EXPECT_EQ(search({.vector = {1, kNaN}}), "vector: component 1 is NaN");
   EXPECT_EQ(search({.vector = {0, 0}}), "");  // A zero vector scores 0 under Cosine.
   EXPECT_EQ(search({.vector_name = "x", .vector = {1, 0}}),
-            "collection 'c' has no vector 'x', it has ''");
+            "collection 'c' has no vector field 'x'; its vector fields are ''");
   EXPECT_EQ(search({.vector = {1, 0}, .k = 0}), "k is 0, it must be at least 1");
   EXPECT_THAT(search({.vector = {1, 0}, .params = params(0, kNaN)}), HasSubstr("score_threshold"));
   EXPECT_EQ(search({.vector = {1, 0}, .after = SearchQuery::Hit{.score = kNaN}}),
@@ -276,7 +278,7 @@ TEST(ValidationTest, ChecksSelectedVectorNames) {
   const CollectionConfig config = SingleVectorConfig(Metric::kL2);
   EXPECT_TRUE(ValidateSelect(config, {.vectors = true, .vector_names = {""}}).ok());
   EXPECT_EQ(MessageOf(ValidateSelect(config, {.vectors = true, .vector_names = {"", "x"}})),
-            "collection 'c' has no vector 'x', it has ''");
+            "collection 'c' has no vector field 'x'; its vector fields are ''");
 }
 
 TEST(ValidationTest, ChecksScrolls) {

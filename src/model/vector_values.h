@@ -21,11 +21,12 @@ void RoundValues(Datatype datatype, std::span<float> values);
 // Rounds each vector of the valid write `op` to its datatype.
 void RoundVectors(const CollectionConfig& config, WriteOp* op);
 
-// Returns whether the valid write `op` stores a zero vector, after rounding, under cosine.
+// Returns whether the valid write `op` stores a vector that is all zeros after rounding in a vector
+// field with the cosine metric.
 bool HasZeroCosineVector(const CollectionConfig& config, const WriteOp& op);
 
-// Scales the stored cosine vectors among `vectors` to unit length, and rounds them to their
-// datatype. Zero vectors, uint8 vectors and vectors that already have unit length are left
+// Scales each of `vectors` whose field uses the cosine metric to unit length, and rounds it to the
+// field's datatype. Zero vectors, uint8 vectors and vectors that already have unit length are left
 // unchanged.
 void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVector>* vectors);
 

@@ -30,7 +30,8 @@ vectron_library(vectron_net
   PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings absl::synchronization
                Boost::headers OpenSSL::SSL ZLIB::ZLIB)
 if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # ThreadSanitizer does not model Asio's memory fences, but it does see the locks next to them.
+  # GCC warns that ThreadSanitizer does not support the memory fences in Asio. The warning can be
+  # ignored, because Asio also takes locks there, which ThreadSanitizer does track.
   target_compile_options(vectron_net PRIVATE -Wno-tsan)
 endif()
 

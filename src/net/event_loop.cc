@@ -15,8 +15,8 @@ namespace vectron::net {
 namespace {
 
 // Tasks can post further tasks, which form the next batch. At most this many batches run before the
-// sockets are polled again, which is enough to take a request from its arrival to its response.
-constexpr int kTaskBatchesPerTurn = 4;
+// sockets are polled again. That is enough to handle a request and send its response.
+constexpr int kTaskBatchesBetweenPolls = 4;
 
 thread_local const EventLoop* this_loop = nullptr;
 
@@ -38,7 +38,7 @@ EventLoop::EventLoop(const Options& options)
 
 EventLoop::~EventLoop() { Stop(); }
 
-bool EventLoop::IsThisThread() const { return this_loop == this; }
+bool EventLoop::IsLoopThread() const { return this_loop == this; }
 
 bool EventLoop::Post(Task task) {
   {
@@ -60,13 +60,13 @@ bool EventLoop::PostAfter(Duration delay, Task task) {
 }
 
 bool EventLoop::Dispatch(Task task) {
-  if (!IsThisThread()) return Post(std::move(task));
+  if (!IsLoopThread()) return Post(std::move(task));
   task();
   return true;
 }
 
 void EventLoop::RunAndWait(absl::FunctionRef<void()> task) {
-  VECTRON_CHECK(!IsThisThread());
+  VECTRON_CHECK(!IsLoopThread());
   bool is_done = false;
   if (!Post([task] { task(); })) return;
   const bool is_posted = Post([&] {
@@ -144,7 +144,7 @@ void EventLoop::RunTasks() {
       MutexLock lock(mutex_);
       is_scheduled_ = !tasks_.empty();
       if (!is_scheduled_) return;
-      if (batch == kTaskBatchesPerTurn) break;
+      if (batch == kTaskBatchesBetweenPolls) break;
       std::swap(running_tasks_, tasks_);
     }
     for (Task& task : running_tasks_)

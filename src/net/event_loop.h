@@ -35,13 +35,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
  protected:
   template <typename Derived>
-  static std::shared_ptr<Derived> Shared(Derived* self) {
+  static std::shared_ptr<Derived> SharedFromThis(Derived* self) {
     return std::static_pointer_cast<Derived>(self->shared_from_this());
   }
 };
 
 // An Asio io_context and the one thread that runs it. All I/O of a connection happens on its loop's
-// thread, and other threads reach it with Post. Thread-safe, except where noted.
+// thread, and other threads use Post to run code there. Thread-safe, except where noted.
 class EventLoop {
  public:
   using Task = absl::AnyInvocable<void()>;
@@ -49,8 +49,8 @@ class EventLoop {
   struct Options {
     std::string name;
     ThreadPriority priority = ThreadPriority::kNormal;
-    // Log an exception (most likely out of memory) and drop the failed event, instead of
-    // terminating.
+    // If a task or I/O callback throws (most likely std::bad_alloc), log the exception and continue
+    // instead of terminating the process.
     bool catches_exceptions = false;
   };
 
@@ -67,7 +67,7 @@ class EventLoop {
   bool PostAfter(Duration delay, Task task);
   // Like Post, but runs `task` immediately if called on the loop thread.
   bool Dispatch(Task task);
-  bool IsThisThread() const;
+  bool IsLoopThread() const;
 
   // These methods block, so they must not be called on the loop thread.
 

@@ -26,13 +26,15 @@ Status IoStatus(const ErrorCode& error) {
 }
 
 Status ReadStatus(const ErrorCode& error) {
-  // HTTP/1.1 and HTTP/2 delimit their messages, so a missing close_notify hides no truncation.
+  // Treat a close without a TLS close_notify as a normal end of stream. HTTP/1.1 and HTTP/2 delimit
+  // their messages, so they detect truncation themselves.
   const bool is_end = error == asio::error::eof || error == asio::ssl::error::stream_truncated;
   return is_end ? OkStatus() : IoStatus(error);
 }
 
-// A handshake record has type 22 (RFC 8446, section 5.1). SSL 2 sets the high bit, and is left for
-// OpenSSL to reject. HTTP/1.1 and HTTP/2 begin with a letter.
+// A TLS handshake record starts with byte 22 (RFC 8446, section 5.1). An SSL 2 hello starts with a
+// byte that has the high bit set, and is passed to OpenSSL, which rejects it. Plaintext HTTP/1.1
+// and HTTP/2 start with a letter.
 bool MayBeTlsHandshake(uint8_t first_byte) { return first_byte == 22 || first_byte >= 0x80; }
 
 // Whether the peer has closed its side, even if its earlier data is still unread.
@@ -59,14 +61,14 @@ struct Stream::State : std::enable_shared_from_this<State> {
     if (error) close(descriptor);
     return IoStatus(error);
   }
-  auto Completion(Status (*to_status)(const ErrorCode&), IoDone done) {
+  auto MakeIoHandler(Status (*to_status)(const ErrorCode&), IoDone done) {
     return [self = shared_from_this(), to_status, done = std::move(done)](ErrorCode error,
                                                                           size_t bytes) mutable {
       if (self->is_open) done(to_status(error), bytes);
     };
   }
-  // ssl::stream has internal timers, which stay on the loop of the handshake after MoveTo. Binding
-  // the handler makes every step of an operation run on the current loop regardless.
+  // After MoveTo, the internal timers of ssl::stream stay on the event loop that ran the handshake.
+  // Binding the handler ensures that every step of an operation still runs on the current loop.
   template <typename Handler>
   auto BindToLoop(Handler handler) {
     return asio::bind_executor(loop->io().get_executor(), std::move(handler));
@@ -158,14 +160,14 @@ void Stream::Handshake(const TlsContext* tls, const char* protocol, const std::s
 
 void Stream::ReadSome(std::span<char> buffer, IoDone done) {
   const asio::mutable_buffer into(buffer.data(), buffer.size());
-  auto completion = state_->Completion(ReadStatus, std::move(done));
+  auto completion = state_->MakeIoHandler(ReadStatus, std::move(done));
   if (!state_->tls) return state_->socket.async_read_some(into, std::move(completion));
   state_->tls->async_read_some(into, state_->BindToLoop(std::move(completion)));
 }
 
 void Stream::WriteSome(std::string_view first, std::string_view second, IoDone done) {
   const std::array<asio::const_buffer, 2> from = {asio::buffer(first), asio::buffer(second)};
-  auto completion = state_->Completion(IoStatus, std::move(done));
+  auto completion = state_->MakeIoHandler(IoStatus, std::move(done));
   if (!state_->tls) return state_->socket.async_write_some(from, std::move(completion));
   state_->tls->async_write_some(from, state_->BindToLoop(std::move(completion)));
 }
@@ -175,8 +177,8 @@ void Stream::ShutdownSend() {
     state->socket.shutdown(tcp::socket::shutdown_send, ignored);
   };
   if (!state_->tls) return shut_down({});
-  // async_shutdown sends close_notify and then waits for the peer's, which would compete with
-  // ReadSome. It skips the wait if SSL_RECEIVED_SHUTDOWN is set.
+  // async_shutdown sends close_notify and then reads until the peer's close_notify arrives, which
+  // would race with ReadSome. Temporarily setting SSL_RECEIVED_SHUTDOWN makes it skip that read.
   SSL* const ssl = state_->tls->native_handle();
   const int before = SSL_get_shutdown(ssl);
   SSL_set_shutdown(ssl, before | SSL_RECEIVED_SHUTDOWN);
@@ -184,7 +186,8 @@ void Stream::ShutdownSend() {
   SSL_set_shutdown(ssl, before | SSL_SENT_SHUTDOWN);
 }
 
-// Closing a socket with unread data sends a reset, which can overtake what was sent before.
+// Closing a socket with unread data sends a TCP reset, which can make the peer lose data that was
+// sent before the reset.
 bool Stream::NeedsShutdown() const {
   ErrorCode ignored;
   return state_->tls.has_value() || state_->socket.available(ignored) > 0;

@@ -15,7 +15,7 @@
 namespace vectron::net {
 
 // A TCP connection with optional TLS. The HTTP server and the gRPC server and client do all their
-// I/O through it. Loop thread only.
+// I/O through it. It must be used only on its event loop's thread.
 //
 // One read and one write may be pending at a time. Their buffers must stay valid until the callback
 // is destroyed. Errors are UNAVAILABLE. Destroying the stream closes it, and pending callbacks are

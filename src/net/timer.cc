@@ -13,21 +13,23 @@ struct Timer::State : std::enable_shared_from_this<State> {
       : timer(loop->io()), on_expiry(std::move(callback)) {}
 
   void Arm() {
-    if (deadline >= armed) return;
-    armed = deadline;
-    timer.expires_at(armed);
-    timer.async_wait([self = shared_from_this(), at = armed](boost::system::error_code error) {
-      if (error || at != self->armed) return;
-      self->armed = TimePoint::max();
-      if (at < self->deadline) return self->Arm();
-      self->on_expiry(std::exchange(self->deadline, TimePoint::max()));
-    });
+    if (deadline >= armed_expiry) return;
+    armed_expiry = deadline;
+    timer.expires_at(armed_expiry);
+    timer.async_wait(
+        [self = shared_from_this(), at = armed_expiry](boost::system::error_code error) {
+          if (error || at != self->armed_expiry) return;
+          self->armed_expiry = TimePoint::max();
+          if (at < self->deadline) return self->Arm();
+          self->on_expiry(std::exchange(self->deadline, TimePoint::max()));
+        });
   }
 
   boost::asio::steady_timer timer;
   absl::AnyInvocable<void(TimePoint)> on_expiry;
   TimePoint deadline = TimePoint::max();
-  TimePoint armed = TimePoint::max();  // When Asio's timer fires. Invariant: armed <= deadline.
+  // When Asio's timer fires. Never later than `deadline`.
+  TimePoint armed_expiry = TimePoint::max();
 };
 
 Timer::Timer(EventLoop* loop, absl::AnyInvocable<void(TimePoint)> on_expiry)

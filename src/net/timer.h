@@ -14,8 +14,9 @@ class EventLoop;
 // every request. It must be used and destroyed on the loop thread. The callback may destroy it.
 class Timer {
  public:
-  // `on_expiry` gets the deadline, not the current time. The loop has polled its sockets since that
-  // deadline, so comparing timeouts against it avoids false timeouts when the loop is busy.
+  // `on_expiry` gets the deadline, not the current time, and should use it to decide what has timed
+  // out. The loop has polled its sockets since the deadline, but a busy loop may not yet have read
+  // data that arrived later, so using the current time could cause false timeouts.
   Timer(EventLoop* loop, absl::AnyInvocable<void(TimePoint deadline)> on_expiry);
   ~Timer();
   Timer(const Timer&) = delete;

@@ -66,7 +66,7 @@ Status TlsContext::Reload(const TlsCredentials& credentials) {
   namespace ssl = boost::asio::ssl;
   using boost::asio::buffer;
   if (credentials.requires_client_certificate && credentials.trusted_roots.empty()) {
-    return InvalidArgument("requiring TLS client certificates needs trusted root certificates");
+    return InvalidArgument("trusted root certificates must be set to verify TLS clients");
   }
   auto context = std::make_shared<ssl::context>(ssl::context::tls);
   SSL_CTX* const native = context->native_handle();

@@ -18,9 +18,11 @@ struct TlsCredentials {
   // This side's certificate, followed by any intermediates. Optional for a client.
   std::string certificate_chain;
   std::string private_key;  // Must not be encrypted.
-  // The authorities that may sign the other side's certificate. If empty, the system's are used.
+  // The CA certificates that may sign the other side's certificate. If empty, the system trust
+  // store is used.
   std::string trusted_roots;
-  // A server rejects clients without a certificate from `trusted_roots`, which must then be set.
+  // If true, a server rejects clients that have no certificate signed by one of `trusted_roots`,
+  // which must not be empty.
   bool requires_client_certificate = false;
   // If set, the other side's certificate must list exactly this DNS name, whether it is the server
   // or the client. A client verifies this name instead of the host name that it connects to.
@@ -34,7 +36,8 @@ struct TlsCredentials {
 // against the current credentials. Thread-safe.
 class TlsContext {
  public:
-  // Returns INVALID_ARGUMENT if a part cannot be parsed or the key does not match the certificate.
+  // Returns INVALID_ARGUMENT if a certificate or the key cannot be parsed, or if the key does not
+  // match the certificate.
   static StatusOr<std::shared_ptr<TlsContext>> Make(const TlsCredentials& credentials);
 
   // Replaces the credentials for new connections. Returns the same errors as Make, and changes

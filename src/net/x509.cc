@@ -165,7 +165,8 @@ StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<s
   ERR_clear_error();
   if (issuer == bundle.end()) return InvalidArgument("the CA's key matches no CA certificate");
   if (CertificateValidity(issuer->get()).not_after < validity.not_after) {
-    return InvalidArgument("the certificate would outlive its CA: shorten it, or use a new CA");
+    return InvalidArgument(
+        "the certificate would outlive its CA: shorten its validity period, or use a new CA");
   }
   return CreateKeyAndCertificate(names.front().substr(0, kCommonNameBytesMax), validity,
                                  {{NID_basic_constraints, "critical,CA:FALSE"},

@@ -13,7 +13,8 @@
 
 namespace vectron::net {
 
-// The DNS name that marks a certificate as a node's. No public authority issues ".internal" names.
+// A certificate with this DNS name identifies a cluster node. No public CA issues certificates for
+// ".internal" names.
 inline constexpr char kNodeCertificateName[] = "node.vectron.internal";
 
 struct KeyPair {

@@ -36,7 +36,7 @@ const Replica* ReplicaOn(const Group& group, NodeId node) {
 }
 
 std::string NameOf(const Group& group) {
-  if (group.is_placement()) return "placement";
+  if (group.is_placement()) return "the placement group";
   return fmt::format("shard {} of collection '{}'", group.group.value(),
                      group.collection->config.name);
 }
@@ -87,8 +87,8 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
   const cluster::CollectionSettings current{found->second.config, found->second.attributes};
   if (current == change.to) {
-    // This is a retry of a change that was already applied. It changes nothing, but must still wait
-    // for fencing to complete, like the first attempt.
+    // This is a retry of a change that was already applied. It changes nothing, but, like the first
+    // attempt, it must wait until the shards reject requests that use the old settings (fencing).
     return AdminPlan{ChangeSettings{current, current}, {}};
   }
   if (current == change.from) return AdminPlan{change, {}};

@@ -12,8 +12,8 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::SimulatedCluster;
 
-// Node 1 runs only placement, and nodes 2 to 5 are workers. Collection `a` has one shard with
-// replicas on nodes 2, 3 and 4; `b` has one replica, on node 5.
+// Node 1 runs the placement driver and is not a worker. Nodes 2 to 5 are workers. Collection `a`
+// has one shard with replicas on nodes 2, 3 and 4; `b` has one replica, on node 5.
 class AdminCommandsTest : public ::testing::Test {
  protected:
   AdminCommandsTest() : cluster_(SimulatedCluster::Options{}) {

@@ -10,10 +10,12 @@ namespace vectron::placement {
 namespace {
 
 ApiKey ReadOnlyKey(const std::string& name) {
-  return {.name = name, .secret_hash = HashApiKeySecret(name), .rights = {.global = Access::kRead}};
+  return {.name = name,
+          .secret_hash = HashApiKeySecret(name),
+          .permissions = {.global = Access::kRead}};
 }
 
-TEST(ApiKeysTest, MapHasKeyFromCreationUntilRevocation) {
+TEST(ApiKeysTest, ClusterMapContainsKeyUntilItIsRevoked) {
   Catalog catalog = testing::ClusterOf(1);
   const ApiKey key = ReadOnlyKey("app");
   const uint64_t created_version = testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version;
@@ -49,10 +51,12 @@ TEST(ApiKeysTest, LimitsTheNumberOfKeys) {
 }
 
 TEST(ApiKeysTest, LogAndCheckpointKeepEveryField) {
-  const Rights rights{Access::kRead, {{"a", Access::kWrite}}, TenantBinding{"team", int64_t{0}}};
-  ApiKey key{"app", HashApiKeySecret("app"), 5, 6, rights, 7};
-  for (const TenantBinding& tenant : {*rights.tenant, TenantBinding{"team", std::string("x")}}) {
-    key.rights.tenant = tenant;
+  const Permissions permissions{
+      Access::kRead, {{"a", Access::kWrite}}, TenantBinding{"team", int64_t{0}}};
+  ApiKey key{"app", HashApiKeySecret("app"), 5, 6, permissions, 7};
+  for (const TenantBinding& tenant :
+       {*permissions.tenant, TenantBinding{"team", std::string("x")}}) {
+    key.permissions.tenant = tenant;
     const Command create{1, CreateApiKey{key}};
     EXPECT_EQ(DecodeCommand(EncodeCommand(create)).value(), create);
     CheckpointState state;

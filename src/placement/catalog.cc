@@ -19,8 +19,8 @@ using cluster::NodeState;
 using cluster::ReplicaState;
 using cluster::ShardReplica;
 
-// Maximum number of replicas in a group. It includes leaving replicas, so that a repeatedly failing
-// change cannot accumulate them.
+// Maximum number of replicas in a group. The limit includes leaving replicas, so that they cannot
+// accumulate when membership changes fail repeatedly.
 constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
 
 // Should not happen: proposers wait for initialization first.
@@ -35,7 +35,8 @@ void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) 
   const auto node = catalog->nodes.find(replica.node);
   if (node != catalog->nodes.end() && node->second.state == NodeState::kRemoved) return;
   catalog->tombstones.insert({group, replica.replica, replica.node});
-  // If the node missed the unsafe recovery, it still has the data under the old replica id.
+  // Unsafe recovery (RecoverShard) gave this replica a new id. If its node has not applied that
+  // change, the node still has the data under the old id.
   if (replica.successor_of != ReplicaId()) {
     catalog->tombstones.insert({group, replica.successor_of, replica.node});
   }
@@ -74,9 +75,9 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
   for (uint32_t i = 0; i < count; ++i) {
     catalog->placement.replicas.push_back({ReplicaId(i + 1), command.initial_members[i].node});
   }
-  // A single initial member does not reserve its replica id, for compatibility with clusters
-  // created before the catalog tracked placement members. This is safe because it stays in the
-  // group until another member has been added with a higher id.
+  // With a single initial member, `next_replica` is not advanced, for compatibility with clusters
+  // created before the catalog tracked the placement group's members. The id cannot be reused in
+  // that group, because the member stays until another one has been added with a higher id.
   if (count > 1) catalog->next_replica = ReplicaId(count + 1);
   if (count > kPlacementSizeDefault) catalog->placement_size = count;
   RaiseClusterVersion(catalog);
@@ -88,7 +89,7 @@ StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const 
   const NodeInfo& info = command.info;
   if (!command.cluster_id.empty() && command.cluster_id != catalog.cluster_id) {
     return InvalidArgument(
-        fmt::format("the node's data directory belongs to cluster {}, this is cluster {}",
+        fmt::format("the node's data directory belongs to cluster {}, but this is cluster {}",
                     command.cluster_id, catalog.cluster_id));
   }
   const NodeInfo* existing = nullptr;
@@ -125,10 +126,10 @@ StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const 
   return existing;
 }
 
-// Whether the `reported` generation comes from a stale copy of the data directory, given the last
-// generation `seen`. Repeating the last generation is valid, because after a crash the node may not
-// know that it was acknowledged. So is skipping ahead, which happens when placement itself was
-// restored from a backup.
+// Whether the `reported` generation (the version counter of a data directory) comes from a stale
+// copy of the directory, given the last generation `seen`. Repeating the last generation is valid,
+// because after a crash the node may not know that it was acknowledged. Skipping generations is
+// also valid: it happens when the placement driver itself was restored from a backup.
 bool IsStaleGeneration(const cluster::StoreGeneration& reported,
                        const cluster::StoreGeneration& seen) {
   if (reported.number == seen.number) return reported.nonce != seen.nonce;
@@ -136,7 +137,8 @@ bool IsStaleGeneration(const cluster::StoreGeneration& reported,
   return reported.number < seen.number;
 }
 
-// Rejects a stale copy, because it lacks votes and log entries that other nodes rely on.
+// Rejects a stale copy of a data directory, because it lacks Raft votes and log entries that other
+// nodes rely on.
 Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& catalog) {
   const auto seen = catalog.generations.find(node);
   if (seen == catalog.generations.end() || !IsStaleGeneration(command.generation, seen->second)) {
@@ -151,7 +153,7 @@ Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& 
 }
 
 // Returns the other node that has the command's address, or null if there is none. Fails unless the
-// command names that node as displaced.
+// command's `displaced_node` is that node, which allows the command to take over the address.
 StatusOr<NodeInfo*> FindDisplacedNode(const RegisterNode& command, NodeId self, Catalog* catalog) {
   const std::string& address = command.info.addresses.internal;
   if (address.empty()) return nullptr;
@@ -440,7 +442,7 @@ Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const Collec
   changed.vectors = to.vectors;
   bool is_changeable = changed == to;
   for (const VectorConfig& vector : to.vectors) {
-    const VectorConfig* const old = FindVectorByName(from.vectors, vector.name);
+    const VectorConfig* const old = FindVectorField(from.vectors, vector.name);
     is_changeable &= old == nullptr || IsSameVectorSpace(*old, vector);
   }
   if (is_changeable) return OkStatus();
@@ -448,7 +450,7 @@ Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const Collec
       fmt::format("these settings of collection '{}' cannot be changed after creation", from.name));
 }
 
-// Returns true if the vectors differ in more than their search settings.
+// Returns true if the vector fields differ in more than their search settings.
 bool AffectsShards(const std::vector<VectorConfig>& from, std::vector<VectorConfig> to) {
   for (size_t i = 0; i < std::min(from.size(), to.size()); ++i) {
     to[i].idf_weighting = from[i].idf_weighting;
@@ -471,8 +473,8 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   }
   if (AffectsShards(info.config.vectors, command.to.config.vectors)) {
     VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kVectorChanges, catalog->cluster_version));
-    // The change reaches the shards with a new fence, which cannot be raised while a drop is
-    // pending.
+    // Shards receive the change together with a new fence (see RaiseFences in catalog.h), and a
+    // fence cannot be raised while a drop of the collection is pending.
     if (info.pending_change_scope == FenceScope::kAll) {
       return MakeError(Reason::kUnavailable, "the collection is being dropped");
     }
@@ -480,7 +482,7 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   if (current != command.to) {
     info.config = command.to.config;
     for (VectorConfig& vector : info.config.vectors) {
-      const VectorConfig* const old = FindVectorByName(current.config.vectors, vector.name);
+      const VectorConfig* const old = FindVectorField(current.config.vectors, vector.name);
       vector.added_version = old != nullptr ? old->added_version : catalog->map_version + 1;
     }
     info.attributes = command.to.attributes;
@@ -795,8 +797,8 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   }
   ClearPendingChanges(required_fences, &changed);
   for (const auto& [name, scope] : scopes) {
-    // While placement is down, gateways may use a map in which the settings change is still
-    // pending. Raise the fence again so that shards reject requests routed with that map.
+    // While the placement driver is down, gateways may use a map in which the settings change is
+    // still pending. Raise the fence again so that shards reject requests routed with that map.
     if (!ScopeIncludes(scope, FenceScope::kSettings)) continue;
     if (catalog->collections.at(name).pending_change_scope == FenceScope::kAll) continue;
     RaiseShardFences({changed.map_version, changed.map_version}, &changed.collections.at(name));
@@ -828,7 +830,7 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   return map;
 }
 
-Catalog CatalogOfMap(const cluster::ClusterMap& map) {
+Catalog CatalogFromMap(const cluster::ClusterMap& map) {
   Catalog catalog;
   catalog.map_version = map.version;
   catalog.cluster_id = map.cluster_id;

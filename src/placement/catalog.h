@@ -25,7 +25,8 @@ inline constexpr uint32_t kPlacementSizeMax = 7;
 // that have applied the same log have equal catalogs. Ids are never reused.
 struct Catalog {
   std::string cluster_id;  // empty until the cluster is initialized
-  // Incremented by every change that is visible to gateways or workers.
+  // The version of the cluster map, which is the part of the catalog that gateways and workers see.
+  // Incremented by every change to that part.
   uint64_t map_version = 0;
   NodeId next_node{1};
   CollectionId next_collection{1};
@@ -37,7 +38,8 @@ struct Catalog {
   // The desired size of the placement group; 0 means kPlacementSizeDefault.
   uint32_t placement_size = 0;
   std::set<cluster::Tombstone> tombstones;
-  // The latest generation reported by each node's data directory. Not part of the cluster map.
+  // The latest generation (version counter) that each node reported for its data directory. Used to
+  // detect stale copies of the directory. Not part of the cluster map.
   std::map<NodeId, cluster::StoreGeneration> generations;
   // The highest version that all non-removed nodes support. It never decreases.
   ClusterVersion cluster_version = 1;
@@ -62,9 +64,9 @@ struct InitCluster {
 struct RegisterNode {
   cluster::NodeInfo info;  // node id 0: look it up by store id, or allocate one
   std::string cluster_id;  // empty if the node does not know it yet
-  // An unreachable node that loses its internal address if `info` has the same one. If
-  // remove_displaced is set, because no data depends on that node, it is also removed permanently.
-  // Otherwise it may return at another address.
+  // An unreachable node whose internal address the registering node may take over. If
+  // `remove_displaced` is set, which means that no data depends on the unreachable node, that node
+  // is also removed permanently. Otherwise it may return at another address.
   NodeId displaced_node;
   bool remove_displaced = false;
   cluster::StoreGeneration generation = {};
@@ -143,8 +145,8 @@ struct UpdateReplicas {
   bool operator==(const UpdateReplicas&) const = default;
 };
 
-// Unsafe recovery: the survivor is converted into a new replica that is the shard's only member.
-// All other replicas are removed, regardless of the data on their nodes.
+// Unsafe recovery from quorum loss: the replica `survivor` is converted into a new replica that is
+// the shard's only member. All other replicas are removed, regardless of the data on their nodes.
 struct RecoverShard {
   ShardId shard;
   uint64_t conf_version = 0;  // the version that the decision is based on
@@ -153,8 +155,10 @@ struct RecoverShard {
   bool operator==(const RecoverShard&) const = default;
 };
 
-// Upper bounds on the ids that the lost majority may have allocated in entries that never reached
-// the survivors. Recovery skips this many ids, and kRecoveryVersionGap map versions.
+// When the placement group loses a majority of its members, they may have allocated ids in log
+// entries that the surviving members never received. To avoid reusing those ids, recovery skips
+// kRecoveryIdGap collection, shard and replica ids, kRecoveryNodeGap node ids, and
+// kRecoveryVersionGap map versions.
 inline constexpr uint64_t kRecoveryIdGap = 1'000'000;
 inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 
@@ -164,14 +168,15 @@ inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 struct RecoverPlacement {
   cluster::ShardReplica member;
   std::vector<NodeId> lost_nodes;
-  // A cluster map that is newer than the survivor's catalog, converted by CatalogOfMap. It
+  // A cluster map that is newer than the survivor's catalog, converted by CatalogFromMap. It
   // overwrites the fields that a map contains.
   std::optional<Catalog> newer = {};
 
   bool operator==(const RecoverPlacement&) const = default;
 };
 
-// Both are keyed by collection name.
+// A collection's fence is the minimum cluster map version that its shards accept in a request.
+// Both maps are keyed by collection name.
 using FenceScopes = std::map<std::string, FenceScope>;
 using FenceVersions = std::map<std::string, uint64_t>;
 
@@ -205,9 +210,10 @@ struct Command {
                RecoverShard, ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey,
                RevokeApiKey, PublishCollection, RecoverPlacement>
       body;
-  // The fences that the shards have applied. If set, the command fails with STALE_EPOCH unless they
-  // are the current fences of the collections that it affects, and success clears their
-  // pending-change flags. A change of settings raises the fence again when it commits.
+  // The fence versions that the shards have applied. If set, the command fails with STALE_EPOCH
+  // unless these are the current fence versions of the affected collections. On success, the
+  // pending-change flags of those collections are cleared. A change of settings raises the fence
+  // again when it commits.
   std::optional<FenceVersions> enforced_fences = {};
 
   bool operator==(const Command&) const = default;
@@ -238,6 +244,6 @@ Status CollectionExists(const CollectionConfig& config, const CollectionConfig& 
 // Extracts the part of the catalog that gateways and workers need.
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);
 // The inverse of MakeClusterMap. The fields that a map lacks keep their defaults.
-Catalog CatalogOfMap(const cluster::ClusterMap& map);
+Catalog CatalogFromMap(const cluster::ClusterMap& map);
 
 }  // namespace vectron::placement

@@ -15,7 +15,8 @@ constexpr std::string_view kMagic = "VTRNCATL";
 // - 2 added payload indexes and allows collection names that format 1 rejected.
 // - 3 added data directory generations and the rollback of membership changes.
 // - 4 added fences.
-// - 5 added the cluster version. A later format must be gated on it (model/cluster_version.h).
+// - 5 added the cluster version. A later format may be written only once the cluster version
+//   supports it (model/cluster_version.h).
 constexpr uint32_t kFormat = 5;
 constexpr uint32_t kFirstFormat = 1;
 constexpr std::string_view kFileName = "/catalog";
@@ -79,8 +80,8 @@ cluster::ClusterMapPtr CatalogMachine::Map() const {
 
 StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
     std::span<const consensus::CommittedEntry> entries) {
-  // Skipping a command that other replicas understand would diverge silently, so the replica stops.
-  // Decoding comes first to leave the state untouched in that case.
+  // An undecodable command stops this replica, because skipping a command that other replicas apply
+  // would make it diverge. Decode all commands first, so that the state is unchanged in that case.
   std::vector<Command> commands(entries.size());
   for (size_t i = 0; i < entries.size(); ++i) {
     if (entries[i].command.empty()) continue;

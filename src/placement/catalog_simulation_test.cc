@@ -153,7 +153,7 @@ class CatalogSeedsTest : public CatalogSimulationTest,
                          public ::testing::WithParamInterface<uint64_t> {};
 
 TEST_P(CatalogSeedsTest, AllReplicasConvergeToTheModel) {
-  vectron::testing::ForSeeds(GetParam(), kParts, kSeeds, [](uint64_t seed) {
+  vectron::testing::ForEachSeed(GetParam(), kParts, kSeeds, [](uint64_t seed) {
     CatalogUnderTest sut;
     return vectron::testing::RandomRun(seed, &sut).Run();
   });

@@ -96,7 +96,7 @@ TEST(CatalogTest, RejectsMismatchedNodeStoreOrClusterId) {
   unknown = Registration(2);
   unknown.cluster_id = "other";
   EXPECT_EQ(FailureMessage({1, unknown}, &catalog),
-            "the node's data directory belongs to cluster other, this is cluster c1");
+            "the node's data directory belongs to cluster other, but this is cluster c1");
   EXPECT_EQ(FailureReason({1, RegisterNode{}}, &catalog), Reason::kInvalidArgument);
 }
 
@@ -138,7 +138,7 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
                 .find("older copy of the data directory of node 2"),
             std::string::npos);
 
-  // Placement was restored from a backup, but the node was not.
+  // The placement driver was restored from a backup, but the node was not.
   ApplyOk(registration(9, 90, 80), &catalog);
   EXPECT_EQ(FailureReason(registration(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
@@ -226,7 +226,7 @@ TEST(CatalogTest, CreationErrors) {
             Reason::kInvalidArgument);
   catalog.nodes.at(NodeId(2)).state = NodeState::kDraining;
   EXPECT_EQ(FailureReason(create(two, {{NodeId(1), NodeId(2)}}), &catalog), Reason::kStaleEpoch);
-  ApplyOk(create(two, {{NodeId(1)}}), &catalog);  // the second replica is added later
+  ApplyOk(create(two, {{NodeId(1)}}), &catalog);  // the scheduler adds the second replica
 }
 
 TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {

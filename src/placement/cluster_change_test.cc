@@ -4,7 +4,7 @@
 
 #include "placement/testing/placement_fixture.h"
 
-// End-to-end tests of how placement handles workers joining and leaving, and admin commands.
+// End-to-end tests of the placement driver: admin commands, and workers that join or leave.
 
 namespace vectron::placement {
 namespace {

@@ -10,7 +10,7 @@ namespace {
 
 // A replica is reported as lagging only after it has been behind its leader for this long. Shorter
 // lags are normal: heartbeat intervals, elections and full queues cause them.
-constexpr std::chrono::seconds kReportedLagMin{10};
+constexpr std::chrono::seconds kLagReportThreshold{10};
 
 cluster::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
                                                 const ClusterView::Replica& replica) {
@@ -76,7 +76,7 @@ std::string DescribeLag(const cluster::ClusterStatus::Group& group, const LagMet
                         TimePoint now) {
   for (const cluster::ClusterStatus::Replica& replica : group.replicas) {
     const Duration lag = lags.LagOf(group.group, replica.info.replica, now);
-    if (lag < kReportedLagMin) continue;
+    if (lag < kLagReportThreshold) continue;
     return fmt::format(
         "the replica on node {} has lagged behind its leader for {} s and is {} entries behind",
         replica.info.node.value(), std::chrono::duration_cast<std::chrono::seconds>(lag).count(),

@@ -29,18 +29,19 @@ struct ViewOptions {
   std::chrono::milliseconds replace_failed_after{5'000};
 };
 
-// A point-in-time join of the desired state (the catalog) and the observed state (heartbeats), used
-// by the scheduler, admin commands and the cluster status. Holds pointers into the Catalog and
+// A snapshot that combines the desired state (the catalog) with the observed state (heartbeats),
+// used by the scheduler, admin commands and the cluster status. Holds pointers into the Catalog and
 // Liveness that it was built from, which must stay alive and unchanged.
 class ClusterView {
  public:
   struct Node {
     const cluster::NodeInfo* info = nullptr;
     bool alive = false;
-    bool confirmed_alive = false;     // has contacted this leader, not just presumed alive
-    bool dead = false;                // unreachable for longer than repair_after, or removed
-    bool stable = false;              // see Liveness::IsStable
-    bool has_resource_alarm = false;  // gets no new replicas or leaders
+    bool confirmed_alive = false;  // has contacted this leader, not just presumed alive
+    bool dead = false;             // unreachable for longer than repair_after, or removed
+    bool stable = false;           // continuously alive for a while; see Liveness::IsStable
+    // Has a full or stalled disk, or is out of memory. Such a node gets no new replicas or leaders.
+    bool has_resource_alarm = false;
     // The number of shard replicas, excluding leaving ones.
     size_t replica_count = 0;
     size_t joining_count = 0;  // how many of those are joining

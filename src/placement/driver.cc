@@ -20,8 +20,8 @@ namespace {
 constexpr std::chrono::seconds kInitTimeout{5};
 constexpr std::chrono::milliseconds kReadyRetryDelay{50};
 
-constexpr std::chrono::milliseconds kStartupMaintenancePeriod{
-    10};  // until the cluster is initialized
+// Used until the cluster is initialized.
+constexpr std::chrono::milliseconds kStartupMaintenancePeriod{10};
 constexpr std::chrono::milliseconds kMaintenancePeriod{250};
 constexpr std::chrono::milliseconds kBusyMaintenancePeriod{50};  // during a membership change
 // The wakeup delay batches changes that arrive together. The scheduler also runs periodically,
@@ -30,20 +30,21 @@ constexpr std::chrono::milliseconds kWakeupDelay{10};
 constexpr std::chrono::milliseconds kSchedulePeriod{1000};
 constexpr std::chrono::seconds kUpdateTimeout{5};
 // A longer gap between two leadership checks means that the process was suspended.
-constexpr std::chrono::seconds kPauseMin{2};
-// Bounds how long a placement membership change waits for replicas to catch up. The new replicas
-// may be dead, and the catalog may since have replaced them.
+constexpr std::chrono::seconds kProcessPauseThreshold{2};
+// How long a membership change of the placement group waits for new replicas to catch up. The wait
+// is limited because those replicas may be dead, and may already have been replaced in the catalog.
 constexpr std::chrono::seconds kMembershipChangeTimeout{3};
 constexpr std::chrono::milliseconds kMembershipRetryDelay{200};  // backoff after a failed change
-// A member without a leader for this long fails its map watchers. The value is longer than an
-// election takes.
+// A member that has had no leader for this long fails its pending WatchMap calls. The value is
+// longer than an election takes.
 constexpr std::chrono::seconds kLeaderlessTimeout{2};
 
 constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader receives a heartbeat from every live node within this time.
 constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
 constexpr std::chrono::minutes kLeaderTransferTimeout{1};
-// How long a metadata change waits for the fence of a shard that has a leader.
+// How long a metadata change waits for a shard that has a leader to commit the change's fence (the
+// minimum cluster map version that the shard accepts in a request).
 constexpr std::chrono::seconds kFenceWaitMax{10};
 // How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kVerifyAddressTimeout{2};
@@ -82,8 +83,8 @@ uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   return workers >= 3 ? 3 : 1;
 }
 
-// Whether most workers that are presumed alive have sent a heartbeat. One that has not may have
-// failed together with the previous leader.
+// Whether most workers that are presumed alive have sent a heartbeat. A worker that has not sent
+// one may have failed together with the previous leader.
 bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
   size_t confirmed_count = 0;
   size_t alive = 0;
@@ -132,8 +133,8 @@ Status Driver::Start() {
     if (self == nullptr) return;
     // Maps replayed at startup are older than those that watchers have already seen.
     if (self->ready_) self->watchers_->Publish(map);
-    // Run on the timer thread, because completing a pending change may call into the host, which
-    // must not happen inside Apply.
+    // Run on the timer thread, because completing a pending change may call into the Raft host,
+    // which must not happen inside Apply.
     self->timers_.RunAfter(Duration::zero(), [self] { self->CompletePending(); });
     self->WakeScheduler();
   };
@@ -142,7 +143,7 @@ Status Driver::Start() {
       !error) {
     // The directory is created before the group's log and never deleted while the log exists.
     return Corruption(fmt::format(
-        "{} is missing, but the raft log has entries for the catalog that it held", options_.dir));
+        "{} is missing, but the raft log has entries for the catalog stored there", options_.dir));
   }
   VECTRON_ASSIGN_OR_RETURN(machine_, CatalogMachine::Open(std::move(machine_options)));
   client_ =
@@ -225,11 +226,11 @@ void Driver::RunMaintenance() {
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
   CheckWatchers(group);
   const bool is_leader = CheckLeader().ok() && group.ok();
-  bool is_settled = true;
+  bool has_desired_membership = true;
   if (is_leader && machine_->Current()->cluster_id.empty()) {
     InitializeCluster();
   } else if (is_leader) {
-    is_settled = ReconcileMembers(*group);
+    has_desired_membership = ReconcileMembers(*group);
     bool is_due = false;
     {
       MutexLock lock(mutex_);
@@ -240,9 +241,9 @@ void Driver::RunMaintenance() {
   }
   CompletePending();
   UpdateMetrics(is_leader);
-  ScheduleMaintenance(!ready_      ? kStartupMaintenancePeriod
-                      : is_settled ? kMaintenancePeriod
-                                   : kBusyMaintenancePeriod);
+  ScheduleMaintenance(!ready_                  ? kStartupMaintenancePeriod
+                      : has_desired_membership ? kMaintenancePeriod
+                                               : kBusyMaintenancePeriod);
 }
 
 void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
@@ -278,7 +279,7 @@ Status Driver::CheckLeader() {
   // RunMaintenance calls this method several times per second, so a long gap means that the process
   // was suspended.
   const Duration gap = Now() - std::exchange(last_leader_check_, Now());
-  if (gap > kPauseMin) liveness_.OnPause(gap);
+  if (gap > kProcessPauseThreshold) liveness_.OnPause(gap);
   if (!leadership_.has_value() || leadership_->term != group->term) {
     leadership_ = Leadership{group->term, Now()};
     liveness_.Reset(Now());
@@ -378,7 +379,7 @@ ClusterView Driver::MakeView(const Catalog& catalog) const {
 }
 
 void Driver::RunScheduler() {
-  if (updating_.exchange(true)) {
+  if (update_in_flight_.exchange(true)) {
     rerun_scheduler_ = true;
     return;
   }
@@ -394,13 +395,13 @@ void Driver::RunScheduler() {
     transfers_.clear();
     for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
     lags_.Update(view, Now());
-    metrics_.UpdateShards(view, plan, lags_.Longest(Now()));
+    metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()));
     update = std::move(plan.update);
     next_leader = plan.placement_leader;
   }
   if (next_leader.has_value()) environment_.host->TransferLeadership(kPlacementGroup, *next_leader);
   if (update.empty()) {
-    updating_ = false;
+    update_in_flight_ = false;
     return;
   }
   client_->Propose(
@@ -410,7 +411,7 @@ void Driver::RunScheduler() {
 }
 
 void Driver::OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
-  updating_ = false;
+  update_in_flight_ = false;
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("placement: replica update failed: {}", result.status().ToString());
   }
@@ -435,16 +436,17 @@ void Driver::CompletePending() {
   for (const std::function<void()>& respond : completions) respond();
 }
 
-// This may also abort a running change between two of its steps, which is harmless: it restarts.
+// This may also abort a FencedChange that is between two of its steps. That is harmless, because
+// the FencedChange then restarts.
 void Driver::AbortAbandonedChanges() {
   AbortChanges abort;
   {
     MutexLock lock(mutex_);
     abort.fences = pending_.AbandonedFences(*machine_->Current());
   }
-  if (abort.fences.empty() || aborting_.exchange(true)) return;
+  if (abort.fences.empty() || abort_in_flight_.exchange(true)) return;
   client_->Propose(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
-                   [self = shared_from_this()](const auto&) { self->aborting_ = false; });
+                   [self = shared_from_this()](const auto&) { self->abort_in_flight_ = false; });
 }
 
 void Driver::UpdateMetrics(bool is_leader) {
@@ -459,7 +461,7 @@ bool Driver::IsNewLeader() const {
 }
 
 Status Driver::RejectIfBusy() {
-  if (stopped_) return MakeError(Reason::kShuttingDown, "placement is shutting down");
+  if (stopped_) return MakeError(Reason::kShuttingDown, "the placement driver is shutting down");
   MutexLock lock(mutex_);
   if (pending_.size() < options_.change_count_max) return OkStatus();
   return MakeError(Reason::kOverloaded,
@@ -536,7 +538,8 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
     // COLLECTION_EXISTS.
     if (ReasonOf(info.status()) == Reason::kShuttingDown) {
       info = MakeError(Reason::kOutcomeUnknown,
-                       "the collection was created, but placement stopped before it was ready");
+                       "the collection was created, but the placement driver stopped before the "
+                       "collection was ready");
     }
     call->respond(std::move(info));
   };
@@ -570,7 +573,8 @@ void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> 
 
 void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
                           Deadline deadline, Callback<CommandResult> done) {
-  // Leave time to commit, or to report the failure.
+  // Wait for fences for at most 3/4 of the remaining time, so that there is time left to commit the
+  // command or to report the failure.
   const Deadline latest = Now() + (deadline - Now()) / 4 * 3;
   const Duration wait_max = mode == FenceMode::kForce ? options_.fence_timeout : kFenceWaitMax;
   auto await_fences = [self = shared_from_this(), mode, latest, wait_max](
@@ -584,7 +588,9 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, 
                                  std::exchange(enforced, nullptr));
       }
     }
-    if (enforced) return enforced(MakeError(Reason::kShuttingDown, "placement is shutting down"));
+    if (enforced) {
+      return enforced(MakeError(Reason::kShuttingDown, "the placement driver is shutting down"));
+    }
     self->timers_.RunAt(until, [self] { self->CompletePending(); });
     self->CompletePending();
   };
@@ -611,11 +617,11 @@ void Driver::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                            Callback<uint64_t> done) {
   const Status status = RejectIfBusy();
   if (!status.ok()) return done(status);
-  StartAdminCommand(std::make_shared<ChangeCall>(
-      ChangeCall{std::move(change), deadline, Responder(std::move(done))}));
+  StartAdminCommand(std::make_shared<AdminCommandCall>(
+      AdminCommandCall{std::move(change), deadline, Responder(std::move(done))}));
 }
 
-void Driver::StartAdminCommand(const std::shared_ptr<ChangeCall>& call) {
+void Driver::StartAdminCommand(const std::shared_ptr<AdminCommandCall>& call) {
   client_->Read(call->deadline,
                 [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
                   if (!catalog.ok()) return call->respond(catalog.status());
@@ -623,7 +629,8 @@ void Driver::StartAdminCommand(const std::shared_ptr<ChangeCall>& call) {
                 });
 }
 
-void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog) {
+void Driver::ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call,
+                                 const Catalog& catalog) {
   const Status leader = CheckLeader();
   if (!leader.ok()) return call->respond(leader);
   StatusOr<AdminPlan> admin_plan;
@@ -663,14 +670,14 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const 
                });
 }
 
-void Driver::RetryAdminCommand(const std::shared_ptr<ChangeCall>& call, const Status& error) {
+void Driver::RetryAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Status& error) {
   if (Now() + kRetryDelay >= call->deadline) return call->respond(error);
   timers_.RunAfter(kRetryDelay,
                    [self = shared_from_this(), call] { self->StartAdminCommand(call); });
 }
 
-void Driver::OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
-                                   uint64_t map_version) {
+void Driver::OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call,
+                                   std::optional<Pin> pin, uint64_t map_version) {
   const bool is_transfer = pin.has_value() && pin->leader != NodeId();
   const Deadline until = std::min(call->deadline, Now() + kLeaderTransferTimeout);
   if (pin.has_value()) {
@@ -716,8 +723,8 @@ void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
         }
         // Not retryable, because other placement members would get the same result.
         call->respond(
-            Internal(fmt::format("placement (node {}) cannot reach this node at {}: {}. Set "
-                                 "--advertise to an address that the other nodes can reach",
+            Internal(fmt::format("the placement driver (node {}) cannot reach this node at {}: {}. "
+                                 "Set --advertise to an address that the other nodes can reach",
                                  self->options_.node.value(), call->request.addresses.internal,
                                  store.ok() ? "a different node responds at that address"
                                             : std::string(store.status().message()))));
@@ -767,7 +774,9 @@ Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& c
 
 void Driver::Heartbeat(const cluster::HeartbeatRequest& request,
                        Callback<cluster::HeartbeatResponse> done) {
-  if (stopped_) return done(MakeError(Reason::kShuttingDown, "placement is shutting down"));
+  if (stopped_) {
+    return done(MakeError(Reason::kShuttingDown, "the placement driver is shutting down"));
+  }
   const Status leader = CheckLeader();
   if (!leader.ok()) return done(leader);
   const CatalogPtr catalog = machine_->Current();

@@ -25,8 +25,8 @@
 
 namespace vectron::placement {
 
-// The implementation of Placement; see placement.h for the contract. Callbacks hold it by
-// shared_ptr, so a late response from the Raft host is safe.
+// The placement driver. Implements the Placement class; see placement.h for the contract. Callbacks
+// hold the Driver by shared_ptr, so a late response from the Raft host is safe.
 class Driver : public std::enable_shared_from_this<Driver> {
  public:
   Driver(const PlacementOptions& options, const PlacementEnvironment& environment);
@@ -52,7 +52,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
     Deadline deadline;
     Responder<cluster::CollectionInfo> respond;
   };
-  struct ChangeCall {
+  struct AdminCommandCall {
     cluster::ClusterChange change;
     Deadline deadline;
     Responder<uint64_t> respond;
@@ -94,7 +94,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // Returns OK if this node is the leader and NOT_LEADER otherwise. Resets the leader state when a
   // new term begins.
   Status CheckLeader();
-  // Schedules a scheduler run shortly, in response to a change.
+  // Runs the scheduler after a short delay. Called when the cluster state changes.
   void WakeScheduler();
   void RunSchedulerIfCaughtUp();
   // Performs a linearizable read, so that the local catalog includes all earlier commits.
@@ -119,14 +119,14 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void BeginCreation(const std::shared_ptr<CreateCall>& call);
   void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
   void OnCreated(const std::shared_ptr<CreateCall>& call, const StatusOr<CommandResult>& result);
-  // Proposes `body` once the fences that it needs, if any, are enforced.
+  // Proposes `body` once the shards enforce the fences that it needs, if any (see FencedChange).
   void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
                     Deadline deadline, Callback<CommandResult> done);
-  void StartAdminCommand(const std::shared_ptr<ChangeCall>& call);
+  void StartAdminCommand(const std::shared_ptr<AdminCommandCall>& call);
   // Replans the command after a transient failure, or responds with `error` at the deadline.
-  void RetryAdminCommand(const std::shared_ptr<ChangeCall>& call, const Status& error);
-  void ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog);
-  void OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
+  void RetryAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Status& error);
+  void ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Catalog& catalog);
+  void OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call, std::optional<Pin> pin,
                              uint64_t map_version);
   // Admits a new node only if it is reachable at its advertised address. Otherwise it would be
   // assigned replicas that can never receive their data.
@@ -152,9 +152,9 @@ class Driver : public std::enable_shared_from_this<Driver> {
   std::atomic<bool> wakeup_pending_{false};
   std::atomic<bool> catching_up_{false};
   std::atomic<bool> changing_members_{false};
-  std::atomic<bool> aborting_{false};
-  std::atomic<bool> updating_{false};         // an UpdateReplicas is in flight
-  std::atomic<bool> rerun_scheduler_{false};  // a run was requested during that update
+  std::atomic<bool> abort_in_flight_{false};
+  std::atomic<bool> update_in_flight_{false};  // an UpdateReplicas is in flight
+  std::atomic<bool> rerun_scheduler_{false};   // a run was requested during that update
 
   Mutex leadership_mutex_;  // serializes CheckLeader; acquired before mutex_
   Mutex mutex_;

@@ -28,7 +28,8 @@ void FencedChange::Start(const Catalog& catalog) {
   const Status dry_run = ApplyCommand(command_, &changed).status();
   if (!dry_run.ok()) return respond_(dry_run);
   FenceScopes scopes = RequiredFences(catalog, changed);
-  // A no-op command may be a retry of a committed command whose second fence is not enforced yet.
+  // A settings change raises a second fence when it commits. A no-op command may be a retry of such
+  // a change, so it must also wait until the shards enforce that fence.
   const bool may_invalidate = !scopes.empty() || changed.map_version == catalog.map_version;
   reconfigured_collection_ = may_invalidate ? ReconfiguredCollection(command_) : std::string();
   if (scopes.empty()) return Commit(FenceVersions());
@@ -39,7 +40,8 @@ void FencedChange::Start(const Catalog& catalog) {
         if (fence_result.ok()) return self->AwaitFences(scopes);
         if (!IsOutcomeUnknown(fence_result.status())) return self->respond_(fence_result.status());
         // Only the fence's outcome is unknown; the command was never proposed.
-        self->respond_(MakeError(Reason::kUnavailable, "placement could not prepare the change"));
+        self->respond_(
+            MakeError(Reason::kUnavailable, "the placement driver could not prepare the change"));
       });
 }
 
@@ -80,7 +82,7 @@ void FencedChange::OnCommitted(const CommandResult& result) {
 void FencedChange::Restart() {
   if (environment_.clock->Now() >= deadline_) {
     return respond_(MakeError(Reason::kUnavailable,
-                              "timed out behind concurrent changes; nothing was changed"));
+                              "timed out because of concurrent changes; nothing was changed"));
   }
   environment_.client->Read(deadline_,
                             [self = shared_from_this()](const StatusOr<CatalogPtr>& catalog) {

@@ -10,11 +10,12 @@
 
 namespace vectron::placement {
 
-// Commits one catalog command linearizably (docs/adr/0048): raises the fences that it needs, waits
-// until the shards enforce them, and then proposes it. After a change of settings commits, also
-// waits for a second fence, which rejects requests that still use the old settings. Restarts if a
-// concurrent change intervenes. Abandoning it at any step is safe; the leader clears leftover
-// `pending_change_scope` values.
+// Commits one catalog command linearizably (docs/adr/0048). A collection's fence is the minimum
+// cluster map version that its shards accept in a request. This class raises the fences that the
+// command needs, waits until the shards enforce them, and then proposes the command. After a change
+// of settings commits, it also waits for a second fence, which rejects requests that still use the
+// old settings. It restarts if a concurrent change intervenes. Abandoning the change at any step is
+// safe, because the leader clears leftover `pending_change_scope` values.
 //
 // One step runs at a time, and the pending callback owns the object.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {

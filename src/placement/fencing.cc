@@ -7,7 +7,8 @@ namespace {
 
 FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
                          const cluster::CollectionInfo& after) {
-  // The replication factor affects no request, and must stay changeable while shards are down.
+  // Changing the replication factor needs no fence: it does not affect how requests are handled,
+  // and it must be possible while shards are down.
   const bool keeps_settings = before.config.vectors == after.config.vectors &&
                               before.attributes == after.attributes &&
                               before.payload_schema == after.payload_schema;
@@ -49,21 +50,21 @@ bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
   if (version == 0) return true;
   bool all_have_map = true;
   size_t voter_count = 0;
-  size_t stuck_count = 0;
+  size_t unwritable_count = 0;
   for (const cluster::ShardReplica& replica : shard.replicas) {
     const cluster::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
-    // One replica suffices: it applies only committed entries.
+    // One report is enough, because a replica applies the fence only after it is committed.
     if (report != nullptr && report->fence_version >= version) return true;
     all_have_map &= liveness.MapVersion(replica.node) >= version;
     if (replica.state == cluster::ReplicaState::kJoining) continue;
     ++voter_count;
     const bool has_failed = report != nullptr && !report->failure.empty();
-    stuck_count += has_failed || liveness.HasResourceAlarm(replica.node) ? 1 : 0;
+    unwritable_count += has_failed || liveness.HasResourceAlarm(replica.node) ? 1 : 0;
   }
-  // Without a quorum of intact replicas with free space, the shard may be unable to commit
+  // Without a quorum of healthy replicas with free space, the shard may be unable to commit
   // anything, and dropping the collection must remain possible. In that case the workers enforce
   // the fence from their copy of the cluster map.
-  return all_have_map && 2 * stuck_count >= voter_count;
+  return all_have_map && 2 * unwritable_count >= voter_count;
 }
 
 }  // namespace vectron::placement

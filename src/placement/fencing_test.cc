@@ -38,7 +38,7 @@ class FencingTest : public ::testing::Test {
     return *RaisedFences(scopes, catalog_);
   }
 
-  const FenceScopes all_scopes_ = {{"blue", FenceScope::kAll}};
+  const FenceScopes drop_scope_ = {{"blue", FenceScope::kAll}};
   const FenceScopes alias_scope_ = {{"blue", FenceScope::kAliases}};
   const FenceScopes settings_scope_ = {{"blue", FenceScope::kSettings}};
   Catalog catalog_ = testing::ClusterOf(1);
@@ -46,7 +46,7 @@ class FencingTest : public ::testing::Test {
 
 TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   const CollectionConfig& config = catalog_.collections.at("blue").config;
-  EXPECT_EQ(FencesRequiredBy(DropCollection{"blue"}), all_scopes_);
+  EXPECT_EQ(FencesRequiredBy(DropCollection{"blue"}), drop_scope_);
   EXPECT_EQ(FencesRequiredBy(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_scope_);
   EXPECT_EQ(FencesRequiredBy(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}),
             settings_scope_);
@@ -64,16 +64,16 @@ TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("blue"), fences)), Reason::kStaleEpoch);
 }
 
-TEST_F(FencingTest, SettingsChangeAlsoFencesThePendingMap) {
+TEST_F(FencingTest, SettingsChangeRaisesTheFenceAgainWhenItCommits) {
   const SetPayloadIndex index{"blue", "f", PayloadIndex{}};
   EXPECT_EQ(ReasonOf(Commit(index, Raise(alias_scope_))), Reason::kStaleEpoch);
   const FenceVersions fences = Raise(settings_scope_);
   EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kAliasesAndSettings);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
-  const CatalogStamp marked{catalog_.map_version};
+  const CatalogStamp stamp_before_commit{catalog_.map_version};
   ASSERT_EQ(Commit(index, fences), OkStatus());
   const Fence& fence = catalog_.collections.at("blue").shards[0].fence;
-  EXPECT_FALSE(fence.Admits(marked));
+  EXPECT_FALSE(fence.Admits(stamp_before_commit));
   EXPECT_TRUE(fence.Admits({catalog_.map_version}));
 }
 
@@ -94,10 +94,10 @@ TEST_F(FencingTest, WorkersEnforceTheFenceWhenMostDisksAreFull) {
 }
 
 TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {
-  const FenceVersions aborted = Raise(all_scopes_);
+  const FenceVersions aborted = Raise(drop_scope_);
   ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
-  const FenceVersions current = Raise(all_scopes_);
+  const FenceVersions current = Raise(drop_scope_);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
   ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
   EXPECT_EQ(Commit(DropCollection{"blue"}, current), OkStatus());
@@ -114,8 +114,8 @@ TEST_F(FencingTest, PublishingARestoreFencesOnlyTheCollectionThatItReplaces) {
   EXPECT_EQ(ReasonOf(Commit(publish)), Reason::kCollectionExists);
 
   publish.replace = true;
-  ASSERT_EQ(FencesRequiredBy(publish), all_scopes_);
-  ASSERT_EQ(Commit(publish, Raise(all_scopes_)), OkStatus());
+  ASSERT_EQ(FencesRequiredBy(publish), drop_scope_);
+  ASSERT_EQ(Commit(publish, Raise(drop_scope_)), OkStatus());
   EXPECT_FALSE(catalog_.collections.contains(staging));
   EXPECT_EQ(catalog_.collections.at("blue").id, id);
   EXPECT_EQ(catalog_.collections.at("blue").aliases, (std::vector<std::string>{"live", "new"}));

@@ -10,18 +10,21 @@ namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::milliseconds kProposalRetryDelay{10};
-// How long a possibly partitioned member waits for a leader before the caller should try others.
+// How long a member with unreachable peers waits for a leader. The member may be partitioned, so it
+// then fails the call, and the caller can try another member.
 constexpr std::chrono::milliseconds kLeaderWait{1'500};
 
-Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "placement is shutting down"); }
+Status ShuttingDown() {
+  return MakeError(Reason::kShuttingDown, "the placement driver is shutting down");
+}
 
 Status OutcomeUnknown(std::string_view reason) {
   return MakeError(Reason::kOutcomeUnknown,
                    fmt::format("the change may or may not have been applied: {}", reason));
 }
 
-// Only creating a collection or a payload index counts as growth. Other commands are small and are
-// needed to start a node or to free space, so they are allowed on a nearly full disk.
+// On a nearly full disk, only creating a collection or a payload index is rejected (kGrowth). Other
+// commands are allowed, because they are small and are needed to start a node or to free space.
 DiskSpaceUse SpaceUseOf(const Command& command) {
   const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
   const bool adds_data = std::holds_alternative<CreateCollection>(command.body) ||
@@ -45,7 +48,9 @@ struct GroupClient::ProposeCall {
         respond(std::move(done)) {}
   // If the call is destroyed between two attempts, an earlier attempt may have been applied.
   ~ProposeCall() {
-    if (maybe_applied && respond.pending()) respond(OutcomeUnknown("placement is shutting down"));
+    if (maybe_applied && respond.pending()) {
+      respond(OutcomeUnknown("the placement driver is shutting down"));
+    }
   }
 
   const std::string command;
@@ -129,13 +134,13 @@ void GroupClient::TryPropose(const std::shared_ptr<ProposeCall>& call) {
   }
   environment_.host->Propose(
       kPlacementGroup, {call->session, call->command, call->space_use}, call->deadline,
-      [self = shared_from_this(), call](const StatusOr<consensus::Applied>& applied) {
+      [self = shared_from_this(), call](const StatusOr<consensus::ProposalResult>& applied) {
         self->OnProposed(call, applied);
       });
 }
 
 void GroupClient::OnProposed(const std::shared_ptr<ProposeCall>& call,
-                             const StatusOr<consensus::Applied>& applied) {
+                             const StatusOr<consensus::ProposalResult>& applied) {
   if (applied.ok()) return Finish(call, DecodeResult(applied->result));
   const Status& status = applied.status();
   if (IsOutcomeUnknown(status)) call->maybe_applied = true;

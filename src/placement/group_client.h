@@ -17,9 +17,9 @@
 namespace vectron::placement {
 
 // Reads and modifies the catalog through its Raft group, retrying until the deadline while the
-// group has no leader or the outcome is unknown. Each change carries a write session, so it is
-// applied at most once however often it is proposed. Thread-safe. Calls that are in flight on
-// destruction fail with SHUTTING_DOWN.
+// group has no leader or the outcome is unknown. Each change carries a session id and a sequence
+// number, so it is applied at most once however often it is proposed. Thread-safe. Calls that are
+// in flight on destruction fail with SHUTTING_DOWN.
 class GroupClient : public std::enable_shared_from_this<GroupClient> {
  public:
   struct Environment {
@@ -51,7 +51,7 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
   void TryRead(const std::shared_ptr<ReadCall>& call);
   void TryPropose(const std::shared_ptr<ProposeCall>& call);
   void OnProposed(const std::shared_ptr<ProposeCall>& call,
-                  const StatusOr<consensus::Applied>& applied);
+                  const StatusOr<consensus::ProposalResult>& applied);
   // Whether a retry on this member may succeed soon.
   bool IsTransient(const Status& status) const;
   // Whether a call that began at `start` has time for another attempt on this member.

@@ -30,7 +30,7 @@ Duration LagMeter::LagOf(GroupId group, ReplicaId replica, TimePoint now) const 
   return target == targets_.end() ? Duration::zero() : now - target->second.since;
 }
 
-Duration LagMeter::Longest(TimePoint now) const {
+Duration LagMeter::MaxLag(TimePoint now) const {
   Duration longest = Duration::zero();
   for (const auto& [replica, target] : targets_) longest = std::max(longest, now - target.since);
   return longest;

@@ -22,9 +22,10 @@ class LagMeter {
   // Zero if the replica is caught up or unknown.
   Duration LagOf(GroupId group, ReplicaId replica, TimePoint now) const;
   // The largest lag of any replica.
-  Duration Longest(TimePoint now) const;
+  Duration MaxLag(TimePoint now) const;
 
  private:
+  // The log index that a lagging replica must apply to end the current measurement.
   struct Target {
     LogIndex applied;  // the leader's applied index at `since`
     TimePoint since;

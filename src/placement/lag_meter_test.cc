@@ -69,15 +69,15 @@ TEST_F(LagMeterTest, StuckFollowerLags) {
   SendHeartbeats(100, 100);
   for (int i = 0; i < 20; ++i) SendHeartbeats(413, 100);
   EXPECT_EQ(Lag(), seconds(19));
-  EXPECT_EQ(meter_.Longest(now_), seconds(19));
+  EXPECT_EQ(meter_.MaxLag(now_), seconds(19));
   EXPECT_EQ(
       StatusMessage(),
       "the replica on node 2 has lagged behind its leader for 19 s and is 313 entries behind");
   SendHeartbeats(500, 413);
-  EXPECT_EQ(Lag(), seconds(0)) << "it reached its target, so the measurement restarts";
+  EXPECT_EQ(Lag(), seconds(0)) << "the follower reached index 413, so the measurement restarts";
   EXPECT_EQ(StatusMessage(), "");
   SendHeartbeats(500, 500);
-  EXPECT_EQ(meter_.Longest(now_ + seconds(9)), seconds(0));
+  EXPECT_EQ(meter_.MaxLag(now_ + seconds(9)), seconds(0));
 }
 
 }  // namespace

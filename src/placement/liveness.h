@@ -22,8 +22,8 @@ class Liveness {
   // Discards all state. Call when this node becomes the leader.
   void Reset(TimePoint now);
 
-  // Call after this process was suspended for `duration`, so that the pause does not count against
-  // other nodes.
+  // Call after this process was suspended for `duration`, so that other nodes do not time out
+  // because of the pause.
   void OnPause(Duration duration);
 
   // Records a registration, which shows that the node is alive but carries no replica reports.
@@ -39,9 +39,9 @@ class Liveness {
   Duration TimeSinceContact(NodeId node, TimePoint now) const;
   // When the node last registered or sent a heartbeat to this leader; nullopt if never.
   std::optional<TimePoint> LastContact(NodeId node) const;
-  // Whether the node has been continuously alive for longer than `alive_timeout`. By then, the
-  // death of any node that it replaces has been detected, so the replacement is not mistaken for
-  // additional capacity.
+  // Whether the node has been continuously alive for longer than `alive_timeout`. If this node
+  // replaces a failed one, that failure has been detected by then, so the scheduler does not
+  // mistake the replacement for additional capacity.
   bool IsStable(NodeId node, TimePoint now) const;
   // Whether the node last reported a full or stalled disk, or that it is out of memory.
   bool HasResourceAlarm(NodeId node) const;
@@ -66,7 +66,7 @@ class Liveness {
  private:
   struct Entry {
     TimePoint last_contact;
-    TimePoint alive_since = last_contact;  // start of the current uninterrupted period
+    TimePoint alive_since = last_contact;  // the node has not timed out since then
     uint64_t map_version = 0;
     std::vector<cluster::ReplicaReport> replicas = {};  // sorted by shard
     std::vector<cluster::ReplicaReport> previous_replicas = {};

@@ -38,7 +38,7 @@ TEST_F(LivenessTest, NodeWithoutHeartbeatsIsDeadAfterTimeout) {
   EXPECT_EQ(liveness_.TimeSinceContact(kNode, kStart + seconds(48)), seconds(40));
 }
 
-TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
+TEST_F(LivenessTest, NodesDoNotTimeOutWhileLeaderProcessIsSuspended) {
   liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "corrupt")}), kStart);
   liveness_.OnPause(seconds(60));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(61)));

@@ -34,7 +34,7 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
   {
     MutexLock lock(mutex_);
     if (closed_) {
-      result = MakeError(Reason::kShuttingDown, "placement is shutting down");
+      result = MakeError(Reason::kShuttingDown, "the placement driver is shutting down");
     } else if (map_ != nullptr && map_->version > known_version) {
       result = map_;
     } else if (!error_.ok()) {

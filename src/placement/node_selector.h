@@ -43,6 +43,7 @@ class NodeSelector {
   // The total number of labels that `node` shares with `others`, excluding itself.
   size_t SharedLabelCount(size_t node, const std::vector<size_t>& others) const;
   size_t replica_count(size_t node) const { return replica_counts_[node]; }
+  // Record that a replica was added to or removed from `node`.
   void OnAdded(size_t node);
   void OnRemoved(size_t node) { --replica_counts_[node]; }
 

@@ -18,20 +18,27 @@ namespace vectron::placement {
 // Tracks requests that wait for the cluster: collection creations (until every shard has a leader),
 // metadata changes (until their fences are enforced) and leadership transfers. Not thread-safe. The
 // owner calls Collect after each state change and runs the returned callbacks with no locks held.
+//
+// A fence is the minimum cluster map version that a shard accepts in a request (see fencing.h).
 class PendingChanges {
  public:
   using Completions = std::vector<std::function<void()>>;
 
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<cluster::CollectionInfo> done);
-  // Waits until every shard of the collections enforces its fence, then responds with the fence
-  // versions. Fails with STALE_EPOCH if a collection's `pending_change_scope` is cleared, and with
-  // FenceFailed at `deadline`, or after `leaderless_deadline` if an outstanding shard has no
-  // leader. With kForce, it responds at that point as if the fences were enforced. A collection
-  // with scope kNone does not need to have its `changing` flag set.
+  // Waits until every shard of the collections in `scopes` enforces its fence, then responds with
+  // the fence versions.
+  //
+  // The wait times out at `deadline`, or as early as `leaderless_deadline` if a shard that has not
+  // confirmed its fence has no leader. On timeout, kAbort fails with FenceFailed, and kForce
+  // responds as if the fences were enforced.
+  //
+  // Fails with STALE_EPOCH if a collection's `pending_change_scope` is cleared during the wait,
+  // unless that collection's entry in `scopes` is kNone.
   void AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
                  Deadline deadline, Callback<FenceVersions> done);
-  // The fence versions of collections that are marked as changing but have no pending fence wait.
+  // The fence versions of the collections whose `pending_change_scope` is set although no request
+  // is waiting for their fences.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
   // Removes all fence waits and returns callbacks that fail them with `status`.
   Completions FailFences(const Status& status);

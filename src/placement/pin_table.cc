@@ -3,7 +3,7 @@
 namespace vectron::placement {
 
 void PinTable::Add(const Pin& pin, TimePoint leader_until, TimePoint now) {
-  entries_[pin.shard] = {pin.leader, leader_until, now + kPinTime};
+  entries_[pin.shard] = {pin.leader, leader_until, now + kPinDuration};
 }
 
 std::vector<Pin> PinTable::Active(TimePoint now) {

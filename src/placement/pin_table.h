@@ -10,13 +10,15 @@
 
 namespace vectron::placement {
 
-// The shards that operators have placed recently, with at most one pin per shard. Not thread-safe.
+// Records the shards whose replicas or leader an operator has recently moved, so that rebalancing
+// does not undo the move. Holds at most one pin per shard. Not thread-safe.
 class PinTable {
  public:
   // How long a shard is exempt from rebalancing after an operator has moved it.
-  static constexpr std::chrono::hours kPinTime{1};
+  static constexpr std::chrono::hours kPinDuration{1};
 
-  // Replaces the shard's pin. From `leader_until` on, any replica may lead.
+  // Replaces the shard's pin. `pin.leader` is the desired leader until `leader_until`; after that,
+  // any replica may be the leader.
   void Add(const Pin& pin, TimePoint leader_until, TimePoint now);
   // Removes the expired pins and returns the others, ordered by shard.
   std::vector<Pin> Active(TimePoint now);

@@ -5,7 +5,7 @@
 namespace vectron::placement {
 namespace {
 
-TEST(PinTableTest, LeaderExpiresBeforePin) {
+TEST(PinTableTest, DesiredLeaderExpiresBeforeThePinDoes) {
   const TimePoint start;
   const TimePoint leader_until = start + std::chrono::minutes(1);
   const Pin pin{ShardId(7), NodeId(2)};
@@ -14,7 +14,7 @@ TEST(PinTableTest, LeaderExpiresBeforePin) {
   pins.Add(pin, leader_until, start);
   EXPECT_EQ(pins.Active(start), std::vector{pin});
   EXPECT_EQ(pins.Active(leader_until), std::vector{any_leader});
-  EXPECT_TRUE(pins.Active(start + PinTable::kPinTime).empty());
+  EXPECT_TRUE(pins.Active(start + PinTable::kPinDuration).empty());
 }
 
 TEST(PinTableTest, NewPinReplacesOldOne) {
@@ -23,7 +23,7 @@ TEST(PinTableTest, NewPinReplacesOldOne) {
   PinTable pins;
   pins.Add({ShardId(7), NodeId(2)}, start, start);
   pins.Add(newer, TimePoint::max(), start + std::chrono::minutes(1));
-  EXPECT_EQ(pins.Active(start + PinTable::kPinTime), std::vector{newer});
+  EXPECT_EQ(pins.Active(start + PinTable::kPinDuration), std::vector{newer});
 }
 
 }  // namespace

@@ -17,9 +17,9 @@
 
 namespace vectron::placement {
 
-// The number of initial members that form the placement group. Always odd (or 0), because an even
-// size tolerates no more failures than the next smaller one. Nodes with the placement role must
-// come first in the list.
+// How many of a new cluster's initial nodes form the placement group (the placement driver's Raft
+// group). Always odd (or 0), because a group of 2n members tolerates no more failures than a group
+// of 2n - 1. Nodes with the placement role must come first in the list.
 inline size_t InitialPlacementSize(const std::vector<cluster::NodeInfo>& initial_members) {
   const auto eligible =
       std::count_if(initial_members.begin(), initial_members.end(),
@@ -38,15 +38,17 @@ struct PlacementOptions {
   std::vector<cluster::NodeInfo> initial_members;
   // The id for a new cluster; must be identical on all initial members. Empty means random.
   std::string cluster_id;
-  // Seeds the cluster id and the write session. Must differ in every run of the process (use
-  // RandomSeed()), or new changes would be deduplicated against those of an earlier run.
+  // Seeds the cluster id and the id of the session that deduplicates retried Raft proposals. Must
+  // differ in every run of the process (use RandomSeed()), or new proposals would be mistaken for
+  // retries from an earlier run.
   uint64_t seed = 0;
 
   // A node without a heartbeat for this long gets no new replicas.
   std::chrono::milliseconds worker_alive_timeout{5000};
   // A node without a heartbeat for this long has its replicas replaced.
   std::chrono::milliseconds repair_after{30'000};
-  // How long a metadata change waits for the fence of a shard without a leader.
+  // How long a metadata change waits for a leaderless shard to confirm its fence, that is, to
+  // confirm that it rejects requests based on an older cluster map (see fencing.h).
   std::chrono::milliseconds fence_timeout{5000};
   size_t watcher_count_max = 4096;  // pending WatchMap calls
   size_t change_count_max = 1024;   // creations, drops and admin commands in flight
@@ -55,13 +57,13 @@ struct PlacementOptions {
   size_t replicas_per_worker_max = 4096;
 };
 
-// Not owned; everything must outlive the Placement.
+// The pointers are not owned, and their targets must outlive the Placement object.
 struct PlacementEnvironment {
   const Clock* clock = nullptr;
   consensus::Host* host = nullptr;
   MetricsRegistry* metrics = nullptr;
-  // Fetches the store id of the node at an internal address. If null, new nodes are admitted
-  // without checking that they are reachable.
+  // Fetches the store id (the id of the data directory) of the node at an internal address. If
+  // null, new nodes are admitted without checking that they are reachable.
   std::function<void(const std::string& address, Deadline deadline, Callback<StoreId> done)>
       fetch_store_id = {};
 };
@@ -71,7 +73,8 @@ struct PlacementEnvironment {
 // on the caller's thread, a host thread or the driver's own thread.
 //
 // Every member serves GetMap and WatchMap. Only the leader serves the other calls; followers fail
-// them with NOT_LEADER and a hint. While there is no leader, calls wait until their deadline.
+// them with NOT_LEADER and a leader hint. While there is no leader, calls wait until their
+// deadline.
 //
 // Start the Host, Placement and Worker in that order, and stop them in reverse.
 class Placement : public cluster::PlacementApi {

@@ -36,7 +36,7 @@ class PlacementGroupTest : public ::testing::Test {
   PlacementGroupTest()
       : network_({}, &SystemClock()), pump_("network", ThreadPriority::kNormal, [this] {
           while (!stop_) {
-            if (!network_.Pump()) Pause(milliseconds(1));
+            if (!network_.DeliverDuePackets()) Pause(milliseconds(1));
           }
         }) {
     options_.worker_alive_timeout = milliseconds(700);
@@ -156,8 +156,8 @@ class PlacementGroupTest : public ::testing::Test {
     return map.value_or(std::make_shared<cluster::ClusterMap>());
   }
 
-  // Sends a heartbeat from every node with the replicas that the map assigns to it, as its worker
-  // would. The first live replica of each shard is its leader.
+  // Sends a heartbeat on behalf of each node's worker. It reports the replicas that the map assigns
+  // to the node, with the first live replica of each shard as the leader.
   void SendHeartbeats() {
     const cluster::ClusterMapPtr map = LeaderMap();
     const NodeId leader = Leader();
@@ -244,7 +244,7 @@ class PlacementGroupTest : public ::testing::Test {
     ASSERT_TRUE(response.ok()) << response.status();
     StartHost(response->node);
   }
-  // Starts a placement member on each node to which the map assigns one.
+  // Starts the placement group members that the map lists but that are not running yet.
   void StartAssignedMembers() {
     const auto map = LeaderMap();
     for (const cluster::ShardReplica& replica : map->placement.replicas) {
@@ -333,7 +333,8 @@ TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
   EXPECT_TRUE(WaitUntil([&] { return *watched > version; }));
 }
 
-// Watchers must not stay on a member that receives no updates.
+// A member that receives no map updates must reject WatchMap calls, so that the callers switch to
+// another member.
 TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   Bootstrap(3);
   Create("a");
@@ -365,7 +366,7 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   }));
 }
 
-TEST_F(PlacementGroupTest, SingleMemberGrowsToThreeAndSurvivesItsLoss) {
+TEST_F(PlacementGroupTest, GroupGrowsFromOneToThreeMembersAndSurvivesLossOfTheFirst) {
   Bootstrap(1);
   Create("a");
   Join(2);

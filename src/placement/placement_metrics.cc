@@ -32,8 +32,8 @@ PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
                     "Desired shard replicas that are missing or not live; 0 on followers")),
       lag_seconds_(
           MakeGauge(registry, "vectron_placement_replica_lag_seconds",
-                    "Longest time that any shard replica has been missing an entry applied "
-                    "by its leader; 0 on followers")),
+                    "Largest replication lag of any shard replica: how long it has lacked an entry "
+                    "that its leader has applied; 0 on followers")),
       membership_changes_in_progress_(
           MakeGauge(registry, "vectron_placement_changes",
                     "Groups with a membership change in progress; 0 on followers")) {}

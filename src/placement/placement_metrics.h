@@ -11,8 +11,8 @@
 
 namespace vectron::placement {
 
-// The gauges that a placement member exports at /metrics. Those derived from heartbeats are 0 on
-// followers. Thread-safe. The registry must outlive this object.
+// The gauges that a member of the placement driver exports at /metrics. Gauges derived from
+// heartbeats are 0 on followers. Thread-safe. The registry must outlive this object.
 class PlacementMetrics {
  public:
   explicit PlacementMetrics(MetricsRegistry* registry);

@@ -35,7 +35,8 @@ class SlowHost : public FakeHost {
     return status;
   }
 
-  // Blocks until a GetStatus result computed after this call is being held.
+  // Makes the next GetStatus call block, after it has computed its result, until Release is called.
+  // Returns once that call is blocked.
   void HoldNextResponse() {
     MutexLock lock(mutex_);
     hold_next_ = true;
@@ -108,7 +109,7 @@ TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   EXPECT_EQ(CreateAndWait(Config("one", 1, 0)).config.replication_factor, 1u);
   const cluster::CollectionInfo under_replicated = CreateAndWait(Config("under_replicated", 1, 3));
   EXPECT_EQ(under_replicated.config.replication_factor, 3u)
-      << "the factor is reached once there are enough workers";
+      << "the requested factor is kept, so that replicas are added when more workers join";
   EXPECT_EQ(under_replicated.shards[0].replicas.size(), 1u);
   ASSERT_TRUE(Register(MakeRegisterRequest(0)).ok());
   cluster::RegisterRequest third = MakeRegisterRequest(0);
@@ -156,13 +157,14 @@ TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
     return std::string(Register(MakeRegisterRequest(0, "", address)).status().message());
   };
   EXPECT_EQ(message("db1:6335"),
-            "placement (node 1) cannot reach this node at db1:6335: connection refused. Set "
-            "--advertise to an address that the other nodes can reach");
+            "the placement driver (node 1) cannot reach this node at db1:6335: "
+            "connection refused. Set --advertise to an address that the other nodes can reach");
   EXPECT_NE(message("db3:6335").find("a different node responds at that address"),
             std::string::npos);
   EXPECT_EQ(Map()->nodes.size(), 1u);
   EXPECT_EQ(Register(MakeRegisterRequest(0, "", "db2:6335"))->node, NodeId(2));
-  // A known node is admitted without the check, because other nodes may be waiting for it.
+  // A known node is admitted without the reachability check, because other nodes may be waiting for
+  // it.
   EXPECT_TRUE(Register(MakeRegisterRequest(1, "", "db1:6335")).ok());
 }
 
@@ -179,14 +181,16 @@ TEST_F(PlacementTest, CreateFailsAsSoonAsAShardCannotOpen) {
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kOutcomeUnknown);
 }
 
-TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
+// A fence is the minimum cluster map version that a shard accepts in a request (see fencing.h).
+TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterShardsConfirmTheFence) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   EXPECT_EQ(*Drop("a"), false);
   CreateAndWait(Config("a"));
   auto dropped = std::async(std::launch::async, [&] { return Drop("a"); });
   while (Map()->collections.at("a").pending_change_scope == FenceScope::kNone)
     std::this_thread::yield();
-  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // reports the map, not the fence
+  // This heartbeat reports the current map version, but does not confirm the fence.
+  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());
   EXPECT_EQ(dropped.wait_for(milliseconds(50)), std::future_status::timeout);
   EXPECT_TRUE(Map()->collections.contains("a"));
   EXPECT_EQ(*WhileConfirmingFences([&] { return dropped.get(); }), true);
@@ -226,7 +230,8 @@ TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
   EXPECT_GT(info.fence_version(), 0u);  // The shard commits the fence if it recovers.
 }
 
-TEST_F(PlacementTest, ChangeOfSettingsAndItsRetryWaitForTheSecondFence) {
+// A settings change raises one fence before it commits and a second one when it commits.
+TEST_F(PlacementTest, SettingsChangeAndItsRetryWaitForTheSecondFence) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const CollectionConfig config = CreateAndWait(Config("a", 1)).config;
   const cluster::ChangeSettings change{{config}, {config, {R"({"k":1})", ""}}};
@@ -379,14 +384,14 @@ TEST_F(PlacementTest, UnknownOutcomeIsNotReportedAsFailure) {
 
 TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
-  host_->SetLeading(kPlacementGroup, false);
+  host_->SetIsLeader(kPlacementGroup, false);
   const auto map = SyncCall<cluster::ClusterMapPtr>(
       [&](auto done) { placement_->GetMap(DeadlineAfter(milliseconds(100)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Heartbeat({NodeId(1), 0, {}}).status()), Reason::kNotLeader);
   auto created = StartCreate(Config("a"));
   EXPECT_EQ(created.wait_for(milliseconds(100)), std::future_status::timeout);
-  host_->SetLeading(kPlacementGroup, true);
+  host_->SetIsLeader(kPlacementGroup, true);
   HeartbeatAsLeader(NodeId(1));
   while (!Map()->collections.contains("a")) {
   }
@@ -422,14 +427,14 @@ TEST_F(PartitionedStartTest, MemberServesWatchesOnceItHasALeader) {
   EXPECT_EQ(map.status(), OkStatus());
 }
 
-TEST_F(PlacementTest, ReadsWorkWithoutTheFastPath) {
+TEST_F(PlacementTest, ReadsFallBackToAsynchronousReadIndex) {
   host_->DisableFastReads();
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   CreateAndWait(Config("a"));
   EXPECT_TRUE(Map()->collections.contains("a"));
 }
 
-TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
+TEST_F(PlacementTest, WatchersSeeEveryChangeAndTheirNumberIsLimited) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const uint64_t version = Map()->version;
   const auto watch = [&](uint64_t known_version, Duration timeout) {
@@ -485,21 +490,22 @@ TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
   EXPECT_EQ(status->nodes[0].info.addresses.internal, "h:1");
 }
 
-// Maintenance and heartbeats both check leadership. A stale result from before the election must
-// not reset the liveness recorded in the new term.
+// The driver's periodic maintenance task and its heartbeat handler both ask the Raft host who the
+// leader is. A stale result from before an election must not erase the heartbeats that were
+// recorded in the new term.
 TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1, "", "h:1", {})).ok());
   CreateAndWait(Config("a", 3));
-  host_->SetLeading(kPlacementGroup, false);
-  slow_host().HoldNextResponse();  // maintenance now holds a status without a leader
-  host_->SetLeading(kPlacementGroup, true);
+  host_->SetIsLeader(kPlacementGroup, false);
+  slow_host().HoldNextResponse();  // blocks the maintenance task with a "no leader" result
+  host_->SetIsLeader(kPlacementGroup, true);
   std::future<void> heartbeat =
       std::async(std::launch::async, [&] { HeartbeatAsLeader(NodeId(1)); });
-  // If the heartbeat is not blocked behind maintenance, it finishes within this time.
+  // Gives the heartbeat time to finish, in case it does not wait for the maintenance task.
   heartbeat.wait_for(milliseconds(100));
   slow_host().Release();
   heartbeat.get();
-  // Check across the rest of that maintenance round and the following ones.
+  // The heartbeat's reports must survive this run of the maintenance task and the following runs.
   for (int round = 0; round < 5; ++round) {
     const auto status = SyncCall<cluster::ClusterStatus>(
         [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
@@ -564,13 +570,13 @@ TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);
 }
 
-// Tests of CatalogMachine alone.
+// Tests of CatalogMachine, the placement group's Raft state machine, in isolation.
 
 consensus::CommittedEntry Entry(uint64_t index, const std::string& command, uint64_t sequence) {
   return {LogIndex(index), Term(1), {77, sequence, 0}, command};
 }
 
-TEST_F(PlacementTest, MachineDeduplicatesRetryAcrossCheckpoint) {
+TEST_F(PlacementTest, StateMachineDeduplicatesRetryAcrossCheckpoint) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
   const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
@@ -594,7 +600,7 @@ TEST_F(PlacementTest, MachineDeduplicatesRetryAcrossCheckpoint) {
   EXPECT_EQ(machine->Current()->nodes.size(), 2u);
 }
 
-TEST_F(PlacementTest, MachineStopsAtUndecodableCommand) {
+TEST_F(PlacementTest, StateMachineStopsAtUndecodableCommand) {
   auto machine = *CatalogMachine::Open({.dir = dir_ + "/machine", .on_map = {}});
   const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
   const std::string unknown_field = "\xf8\x07\x01";
@@ -635,7 +641,7 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
   EXPECT_EQ(reopened->Current()->nodes.size(), 2u);
 }
 
-TEST_F(PlacementTest, MachineCheckpointsAutomatically) {
+TEST_F(PlacementTest, StateMachineCheckpointsAutomatically) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
   options.checkpoint_entries = 8;

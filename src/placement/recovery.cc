@@ -19,7 +19,8 @@ namespace {
 constexpr std::chrono::seconds kRecoveryAttemptTimeout{10};
 constexpr int kRecoveryAttemptsMax = 5;
 
-// Whether the replicas that are not in state `excluded` keep a majority without the lost nodes.
+// Whether a majority of the replicas is on nodes that are not lost. Replicas in state `excluded`
+// are not counted.
 bool KeepsMajority(const std::vector<cluster::ShardReplica>& replicas,
                    cluster::ReplicaState excluded, const std::set<NodeId>& lost) {
   size_t voters = 0;
@@ -109,9 +110,10 @@ StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input) {
   RecoverPlacement command;
   command.member = {ReplicaId(highest.value() + kRecoveryIdGap), input.survivor.node};
   command.lost_nodes.assign(input.lost.begin(), input.lost.end());
-  // Compare with the checkpoint, which is committed. The end of the log may reach a higher version
-  // with entries that a later leader overwrote.
-  if (map.version > input.checkpoint_version) command.newer = CatalogOfMap(map);
+  // Compare with the checkpoint's map version, because the checkpoint contains only committed
+  // entries. Replaying the survivor's whole log may give a higher version, but the last entries may
+  // be uncommitted ones that a later leader overwrote on the other members.
+  if (map.version > input.checkpoint_version) command.newer = CatalogFromMap(map);
   return command;
 }
 
@@ -126,7 +128,7 @@ std::string DescribeRecovery(const RecoveryInput& input) {
     text += fmt::format("\n  node {} ({}) is removed, and its data can never be used again",
                         info.node.value(), info.addresses.internal);
   }
-  for (const auto& [name, info] : CatalogOfMap(map).collections) {
+  for (const auto& [name, info] : CatalogFromMap(map).collections) {
     for (const cluster::ShardInfo& shard : info.shards) {
       if (KeepsQuorum(shard.replicas, input.lost)) continue;
       const bool has_copy =

@@ -40,9 +40,9 @@ std::string DescribeRecovery(const RecoveryInput& input);
 // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
 StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir);
 
-// Converts the log of replica `options.self` into that of `command.member`, commits `command`, and
-// writes a checkpoint. Blocks, and leaves the group stopped. From then on, only the new replica can
-// start. After an error or a crash, call it again with the same member.
+// Makes the new replica `command.member` take over the Raft log of replica `options.self`, commits
+// `command`, and writes a checkpoint. Blocks, and leaves the group stopped. From then on, only the
+// new replica can start. After an error or a crash, call this again with the same `command.member`.
 Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment);
 

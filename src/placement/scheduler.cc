@@ -20,8 +20,9 @@ bool IsImbalanced(size_t high_count, size_t low_count) {
   return high_count >= low_count + 2 + low_count / 10;
 }
 
-// Whether the leader's disk is full or hung while a quorum of the group has healthy disks.
-bool ShouldReplaceLeaderOnBadDisk(const ClusterView& view, const Group& group) {
+// Whether the leader's node has a resource alarm (a full or stalled disk, or no memory) while a
+// quorum of the group is on healthy nodes.
+bool ShouldReplaceUnhealthyLeader(const ClusterView& view, const Group& group) {
   if (!view.nodes()[group.replicas[group.leader->replica].node].has_resource_alarm) return false;
   const size_t healthy =
       std::count_if(group.replicas.begin(), group.replicas.end(), [&](const Replica& replica) {
@@ -33,7 +34,7 @@ bool ShouldReplaceLeaderOnBadDisk(const ClusterView& view, const Group& group) {
 
 std::optional<ReplicaId> NextPlacementLeader(const ClusterView& view) {
   const Group& group = view.groups().front();
-  if (!group.leader.has_value() || !ShouldReplaceLeaderOnBadDisk(view, group)) return std::nullopt;
+  if (!group.leader.has_value() || !ShouldReplaceUnhealthyLeader(view, group)) return std::nullopt;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
     if (replica.is_member() && node.alive && node.confirmed_alive && !node.has_resource_alarm)
@@ -49,7 +50,8 @@ class Planner {
         options_(options),
         selector_(view, {options.replicas_per_worker_max, options.joining_per_node_max}) {
     for (const Pin& pin : pins) pinned_.insert(GroupOf(pin.shard));
-    // Moving a staging collection's shard would fail the restore that is loading it.
+    // A backup is restored into a temporary (staging) collection. Moving one of its shards would
+    // make the restore fail.
     for (const Group& group : view.groups()) {
       if (!group.is_placement() && IsStagingName(group.collection->config.name))
         pinned_.insert(group.group);
@@ -61,17 +63,17 @@ class Planner {
     for (const Group& group : view_.groups()) {
       if (group.is_changing()) AdvanceChange(group);
     }
-    ForEachStableGroup(options_.repairs_max, &Planner::ReplaceLostReplicas);
-    ForEachStableGroup(options_.repairs_max, &Planner::Resize);
-    ForEachStableGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
-    ForEachStableGroup(options_.moves_max, &Planner::SpreadAcrossFailureDomains);
+    ForEachIdleGroup(options_.repairs_max, &Planner::ReplaceLostReplicas);
+    ForEachIdleGroup(options_.repairs_max, &Planner::Resize);
+    ForEachIdleGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
+    ForEachIdleGroup(options_.moves_max, &Planner::SpreadAcrossFailureDomains);
     Balance();
     return std::move(plan_);
   }
 
  private:
-  // Completes or repairs a change in progress. A change that waits for a lost node does not count
-  // toward the concurrency limits.
+  // Completes or repairs a membership change in progress. A change that waits for a lost node does
+  // not count toward the concurrency limits.
   void AdvanceChange(const Group& group) {
     changing_groups_.insert(group.group);
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
@@ -118,7 +120,7 @@ class Planner {
     return Submit(std::move(change));
   }
 
-  void ForEachStableGroup(size_t changes_max, void (Planner::*step)(const Group&)) {
+  void ForEachIdleGroup(size_t changes_max, void (Planner::*step)(const Group&)) {
     for (const Group& group : view_.groups()) {
       if (changing_count_ >= changes_max) return;
       if (changing_groups_.contains(group.group)) continue;
@@ -214,7 +216,8 @@ class Planner {
     }
   }
 
-  // Moves a replica that shares labels with the others to a node that shares fewer.
+  // If a replica's node shares labels (such as a zone) with the nodes of the other replicas, moves
+  // the replica to a node that shares fewer labels with them.
   void SpreadAcrossFailureDomains(const Group& group) {
     if (pinned_.contains(group.group) || !AllReplicasLive(group)) return;
     for (const Replica& replica : group.replicas) {
@@ -271,8 +274,8 @@ class Planner {
     }
   }
 
-  // A change under construction. `target_nodes` lists the nodes that are members once the change
-  // completes.
+  // A membership change that is being planned. `target_nodes` lists the nodes that are members once
+  // the change completes.
   struct Change {
     explicit Change(const Group& group) : body{group.group, group.conf_version, {}, {}} {
       for (const Replica& replica : group.replicas) {
@@ -283,9 +286,10 @@ class Planner {
     std::vector<size_t> target_nodes;
   };
 
-  // Whether `node` may be the target of a non-urgent move. A node that has just joined may be
-  // replacing one whose death is not detected yet. Moving a second replica of a shard that the dead
-  // node hosted would leave that shard with two members that lack the data.
+  // Whether `node` may be the target of a non-urgent move. The node must have been alive for a
+  // while, because a node that has just joined may be the replacement for a node whose failure has
+  // not been detected yet. If a shard has a replica on the failed node, moving another of its
+  // replicas would leave the shard with two members that lack the data.
   bool CanReceiveMove(const Group& group, size_t node) const {
     return view_.nodes()[node].stable && selector_.CanHostNow(group, node);
   }
@@ -309,9 +313,10 @@ class Planner {
     return Add(selector_.Select(group, others), change);
   }
 
-  // Reinstates the live leaving replica with the highest applied index. Requires a leader, whose
-  // report shows that the replica has not been removed yet. The placement group is exempt, because
-  // its leader runs this code and may itself be leaving.
+  // Cancels the removal of the live leaving replica with the highest applied index. The group must
+  // have a leader, because only the leader's report shows that the replica has not been removed
+  // yet. This does not apply to the placement group, whose leader runs this code and may itself be
+  // leaving.
   bool ReinstateLeavingReplica(const Group& group, Change* change) {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
@@ -376,7 +381,7 @@ class Planner {
 };
 
 // Plans leadership transfers: to the nodes that operators requested, away from draining nodes and
-// unhealthy disks, and from nodes that lead many shards to nodes that lead few.
+// nodes with a resource alarm, and from nodes that lead many shards to nodes that lead few.
 class LeaderPlanner {
  public:
   LeaderPlanner(const ClusterView& view, const SchedulerOptions& options)
@@ -392,7 +397,7 @@ class LeaderPlanner {
         if (transfers_.size() >= options_.transfers_max) return std::move(transfers_);
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
         const auto pin = pinned.find(group.group);
-        if (pin == pinned.end() || ShouldReplaceLeaderOnBadDisk(view_, group)) {
+        if (pin == pinned.end() || ShouldReplaceUnhealthyLeader(view_, group)) {
           PlanTransfer(group, is_urgent);
         } else if (is_urgent) {
           ApplyPin(group, pin->second);
@@ -404,8 +409,8 @@ class LeaderPlanner {
 
  private:
   // Whether the replica could lead without a long catch-up, that is, whether it has applied what
-  // the leader had applied one heartbeat ago. The latest reports are not comparable, because they
-  // were taken at different times. Urgent transfers tolerate some lag.
+  // the leader had applied one heartbeat ago. The leader's latest report is not used, because it
+  // may have been taken later than the replica's. Urgent transfers tolerate some lag.
   static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
     constexpr uint64_t kUrgentLagMax = 1000;
     if (!replica.live || replica.report == nullptr) return false;
@@ -427,7 +432,7 @@ class LeaderPlanner {
   void PlanTransfer(const Group& group, bool is_urgent) {
     const size_t from = group.replicas[group.leader->replica].node;
     const bool must_transfer = !view_.nodes()[from].AcceptsReplicas(/*for_placement=*/false) ||
-                               ShouldReplaceLeaderOnBadDisk(view_, group);
+                               ShouldReplaceUnhealthyLeader(view_, group);
     if (must_transfer != is_urgent) return;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
@@ -502,7 +507,8 @@ Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
 StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig& config,
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options) {
-  // New replicas are empty, so the joining limit does not apply. The total is checked below.
+  // A new collection has no data to copy, so the limit on joining replicas does not apply. The
+  // limit on replicas per worker is checked below.
   NodeSelector selector(
       view, {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .require_confirmed_alive = false});
   ClusterView::Group shard;

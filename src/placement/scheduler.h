@@ -25,7 +25,7 @@ struct SchedulerOptions {
   size_t transfers_max = 4;  // concurrent leadership transfers
 };
 
-// Exempts a shard that an operator has placed from rebalancing.
+// Exempts a shard from rebalancing after an operator has moved one of its replicas or its leader.
 struct Pin {
   ShardId shard;
   NodeId leader;  // desired leader; 0 means any
@@ -44,7 +44,8 @@ struct Plan {
   // Sent to each shard's current leader, repeatedly until the transfer completes.
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers;
   std::vector<BlockedGroup> blocked;
-  std::optional<ReplicaId> placement_leader;  // new placement leader to transfer to, if any
+  // The member that should take over leadership of the placement group, if any.
+  std::optional<ReplicaId> placement_leader;
 };
 
 // Plans a bounded number of steps toward the desired state, without side effects. In priority
@@ -52,7 +53,7 @@ struct Plan {
 // 1. replaces lost replicas,
 // 2. resizes groups to their replication factor,
 // 3. moves replicas off draining nodes,
-// 4. spreads replicas that share labels,
+// 4. spreads replicas across failure domains, as given by node labels,
 // 5. balances replica counts, and then leader counts.
 //
 // Invariants:
@@ -64,9 +65,10 @@ Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins = {});
 
 // Chooses the workers for each shard of a new collection, without side effects. Each shard gets
-// `replication_factor` distinct live workers, preferring the fewest shared labels, then the fewest
-// replicas, then the lowest node id. With too few workers it gets an odd number of replicas,
-// because two are no safer than one and fail twice as often.
+// `replication_factor` distinct live workers. Workers are preferred if they share the fewest labels
+// with the shard's other workers, then if they host the fewest replicas, then by lowest node id.
+// With too few workers, a shard gets an odd number of replicas: a group of two tolerates no more
+// failures than a single replica, and loses its quorum twice as often.
 //
 // If too few workers are alive, unreachable ones are also assigned replicas, as long as a majority
 // of each shard's replicas is on live workers. Writes then still reach more than one disk, and the

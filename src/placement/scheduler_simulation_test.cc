@@ -22,7 +22,7 @@ class RandomScenario {
  public:
   explicit RandomScenario(uint64_t seed) : random_(seed), cluster_(OptionsOf(seed)) {
     RegisterNode first = testing::Registration(1);
-    first.info.roles.worker = false;  // the placement leader, which never fails
+    first.info.roles.worker = false;  // the placement driver's leader, which never fails
     cluster_.Apply(first);
     zone_count_ = random_.Below(4);
     for (uint64_t i = 3 + random_.Below(4); i > 0; --i) Join();
@@ -157,7 +157,7 @@ class RandomScenario {
   }
 
   void CheckBalance() const {
-    if (zone_count_ > 0) return;  // label spreading takes priority
+    if (zone_count_ > 0) return;  // spreading across zones takes priority over balance
     const ClusterView view = cluster_.View();
     size_t max_count = 0;
     size_t min_count = SIZE_MAX;

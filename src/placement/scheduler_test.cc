@@ -19,7 +19,7 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::SimulatedCluster;
 
-// Node 1 runs only placement; the other nodes are workers.
+// Node 1 runs only the placement driver; the other nodes are workers.
 class SchedulerTest : public ::testing::Test {
  protected:
   void SetUp() override { StartCluster({}); }
@@ -99,10 +99,10 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
   };
   EXPECT_EQ(transfers_after({100, 10}), 0u);
   EXPECT_EQ(transfers_after({110, 50}), 0u)
-      << "few entries behind, but for more than one heartbeat";
+      << "the follower is only a few entries behind, but has lagged for more than one heartbeat";
   EXPECT_EQ(transfers_after({110, 50}, {{shards[0].id, NodeId(2)}}), 1u);
   EXPECT_EQ(transfers_after({9000, 110}), 1u)
-      << "many entries behind, but all since the last heartbeat";
+      << "the follower is many entries behind, but they were all written since the last heartbeat";
 }
 
 TEST_F(SchedulerTest, ShrinkingRightAfterACrashKeepsLiveReplicas) {
@@ -142,7 +142,7 @@ TEST_F(SchedulerTest, LeadersMoveOffAFullDiskOnlyIfAQuorumIsHealthy) {
   EXPECT_GT(leaders_after_filling(NodeId(3)), 0);
 }
 
-TEST_F(SchedulerTest, NewWorkerGetsNoMovesFromShardsOfUndetectedDeadWorker) {
+TEST_F(SchedulerTest, RebalancingSkipsShardsOfAWorkerNotYetDeclaredDead) {
   AddWorkers(4);
   cluster_->Create(Config("a", 16, 3));
   cluster_->Run(minutes(1));
@@ -158,7 +158,7 @@ TEST_F(SchedulerTest, NewWorkerGetsNoMovesFromShardsOfUndetectedDeadWorker) {
     EXPECT_FALSE(nodes.contains(dead) && nodes.contains(replacement))
         << "shard " << shard.id.value();
   }
-  EXPECT_GT(gained, 0u) << "it may get replicas of healthy shards";
+  EXPECT_GT(gained, 0u) << "the new worker should still get replicas of healthy shards";
 }
 
 TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
@@ -173,7 +173,7 @@ TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
     EXPECT_EQ(shard.replicas.size(), 3u);
     EXPECT_FALSE(NodesOf(shard).contains(first));
   }
-  // The worker returns, deletes its stale replicas and is rebalanced.
+  // The worker restarts, deletes its stale replicas, and gets new ones through rebalancing.
   cluster_->Start(first);
   ExpectSettled();
   EXPECT_TRUE(cluster_->catalog().tombstones.empty());
@@ -314,16 +314,17 @@ TEST_F(SchedulerTest, OperatorMoveIsNotUndoneByRebalancing) {
   cluster_->Create(Config("a", 4, 3));
   ExpectSettled();
   const cluster::ShardInfo shard = Shards()[0];
-  NodeId free = first;
-  while (NodesOf(shard).contains(free)) free = NodeId(free.value() + 1);
+  NodeId spare = first;
+  while (NodesOf(shard).contains(spare)) spare = NodeId(spare.value() + 1);
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
+      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, spare})
+          .ok());
   ExpectSettled();
-  EXPECT_TRUE(NodesOf(Shards()[0]).contains(free));
+  EXPECT_TRUE(NodesOf(Shards()[0]).contains(spare));
   EXPECT_FALSE(NodesOf(Shards()[0]).contains(shard.replicas[0].node));
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::TransferLeadership{shard.id, free}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::TransferLeadership{shard.id, spare}).ok());
   ExpectSettled();
-  EXPECT_EQ(cluster_->LeaderOf(shard.id), free);
+  EXPECT_EQ(cluster_->LeaderOf(shard.id), spare);
 }
 
 TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
@@ -331,12 +332,13 @@ TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
   cluster_->Create(Config("a", 1, 3));
   ExpectSettled();
   const cluster::ShardInfo shard = Shards()[0];
-  NodeId free = first;
-  while (NodesOf(shard).contains(free)) free = NodeId(free.value() + 1);
+  NodeId spare = first;
+  while (NodesOf(shard).contains(spare)) spare = NodeId(spare.value() + 1);
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
+      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, spare})
+          .ok());
   cluster_->Run(seconds(1));
-  cluster_->Kill(free);
+  cluster_->Kill(spare);
   cluster_->Run(seconds(20));
   EXPECT_EQ(Shards()[0].replicas.size(), 4u) << "the target may still return";
   cluster_->Run(seconds(20));
@@ -350,18 +352,18 @@ TEST_F(SchedulerTest, MoveIsRedirectedWhenTargetDies) {
   cluster_->Create(Config("a", 1, 3));
   ExpectSettled();
   const cluster::ShardInfo shard = Shards()[0];
-  std::vector<NodeId> free;
+  std::vector<NodeId> spare;
   for (uint64_t i = 0; i < 5; ++i) {
     const NodeId node(first.value() + i);
-    if (!NodesOf(shard).contains(node)) free.push_back(node);
+    if (!NodesOf(shard).contains(node)) spare.push_back(node);
   }
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, free[0]})
+      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, spare[0]})
           .ok());
   cluster_->Run(seconds(1));
-  cluster_->Kill(free[0]);
+  cluster_->Kill(spare[0]);
   cluster_->Run(minutes(2));
-  EXPECT_TRUE(NodesOf(Shards()[0]).contains(free[1]));
+  EXPECT_TRUE(NodesOf(Shards()[0]).contains(spare[1]));
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
 }
 

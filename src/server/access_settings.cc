@@ -18,7 +18,9 @@ std::string ShowEmptyValue(const ServeConfig&) { return ""; }
 
 Status SetKey(KeyField field, std::string_view key, ServeConfig* config) {
   VECTRON_RETURN_IF_ERROR(ValidateApiKeyText(key));
-  if (!(config->*field).empty()) return InvalidArgument("the key is also given without a file");
+  if (!(config->*field).empty()) {
+    return InvalidArgument("the key is given both directly and in a file");
+  }
   config->*field = key;
   if (config->api_key != config->read_only_api_key) return OkStatus();
   return InvalidArgument("the read-only key must differ from the API key");
@@ -75,8 +77,8 @@ std::vector<Setting> AccessSettings() {
                      &ServeConfig::read_only_api_key),
       {.name = "audit-log",
        .value_name = "FILE",
-       .help = "append denials and administrative changes to this file as JSON lines; by default "
-               "they go to the server's log if a key is set",
+       .help = "append denied requests and administrative changes to this file as JSON lines; by "
+               "default they go to the server's log if a key is set",
        .parse =
            [](std::string_view path, ServeConfig* config) {
              config->audit_log = path;

@@ -1,4 +1,4 @@
-// Tests the backup engine with real workers, placement and a gateway in one process.
+// Tests the backup engine with real workers, a placement driver and a gateway in one process.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -26,7 +26,8 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
-// Workers 1 to `node_count`. Node 1 also runs placement, the gateway and the backup engine.
+// Workers 1 to `node_count`. Node 1 also runs the placement driver, the gateway and the backup
+// engine.
 class BackupCluster {
  public:
   BackupCluster(uint64_t node_count, const std::string& target_dir)
@@ -34,7 +35,7 @@ class BackupCluster {
         pump_("network", ThreadPriority::kNormal,
               [this] {
                 while (!stop_) {
-                  if (!network_.Pump())
+                  if (!network_.DeliverDuePackets())
                     SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
                 }
               }),
@@ -96,7 +97,7 @@ class BackupCluster {
                [this](auto done) { placement_->GetMap(SecondsFromNow(30), std::move(done)); })
         .value();
   }
-  Status CreateViaPlacement(const CollectionConfig& config) {
+  Status CreateViaPlacementDriver(const CollectionConfig& config) {
     return SyncCall<cluster::CollectionInfo>([&](auto done) {
              placement_->CreateCollection({config, {R"({"owner":"x"})", ""}}, SecondsFromNow(30),
                                           std::move(done));
@@ -201,14 +202,15 @@ class BackupRestoreTest : public ::testing::Test {
   // Creates the collection "books" and backs it up as "first".
   void FillAndBackUp(BackupCluster& cluster, uint32_t replication_factor,
                      uint32_t total_shard_count = 2) {
-    ASSERT_EQ(cluster.CreateViaPlacement(Config("books", replication_factor)), OkStatus());
+    ASSERT_EQ(cluster.CreateViaPlacementDriver(Config("books", replication_factor)), OkStatus());
     for (uint64_t id = 0; id < 200; ++id) points_.push_back(MakePoint(id));
     points_[5].vectors.clear();
     ASSERT_EQ(cluster.Write("books", UpsertPoints{points_}), OkStatus());
     const std::vector<PointId> ids = {PointId(3), PointId(999)};
     ASSERT_EQ(cluster.Write("books", ChangeIdSet{"liked", ChangeIdSet::Kind::kReplace, ids}),
               OkStatus());
-    // Raises the shards' fences beyond the map versions of a new cluster.
+    // Each metadata change raises the shards' fence, the minimum cluster map version that they
+    // accept. Raise it above the map version of the new cluster that the backup is restored into.
     for (int i = 0; i < 10; ++i) {
       ASSERT_EQ(
           cluster.Change(cluster::SetPayloadIndex{"books", fmt::format("f{}", i), PayloadIndex()}),
@@ -229,7 +231,8 @@ class BackupRestoreTest : public ::testing::Test {
     const cluster::CollectionInfo info = cluster.Map()->collections.at(name);
     EXPECT_THAT(info.payload_schema, SizeIs(10));
     EXPECT_EQ(info.attributes.metadata, R"({"owner":"x"})");
-    // The gateway's write session has the same id and sequence numbers as in the old cluster.
+    // The gateway's write session has the same id and sequence numbers as in the old cluster. The
+    // restored shards must not discard this write as a duplicate.
     ASSERT_EQ(cluster.Write(name, UpsertPoints{{MakePoint(500), MakePoint(501)}}), OkStatus());
     EXPECT_THAT(cluster.Scroll(name), SizeIs(points_.size() + 2));
   }
@@ -311,13 +314,13 @@ TEST_F(BackupRestoreTest, ACorruptBackupLeavesTheExistingCollectionUntouched) {
 
 TEST_F(BackupRestoreTest, OneCorruptCollectionFailsTheWholeRestore) {
   BackupCluster cluster(1, target_.path());
-  ASSERT_EQ(cluster.CreateViaPlacement(Config("zines", 1)), OkStatus());
+  ASSERT_EQ(cluster.CreateViaPlacementDriver(Config("zines", 1)), OkStatus());
   ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1, /*total_shard_count=*/4));
   ASSERT_EQ(cluster.Write("books", DeletePoints{{PointId(1)}}), OkStatus());
   const backup::Manifest manifest = cluster.engine->ReadManifest(first_backup_).value();
   ASSERT_EQ(manifest.collections.at(1).settings.config.name, "zines");
   for (const backup::BackupFile& file : manifest.collections[1].shards[0].files) {
-    // Table files contain the id of their database, so no other shard shares them.
+    // An SST file contains the id of its RocksDB database, so no other shard has an identical file.
     if (file.path.ends_with(".sst")) std::filesystem::remove(target_.Join("files/" + file.sha256));
   }
 
@@ -349,7 +352,7 @@ TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
 
 TEST_F(BackupRestoreTest, HidesAndDropsTheCollectionOfAnInterruptedRestore) {
   BackupCluster cluster(1, target_.path());
-  ASSERT_EQ(cluster.CreateViaPlacement(Config(MakeStagingName(7), 1)), OkStatus());
+  ASSERT_EQ(cluster.CreateViaPlacementDriver(Config(MakeStagingName(7), 1)), OkStatus());
   const auto listed = SyncCall<std::vector<cluster::CollectionInfo>>(
       [&](auto done) { cluster.gateway->ListCollections(kNoDeadline, std::move(done)); });
   EXPECT_THAT(listed.value(), IsEmpty());

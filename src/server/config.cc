@@ -385,15 +385,15 @@ std::vector<Setting> ProcessSettings() {
       {.name = "backup-target",
        .value_name = "NAME=URL",
        .help = "named location for backups, an absolute path or an s3:// URL; may be repeated; "
-               "unless it "
-               "is redefined, the target named 'default' is backups/ in --data-dir",
+               "the target named 'default' is backups/ in --data-dir, unless it is redefined",
        .repeatable = true,
        .parse = ParseBackupTarget,
        .show = ShowBackupTargets},
       {.name = "disk-reserve-bytes",
        .value_name = "BYTES",
        .help = "disk space to keep free; with less free space, writes that add data are rejected; "
-               "with less than a quarter of it, so are deletions other than dropping a collection",
+               "below a quarter of this amount, deletions are also rejected, but collections can "
+               "still be dropped",
        .parse = [](std::string_view value, ServeConfig* config) -> Status {
          VECTRON_ASSIGN_OR_RETURN(config->disk_reserve_bytes,
                                   ParseBytes(value, 0, uint64_t{1} << 40));
@@ -444,7 +444,7 @@ std::vector<Setting> ProcessSettings() {
       IntegerSetting(
           "key-staleness-seconds-max",
           "maximum number of seconds that this node accepts named API keys without reaching "
-          "placement, which bounds how long a revoked key can work; 0 means no limit",
+          "the placement driver, which bounds how long a revoked key can work; 0 means no limit",
           &ServeConfig::key_staleness_seconds_max, 0, 86'400),
       IntegerSetting(
           "cluster-version-max",
@@ -527,7 +527,9 @@ std::vector<Setting> LimitSettings() {
       ByteLimitSetting("response-bytes-max",
                        "maximum total size of the payloads and vectors in one response",
                        &Limits::response_bytes_max, 1 << 10, 1 << 30),
-      IntegerLimitSetting("read-work-max", "maximum number of work units that one read may consume",
+      IntegerLimitSetting("read-work-max",
+                          "maximum number of work units that one read may consume; a unit is "
+                          "roughly one nanosecond of CPU time",
                           &Limits::read_work_max, INT64_MAX),
       IntegerLimitSetting("write-work-max",
                           "maximum number of work units that one write may consume on one shard",
@@ -658,7 +660,7 @@ std::span<const Setting> ServeSettings() {
   return settings;
 }
 
-std::string EnvironmentName(std::string_view setting) {
+std::string EnvironmentVariableName(std::string_view setting) {
   std::string name = "VECTRON_";
   for (char c : setting) name += c == '-' ? '_' : static_cast<char>(c >= 'a' ? c - 'a' + 'A' : c);
   return name;
@@ -680,7 +682,7 @@ EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
   // the server's environment.
   StringSet known_names = {"VECTRON_CONFIG", "VECTRON_CA_CERT", "VECTRON_TLS_SERVER_NAME"};
   for (const Setting& setting : ServeSettings()) {
-    const std::string name = EnvironmentName(setting.name);
+    const std::string name = EnvironmentVariableName(setting.name);
     known_names.insert(name);
     const auto found = environment.find(name);
     if (found == environment.end()) continue;
@@ -737,8 +739,8 @@ Status CheckCombinedSettings(ServeConfig* config) {
         "to join a running one");
   }
   const std::string self = config->advertised().ToString();
-  // All pods of a Kubernetes StatefulSet share one command line, so a node that is not an initial
-  // member treats --peers as --join.
+  // A node that is not listed in --peers treats the list as --join. This lets all pods of a
+  // Kubernetes StatefulSet share one command line, including pods that are added later.
   if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
     const bool is_stateful = config->roles.placement || config->roles.worker;
     if (is_stateful && !config->internal_listen_required && config->advertise.port == 0) {
@@ -777,7 +779,7 @@ StatusOr<ServeConfig> ResolveConfig(const SettingValues& flags, const SettingVal
     } else if (const auto variable = environment.find(setting.name);
                variable != environment.end()) {
       values = &variable->second;
-      source = EnvironmentName(setting.name);
+      source = EnvironmentVariableName(setting.name);
     } else if (const auto entry = file.find(setting.name); entry != file.end()) {
       values = &entry->second;
       source = fmt::format("{}: {}", file_path, setting.name);

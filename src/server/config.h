@@ -53,12 +53,12 @@ struct ServeConfig {
   std::vector<std::string> join;       // nodes of a running cluster
   std::vector<std::string> discovery;  // load balancers in front of the internal ports
   bool rejoin = false;                 // a drained and removed node restarts as a new node
-  // Declare that a data directory at a new address was moved (`moved_from`) or copied
-  // (`copy_name`). See membership/address_change.h.
+  // When a node starts at a new address, these say whether its data directory was moved
+  // (`moved_from`) or copied (`copy_name`). See membership/address_change.h.
   std::string moved_from;
   std::string copy_name;
   // Unsafe recovery of the placement group. See membership/placement_recovery.h.
-  int recover_placement = 0;  // the survivor's node id; 0 means no recovery
+  int recover_placement = 0;  // the surviving member's node id; 0 means no recovery
   std::vector<NodeId> lost_nodes;
   bool accept_data_loss = false;
   cluster::Roles roles;
@@ -66,7 +66,7 @@ struct ServeConfig {
   TlsFiles node_tls;              // for traffic between nodes
   bool behind_tls_proxy = false;  // a proxy terminates the clients' TLS
   bool insecure = false;          // start even if SecurityGaps() is not empty
-  // The key values, also when they were read from files. Empty if not configured.
+  // The API keys, whether they were given directly or read from files. Empty if not configured.
   std::string api_key;
   std::string read_only_api_key;
   std::string audit_log;  // empty: the server's log
@@ -125,7 +125,7 @@ struct Setting {
 std::span<const Setting> ServeSettings();
 
 // "http-listen" -> "VECTRON_HTTP_LISTEN".
-std::string EnvironmentName(std::string_view setting);
+std::string EnvironmentVariableName(std::string_view setting);
 
 // Values given by the user, by setting name.
 using SettingValues = StringMap<std::vector<std::string>>;

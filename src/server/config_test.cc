@@ -148,7 +148,7 @@ TEST(ConfigTest, ValidatesClusterSettingsTogether) {
             "--roles: 'king' is not one of placement, worker, gateway");
 }
 
-TEST(ConfigTest, NonLoopbackAddressRequiresInsecure) {
+TEST(ConfigTest, UnprotectedNonLoopbackAddressRequiresTheInsecureFlag) {
   for (const char* name : {"http-listen", "grpc-listen", "internal-listen"}) {
     const SettingValues open = {{name, {"0.0.0.0:7000"}}};
     EXPECT_NE(MessageOf(ResolveConfig(open, {}, {}, "").status()).find("--insecure"),
@@ -158,7 +158,7 @@ TEST(ConfigTest, NonLoopbackAddressRequiresInsecure) {
   }
 }
 
-TEST(ConfigTest, NonLoopbackAddressNeedsEachProtection) {
+TEST(ConfigTest, NonLoopbackAddressRequiresTlsAndAuthentication) {
   const SettingValues secured = {{"http-listen", {"0.0.0.0:1"}},
                                  {"internal-listen", {"db1:2"}},
                                  {"tls-cert", {"a"}},

@@ -51,8 +51,8 @@ StatusOr<int> TakeLock(const std::string& dir) {
                     "directory with --data-dir",
                     dir, pid.empty() ? "unknown" : pid));
   }
-  // Write before truncating, so that a full disk does not have to allocate a new block. The pid is
-  // informational: the lock is valid even if there is no space to write it.
+  // Write before truncating, so that the write reuses the file's block and succeeds on a full disk.
+  // The pid is informational: the lock is valid even if there is no space to write the pid.
   const std::string pid = fmt::format("{}\n", getpid());
   const bool written = pwrite(fd, pid.data(), pid.size(), 0) >= 0;
   const bool is_full = !written && (errno == ENOSPC || errno == EDQUOT);
@@ -119,8 +119,8 @@ StatusOr<bool> IsUninitialized(const std::string& dir) {
   return true;
 }
 
-// The first Raft log segment is created before any state machine's directory, and at least one
-// segment exists from then on.
+// Returns CORRUPTION if placement/ or shards/ exists without a Raft log. The first log segment is
+// created before those directories, and at least one segment exists from then on.
 Status CheckLogExists(const DataDir& dir) {
   std::error_code error;
   for (fs::directory_iterator it(dir.raft_path(), error), end; !error && it != end;

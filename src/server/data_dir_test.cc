@@ -63,7 +63,7 @@ TEST_F(DataDirTest, LeavesUnrelatedDirectoryUntouched) {
 
 TEST_F(DataDirTest, ReportsMissingFormatFileAsCorruption) {
   std::filesystem::create_directories(dir_ + "/raft");
-  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);  // could be unrelated
+  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);  // raft/ alone may be a coincidence
   std::filesystem::create_directories(dir_ + "/shards");
   std::filesystem::create_directories(dir_ + "/placement");
   Write("ports.json", "{}");

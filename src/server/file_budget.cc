@@ -12,11 +12,11 @@ namespace {
 
 // File descriptors reserved for log segments, listeners, event queues and briefly opened files.
 constexpr uint64_t kReservedFileCount = 64;
-// The minimum number of file descriptors for one store. RocksDB reserves ten descriptors for its
-// lock, manifest, log, directories and output files, and uses the rest for table files.
+// The minimum number of file descriptors for one shard's store. RocksDB reserves ten descriptors
+// for its lock, manifest, log, directories and output files, and uses the rest for SST files.
 constexpr uint64_t kStoreFilesMin = storage::OpenFileShares::kShareMin;
 constexpr uint64_t kShardCountLimit = 4096;
-constexpr uint64_t kClientInterfaceCount = 2;
+constexpr uint64_t kClientInterfaceCount = 2;  // REST and gRPC
 
 }  // namespace
 

@@ -5,9 +5,10 @@
 
 namespace vectron::server {
 
-// Divides the open file limit (RLIMIT_NOFILE) between client connections and the shards' stores,
-// which share one pool of descriptors (storage/open_file_shares.h). Budgets for the worst case,
-// because a process that runs out of file descriptors hangs in unpredictable places.
+// Divides the open file limit (RLIMIT_NOFILE) between client connections and the shards' RocksDB
+// stores. The stores share one pool of descriptors (storage/open_file_shares.h). The division
+// assumes the worst case, because a process that runs out of file descriptors hangs in
+// unpredictable places.
 struct FileBudget {
   size_t connections_max = 0;    // per interface (REST, gRPC)
   int store_open_files_max = 0;  // total over all stores

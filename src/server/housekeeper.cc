@@ -16,13 +16,13 @@ namespace vectron::server {
 namespace {
 
 constexpr std::chrono::seconds kInterval{1};
-// Counting open files and free heap blocks is too slow for every round.
+// Counting open files and free heap blocks is too slow to do in every iteration of Run.
 constexpr uint64_t kRoundsPerMetricsUpdate = 5;
 // Trimming less free heap than this is not worth the system calls.
 constexpr size_t kTrimBytesMin = 64 << 20;
-// Trim again only after free heap or resident memory has grown by this much. Free heap alone is not
-// a sufficient signal, because glibc keeps counting released pages as free, even though they may
-// since have been touched again.
+// Trim again only after free heap or resident memory has grown by this much. Checking free heap
+// alone is not enough: glibc still counts trimmed pages as free heap, so if they are reused and
+// freed again, they become resident while the amount of free heap stays the same.
 constexpr size_t kGrowthBytesMin = 16 << 20;
 
 prometheus::Gauge& AddGauge(MetricsRegistry* metrics, const std::string& name,
@@ -122,15 +122,15 @@ void Housekeeper::TrimHeap() {
 #if defined(__GLIBC__)
   const size_t free_bytes = mallinfo2().fordblks;
   const double resident = resident_bytes_.Value();
-  trimmed_free_bytes_ = std::min(trimmed_free_bytes_, free_bytes);
-  trimmed_resident_bytes_ = std::min(trimmed_resident_bytes_, resident);
+  baseline_free_bytes_ = std::min(baseline_free_bytes_, free_bytes);
+  baseline_resident_bytes_ = std::min(baseline_resident_bytes_, resident);
   if (free_bytes < kTrimBytesMin) return;
-  const bool has_grown = free_bytes >= trimmed_free_bytes_ + kGrowthBytesMin ||
-                         resident >= trimmed_resident_bytes_ + kGrowthBytesMin;
+  const bool has_grown = free_bytes >= baseline_free_bytes_ + kGrowthBytesMin ||
+                         resident >= baseline_resident_bytes_ + kGrowthBytesMin;
   if (!has_grown) return;
   ReleaseFreeHeap();
-  trimmed_free_bytes_ = free_bytes;
-  trimmed_resident_bytes_ = ResidentBytes();
+  baseline_free_bytes_ = free_bytes;
+  baseline_resident_bytes_ = ResidentBytes();
 #endif
 }
 
@@ -149,11 +149,11 @@ void SetUpProcess() {
   }
   std::signal(SIGPIPE, SIG_IGN);
 #if defined(__GLIBC__)
-  // Memory moves between threads (a request is read on one and applied on another), so per-thread
-  // arenas would each accumulate free blocks.
+  // Memory is often allocated by one thread and freed by another, because a request is read and
+  // applied on different threads. Per-thread arenas would each accumulate free blocks.
   mallopt(M_ARENA_MAX, std::max(2, UsableCores()));
-  // Pin the mmap threshold. Otherwise glibc raises it to the largest freed block, and vector
-  // batches then fragment the heap.
+  // Set a fixed mmap threshold. Otherwise glibc raises it to the size of the largest freed block,
+  // and large batches of vectors are then allocated on the heap and fragment it.
   mallopt(M_MMAP_THRESHOLD, 1 << 20);
   mallopt(M_TRIM_THRESHOLD, 16 << 20);
 #endif

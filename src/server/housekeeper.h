@@ -38,8 +38,8 @@ class Housekeeper {
   prometheus::Gauge& open_files_;
   prometheus::Gauge& uptime_seconds_;
   // Free heap and resident memory at the last heap trim, or the minimum observed since then.
-  size_t trimmed_free_bytes_ = 0;
-  double trimmed_resident_bytes_ = 0;
+  size_t baseline_free_bytes_ = 0;
+  double baseline_resident_bytes_ = 0;
   Mutex mutex_;
   CondVar wake_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;

@@ -37,14 +37,15 @@
 namespace vectron::server {
 namespace {
 
-// How long startup waits for placement before it uses the cached cluster map. This is longer than a
-// placement election or a simultaneous restart of all placement members.
+// How long startup waits for the placement driver before it uses the cached cluster map. This is
+// longer than a leader election in the placement group or a restart of all its members at once.
 constexpr std::chrono::seconds kCachedMapFallbackDelay{10};
 constexpr std::chrono::seconds kProbeTimeout{1};
 constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
 constexpr std::chrono::seconds kPlacementTimeout{2};
 
-// Each cache, and each queue of requests or entries, gets at most 1/N of the memory limit.
+// Each cache, each queue of requests or log entries, and the pool of request memory gets at most
+// the memory limit divided by the respective constant.
 constexpr uint64_t kCacheDivisor = 16;
 constexpr uint64_t kQueueDivisor = 32;
 constexpr uint64_t kRequestMemoryDivisor = 8;
@@ -56,7 +57,7 @@ uint64_t MemoryLimitOf(const ServeConfig& config) {
 }
 
 // Lowers the request and response limits to fit the memory limit. A request is parsed before it can
-// be rejected, so the largest one must fit into the memory headroom.
+// be rejected, so the largest one must fit into the headroom that MemoryLimit keeps free of data.
 ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
   memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
@@ -146,7 +147,8 @@ StatusOr<cluster::ClusterMapPtr> FetchMap(cluster::PlacementApi* placement) {
 }  // namespace
 
 bool IsStatelessGateway(const ServeConfig& config) {
-  // A gateway that is an initial member or is already registered remains a node in the catalog.
+  // A gateway-only process is not stateless if it bootstraps the cluster (no --join) or already has
+  // a node identity. In both cases it is registered as a node in the catalog.
   return !config.roles.placement && !config.roles.worker && !config.join.empty() &&
          !HasIdentity(config.data_dir);
 }
@@ -231,7 +233,7 @@ cluster::NodeInfo Node::Self() const {
 
 void Node::DiscoverPeers() {
   const TimePoint now = SystemClock().Now();
-  // Wait for the previous hellos, so that their TLS handshakes cannot pile up on a slow peer.
+  // Wait for the previous Hello RPCs, so that their TLS handshakes cannot pile up on a slow peer.
   if (now < next_discovery_ || *hellos_in_flight_ > 0) return;
   next_discovery_ = now + kDiscoveryPeriod;
   for (const std::string& address : config_.discovery) {
@@ -309,7 +311,7 @@ Status Node::Open() {
   const cluster::NodeInfo self = Self();
   options.node = self.node;
   options.store = self.store;
-  options.cluster_id = OriginOf(identity_.cluster_id);
+  options.cluster_id = OriginalClusterId(identity_.cluster_id);
   options.addresses = self.addresses;
   options.roles = self.roles;
   options.labels = self.labels;
@@ -319,20 +321,20 @@ Status Node::Open() {
     placement_->OnMap(map);
   };
   VECTRON_ASSIGN_OR_RETURN(
-      worker_, worker::Worker::Start(
-                   options, {.clock = clock,
-                             .host = host_.get(),
-                             .placement = network_->placement(),
-                             .metrics = metrics_.get(),
-                             .request_memory = request_memory_,
-                             .on_map = on_map,
-                             .destroyed = [this] { return placement_->DestroyedReplicas(); },
-                             .generation = [this] { return generation_->Current(); },
-                             .on_generation =
-                                 [this](const auto& acknowledged) {
-                                   generation_->OnAcknowledged(acknowledged);
-                                 },
-                             .memory = &memory_}));
+      worker_,
+      worker::Worker::Start(
+          options,
+          {.clock = clock,
+           .host = host_.get(),
+           .placement = network_->placement(),
+           .metrics = metrics_.get(),
+           .request_memory = request_memory_,
+           .on_map = on_map,
+           .destroyed_replicas = [this] { return placement_->DestroyedReplicas(); },
+           .generation = [this] { return generation_->Current(); },
+           .on_generation =
+               [this](const auto& acknowledged) { generation_->OnAcknowledged(acknowledged); },
+           .memory = &memory_}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }
@@ -341,26 +343,30 @@ void Node::MaybeResumeFromCachedMap() {
   const bool has_reached_placement =
       local_status_->Map() != nullptr || worker_->MembershipStatus().ok();
   if (has_reached_placement || cached_map_ == nullptr ||
-      cached_map_->cluster_id != OriginOf(identity_.cluster_id) ||
+      cached_map_->cluster_id != OriginalClusterId(identity_.cluster_id) ||
       SystemClock().Now() < opened_at_ + kCachedMapFallbackDelay) {
     return;
   }
   VECTRON_LOG_WARN(
-      "placement is unreachable: starting shards from the cached cluster map, version {}",
+      "the placement driver is unreachable: starting shards from the cached cluster map, "
+      "version {}",
       cached_map_->version);
   local_status_->OnMap(cached_map_);
-  network_->placement()->SetCachedMap(cached_map_);
+  network_->placement()->SetSavedMap(cached_map_);
   worker_->Resume(cached_map_);
 }
 
 Status Node::FetchFirstMap() {
-  network_->maps()->Poll();  // The responses arrive while the call to placement is in flight.
+  // Ask the other nodes for their maps first, so that their responses arrive while FetchMap waits
+  // for the placement driver.
+  network_->maps()->Poll();
   Status fetched = FetchMap(network_->placement()).status();
   const cluster::ClusterMapPtr map = network_->placement()->Map();
   if (fetched.ok() || map == nullptr) return fetched;
-  VECTRON_LOG_WARN("placement is unreachable: starting with another node's cluster map, version {}",
-                   map->version);
-  network_->placement()->SetCachedMap(map);
+  VECTRON_LOG_WARN(
+      "the placement driver is unreachable: starting with another node's cluster map, version {}",
+      map->version);
+  network_->placement()->SetSavedMap(map);
   return OkStatus();
 }
 
@@ -399,7 +405,7 @@ Status Node::RunMaintenance() {
     // 64).
     VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->maps()->Poll()));
   }
-  // A single-node cluster needs no cached map, because placement is local.
+  // A single-node cluster needs no cached map, because the placement driver runs in this process.
   const bool is_new_map =
       map != nullptr && (cached_map_ == nullptr || map->version != cached_map_->version);
   if (is_new_map && map->nodes.size() > 1) {
@@ -627,7 +633,8 @@ void Node::Stop(std::chrono::milliseconds grace) {
   if (stopped_) return;
   stopped_ = true;
   const Deadline deadline = SystemClock().Now() + grace;
-  backups_->Stop();  // First, so that requests that wait for a job get a response.
+  // Stop backups before the servers, so that requests waiting for a backup job get a response.
+  backups_->Stop();
   {
     // Stop both servers concurrently; in sequence they could take twice the grace period.
     Thread grpc_stop("grpc-stop", ThreadPriority::kNormal, [this, grace] {

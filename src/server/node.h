@@ -84,8 +84,8 @@ class Node {
   Status PollJoin();
 
   // Call before Open. Returns INVALID_ARGUMENT if this is a placement member and another node's
-  // cluster map shows it as removed. After an unsafe recovery, the removal never reaches its own
-  // Raft log.
+  // cluster map shows it as removed. Other nodes must be asked because a removal by an unsafe
+  // recovery (ADR 64) never reaches the removed node's own Raft log.
   Status CheckStillMember();
 
   // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
@@ -143,15 +143,16 @@ class Node {
   Status CheckClusterVersion(const cluster::ClusterMapPtr& map);
   // Disables anonymous access from the network once the cluster has a named API key.
   void RequireAuthIfKeysExist();
-  // Returns INVALID_ARGUMENT if `map`, which may be null, shows that this node was removed. Then it
-  // also saves the map, so that the next start fails even if no other node is reachable.
+  // Returns INVALID_ARGUMENT if `map`, which may be null, shows that this node was removed. In that
+  // case it also saves the map, so that the next start fails even if no other node is reachable.
   Status CheckRemovalAndSaveMap(const cluster::ClusterMapPtr& map);
-  // Starts the shards from the cached cluster map if placement has been unreachable for too long.
+  // Starts the shards from the cached cluster map if the placement driver has been unreachable for
+  // too long.
   void MaybeResumeFromCachedMap();
-  // Obtains a stateless gateway's first map, from placement or else from any other node.
+  // Obtains a stateless gateway's first map from the placement driver, or else from any other node.
   Status FetchFirstMap();
-  // Sends a hello to each --discovery address, at most a few times per second. The handshake
-  // exchanges known addresses.
+  // Sends a Hello RPC to each --discovery address, at most a few times per second. This opens a
+  // connection, and in its handshake both sides exchange the node addresses that they know.
   void DiscoverPeers();
   std::vector<Status> ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes);
   void PublishReadiness(StatusOr<std::string> readiness);
@@ -165,8 +166,8 @@ class Node {
   const std::shared_ptr<RequestMemoryPool> request_memory_ =
       std::make_shared<RequestMemoryPool>(config_.limits.total_request_memory_bytes_max);
   Identity identity_;
-  // Declared in construction order and destroyed in reverse, so that a callee outlives the callers
-  // that wait for its responses.
+  // The components below are declared in construction order and destroyed in reverse, so that each
+  // one outlives the components that call it and wait for its responses.
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
   // Auth sessions use the audit log and the access control in their callbacks, which any component
@@ -181,7 +182,7 @@ class Node {
   cluster::ClusterMapPtr cached_map_;  // the map saved on disk, or null
   TimePoint opened_at_;
   TimePoint next_discovery_;
-  // Discovery hellos in flight. Shared with their callbacks.
+  // The number of Hello RPCs from DiscoverPeers that are in flight. Shared with their callbacks.
   const std::shared_ptr<std::atomic<int>> hellos_in_flight_ = std::make_shared<std::atomic<int>>(0);
   std::unique_ptr<consensus::Host> host_;
   std::unique_ptr<LocalStatus> local_status_;

@@ -13,8 +13,8 @@ namespace vectron::server {
 
 // Keeps a TlsContext in sync with its PEM files, and exports the certificates' expiry as metrics.
 // It compares contents, so it detects any kind of file replacement, including the symbolic link
-// swap of a Kubernetes Secret. Files that are incomplete, mismatched or outside their validity
-// period leave the previous credentials in place. Not thread-safe, but the context is.
+// swap of a Kubernetes Secret. If the new files are incomplete, mismatched or outside their
+// validity period, it keeps the previous credentials. Not thread-safe, but the TlsContext is.
 class TlsReloader {
  public:
   // With `files.ca_certificate`, the context is for mutual TLS between nodes, and otherwise for the

@@ -13,7 +13,7 @@ namespace vectron::shard {
 // Invariants: at most one task is queued or running, and none is submitted after Stop. The owner
 // must call Stop before it destroys this object or anything that a task uses.
 //
-// Thread-safe. Tasks run without the internal mutex.
+// Thread-safe. The internal mutex is not held while a task runs.
 class BackgroundRunner {
  public:
   // Submits `task` to `pool`. Drops it if another task is queued or running, if the pool rejects
@@ -22,7 +22,7 @@ class BackgroundRunner {
   // Waits for the current task and rejects further ones. Idempotent. Must not be called by a task.
   void Stop();
 
-  // Records a flush request, so that a flush task that is already running does another round.
+  // Records a flush request, so that a flush task that is already running flushes once more.
   void RequestFlush();
   // Consumes the flush request. Returns false if there is none or Stop has been called.
   bool TakeFlushRequest();

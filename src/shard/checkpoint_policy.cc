@@ -6,7 +6,8 @@ namespace vectron::shard {
 namespace {
 
 constexpr std::chrono::milliseconds kSamplePeriod{500};
-// Relinking up to 1/64 of the vectors is cheaper than writing a full checkpoint.
+// Inserting up to 1/64 of the vectors into the HNSW graph again after a restart is cheaper than
+// writing a full checkpoint.
 constexpr uint64_t kBacklogDivisor = 64;
 
 }  // namespace
@@ -41,27 +42,28 @@ void CheckpointPolicy::Request() {
   requested_ = true;
 }
 
-// Returns the number of unindexed vectors up to which a checkpoint is neither postponed nor
-// rewritten once they have been linked.
+// Returns the largest number of unindexed vectors that is considered negligible. A backlog of this
+// size does not postpone a checkpoint, and indexing it later does not trigger another checkpoint.
 uint64_t CheckpointPolicy::NegligibleBacklog(const IndexCounts& index) const {
   return std::max(options_.changed_min, index.vector_count / kBacklogDivisor);
 }
 
-// Returns how many of the checkpoint's unindexed vectors have been linked since. Vectors are linked
-// in insertion order, so the decrease of the backlog is a lower bound.
-uint64_t CheckpointPolicy::LinkedSinceCheckpoint(const IndexCounts& index) const {
+// Returns a lower bound on how many of the checkpoint's unindexed vectors have been indexed since
+// it was written. Vectors are indexed oldest first, so if the backlog has shrunk by N, at least N
+// of the checkpoint's vectors have been indexed.
+uint64_t CheckpointPolicy::IndexedSinceCheckpoint(const IndexCounts& index) const {
   const uint64_t before = checkpoint_ ? checkpoint_->unindexed_vector_count : index.vector_count;
   return before - std::min(before, index.unindexed_vector_count);
 }
 
-bool CheckpointPolicy::HasManyNewLinks(const IndexCounts& index) const {
-  return LinkedSinceCheckpoint(index) > NegligibleBacklog(index);
+bool CheckpointPolicy::HasManyNewlyIndexedVectors(const IndexCounts& index) const {
+  return IndexedSinceCheckpoint(index) > NegligibleBacklog(index);
 }
 
 bool CheckpointPolicy::HasEnoughChanges(const IndexCounts& index) const {
   if (!checkpoint_.has_value()) return requested_ || index.vector_count > 0;
   const uint64_t unsaved_changes =
-      index.change_count - checkpoint_->change_count + LinkedSinceCheckpoint(index);
+      index.change_count - checkpoint_->change_count + IndexedSinceCheckpoint(index);
   return unsaved_changes >= options_.changed_min &&
          static_cast<double>(unsaved_changes) >=
              options_.changed_fraction * static_cast<double>(index.vector_count);
@@ -70,7 +72,7 @@ bool CheckpointPolicy::HasEnoughChanges(const IndexCounts& index) const {
 bool CheckpointPolicy::IsUnchanged(const IndexCounts& index) const {
   MutexLock lock(mutex_);
   return checkpoint_.has_value() && index.change_count == checkpoint_->change_count &&
-         !HasManyNewLinks(index);
+         !HasManyNewlyIndexedVectors(index);
 }
 
 void CheckpointPolicy::SampleBacklog(const IndexCounts& index, TimePoint now) {
@@ -86,12 +88,13 @@ bool CheckpointPolicy::IsDue(const IndexCounts& index, TimePoint now) {
   const bool is_shrinking = is_shrinking_ && index.unindexed_vector_count > 0;
   const bool is_backlog_drained =
       !is_shrinking && index.unindexed_vector_count <= NegligibleBacklog(index);
-  if (is_backlog_drained && HasManyNewLinks(index)) return true;
+  if (is_backlog_drained && HasManyNewlyIndexedVectors(index)) return true;
   const bool is_pending = requested_ || now - last_checkpoint_time_ >= options_.interval;
   if (!is_pending || !HasEnoughChanges(index)) return false;
   if (!pending_since_.has_value()) pending_since_ = now;
   return is_backlog_drained ||
-         now - *pending_since_ >= options_.wait_max * (is_shrinking ? kDrainFactor : 1);
+         now - *pending_since_ >=
+             options_.wait_max * (is_shrinking ? kShrinkingBacklogWaitFactor : 1);
 }
 
 }  // namespace vectron::shard

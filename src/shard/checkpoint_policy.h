@@ -11,31 +11,32 @@ namespace vectron::shard {
 
 // Decides when to checkpoint a shard's index.
 //
-// A checkpoint writes all vectors and graph links. It saves the next startup from reinserting
-// changed vectors (a few microseconds each) and from linking them into the graph (a few hundred
-// microseconds each). A checkpoint is therefore due once enough has changed. It is postponed while
-// a backlog of unindexed vectors is draining, because a checkpoint taken in the middle of a bulk
-// load is soon outdated. If the wait times out and the checkpoint contains many unindexed vectors,
-// another one follows once they are indexed.
+// A checkpoint contains all vectors and the HNSW graph. At startup, each vector that changed after
+// the last checkpoint must be loaded again (a few microseconds) and inserted into the graph (a few
+// hundred microseconds). A checkpoint is therefore due once enough vectors have changed. It is
+// postponed while there is a backlog of unindexed vectors (vectors not yet in the graph), because a
+// checkpoint taken in the middle of a bulk load is soon outdated. If the wait times out and the
+// checkpoint contains many unindexed vectors, another checkpoint follows once they are indexed.
 //
 // Thread-safe.
 class CheckpointPolicy {
  public:
   struct Options {
     std::chrono::milliseconds interval{};
+    // The number of changed vectors must reach both this fraction of the index and `changed_min`.
     double changed_fraction = 0;
     uint64_t changed_min = 0;
     // Maximum wait for a backlog of unindexed vectors that is not shrinking. For a shrinking
-    // backlog, the limit is kDrainFactor times as long.
+    // backlog, the limit is kShrinkingBacklogWaitFactor times as long.
     std::chrono::milliseconds wait_max{};
   };
-  static constexpr int kDrainFactor = 5;
+  static constexpr int kShrinkingBacklogWaitFactor = 5;
 
   // Counters of the live index or of a checkpoint.
   struct IndexCounts {
     uint64_t vector_count = 0;
     uint64_t change_count = 0;            // Inserts plus deletes. Only differences are meaningful.
-    uint64_t unindexed_vector_count = 0;  // Vectors not yet linked into the graph.
+    uint64_t unindexed_vector_count = 0;  // Vectors not yet in the HNSW graph.
   };
 
   CheckpointPolicy(const Options& options, TimePoint now)
@@ -55,16 +56,17 @@ class CheckpointPolicy {
 
   // Returns true if a checkpoint should be written now. Call about once a second.
   bool IsDue(const IndexCounts& index, TimePoint now);
-  // Returns true if the existing checkpoint matches `index`, apart from links that are cheap to
-  // rebuild.
+  // Returns true if no vector was inserted or deleted since the existing checkpoint, and so few
+  // were indexed since then that indexing them again after a restart is cheap.
   bool IsUnchanged(const IndexCounts& index) const;
 
  private:
   uint64_t NegligibleBacklog(const IndexCounts& index) const;
-  uint64_t LinkedSinceCheckpoint(const IndexCounts& index) const
+  uint64_t IndexedSinceCheckpoint(const IndexCounts& index) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEnoughChanges(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool HasManyNewLinks(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasManyNewlyIndexedVectors(const IndexCounts& index) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SampleBacklog(const IndexCounts& index, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Options options_;

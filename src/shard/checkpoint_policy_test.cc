@@ -35,7 +35,7 @@ class CheckpointPolicyTest : public ::testing::Test {
     index_.change_count += count;
     index_.unindexed_vector_count += count;
   }
-  void Link(uint64_t count) { index_.unindexed_vector_count -= count; }
+  void IndexVectors(uint64_t count) { index_.unindexed_vector_count -= count; }
   void WriteCheckpoint() { policy_.SetCheckpoint(index_, now_); }
 
   TimePoint now_ = SystemClock().Now();
@@ -51,22 +51,22 @@ TEST_F(CheckpointPolicyTest, EmptyIndexIsCheckpointedOnlyOnRequest) {
 
 TEST_F(CheckpointPolicyTest, SmallIndexWaitsForInterval) {
   Put(10);
-  Link(10);
+  IndexVectors(10);
   EXPECT_EQ(SecondsUntilDue(200), 120);
 }
 
 TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
   for (int i = 0; i < 20; ++i) {
     Put(50'000);
-    Link(10'000);
+    IndexVectors(10'000);
     if (i == 15) policy_.Request();
     ASSERT_FALSE(IsDue()) << i;
   }
   while (index_.unindexed_vector_count > 10'000) {
-    Link(10'000);
+    IndexVectors(10'000);
     ASSERT_FALSE(IsDue()) << index_.unindexed_vector_count;
   }
-  Link(10'000);
+  IndexVectors(10'000);
   ASSERT_TRUE(IsDue());
   WriteCheckpoint();
   EXPECT_TRUE(policy_.IsUnchanged(index_));
@@ -78,14 +78,14 @@ TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
   policy_.Request();
   ASSERT_EQ(SecondsUntilDue(300), 101);
   WriteCheckpoint();
-  // The new links justify another checkpoint. It waits for indexing to finish, but not for the
-  // interval.
+  // The newly indexed vectors justify another checkpoint. It is due as soon as indexing finishes,
+  // even though the interval has not elapsed.
   for (int i = 0; i < 9; ++i) {
-    Link(100'000);
+    IndexVectors(100'000);
     ASSERT_FALSE(IsDue());
   }
   EXPECT_FALSE(policy_.IsUnchanged(index_));
-  Link(100'000);
+  IndexVectors(100'000);
   ASSERT_TRUE(IsDue());
   WriteCheckpoint();
   EXPECT_TRUE(policy_.IsUnchanged(index_));
@@ -98,19 +98,19 @@ TEST_F(CheckpointPolicyTest, ShrinkingBacklogExtendsWaitUpToLimit) {
   ASSERT_FALSE(IsDue());
   int waited = 0;
   do {
-    Link(1);
+    IndexVectors(1);
     ++waited;
   } while (!IsDue());
   EXPECT_EQ(waited, 500);
 }
 
-TEST_F(CheckpointPolicyTest, FewNewLinksDoNotTriggerCheckpoint) {
+TEST_F(CheckpointPolicyTest, FewNewlyIndexedVectorsDoNotTriggerCheckpoint) {
   Put(1'000'000);
-  Link(985'000);
+  IndexVectors(985'000);
   policy_.Request();
   IsDue();
   WriteCheckpoint();
-  Link(15'000);
+  IndexVectors(15'000);
   EXPECT_EQ(SecondsUntilDue(1000), 0);
   EXPECT_TRUE(policy_.IsUnchanged(index_));
   policy_.AdvanceCheckpoint(now_);
@@ -121,26 +121,26 @@ TEST_F(CheckpointPolicyTest, FewNewLinksDoNotTriggerCheckpoint) {
 
 TEST_F(CheckpointPolicyTest, NextCheckpointRequiresChangedFraction) {
   Put(100'000);
-  Link(100'000);
+  IndexVectors(100'000);
   ASSERT_TRUE(IsDue());
   WriteCheckpoint();
   for (int i = 0; i < 33; ++i) {
     Put(1000);
-    Link(1000);
+    IndexVectors(1000);
     ASSERT_EQ(SecondsUntilDue(200), 0) << i;
   }
   Put(1000);
-  Link(1000);
+  IndexVectors(1000);
   EXPECT_TRUE(IsDue());
 }
 
 TEST_F(CheckpointPolicyTest, RequestBypassesInterval) {
   Put(100'000);
-  Link(100'000);
+  IndexVectors(100'000);
   ASSERT_TRUE(IsDue());
   WriteCheckpoint();
   Put(50'000);
-  Link(50'000);
+  IndexVectors(50'000);
   EXPECT_FALSE(IsDue());
   policy_.Request();
   EXPECT_TRUE(IsDue());

@@ -38,7 +38,8 @@ enum class LowDiskPolicy {
 // snapshot of the index, not during I/O.
 class Checkpointer {
  public:
-  // `states` and `background` must outlive this object. Stop `background` before destroying it.
+  // `states` and `background` must outlive this object. Stop `background` before destroying this
+  // object.
   Checkpointer(const ShardOptions& options, const ShardEnvironment& environment,
                const StateHolder* states, BackgroundRunner* background);
 

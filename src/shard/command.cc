@@ -19,15 +19,16 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
-// The newest format (see kFilterV4Format). Formats up to 11 belong to cluster version 1. The
-// proposer must gate every later format on the cluster version (model/cluster_version.h).
+// The newest format of a shard's log entries. Every node supports formats up to 11 (cluster version
+// 1). Before it uses a later format, the proposer must check that the cluster version allows it
+// (model/cluster_version.h).
 constexpr uint32_t kCommandFormat = 13;
-// First format that can add and remove vectors. Requires feature::kVectorChanges.
-constexpr uint32_t kVectorChangeFormat = 12;
+// First format that can add and remove vector fields. Requires feature::kVectorChanges.
+constexpr uint32_t kVectorFieldChangeFormat = 12;
 // First format whose conditions are messages instead of JSON text.
 constexpr uint32_t kFilterMessageFormat = 11;
 // First format in which change_bytes_max ignores skipped points and applies to vector updates.
-constexpr uint32_t kWrittenPointsFormat = 10;
+constexpr uint32_t kSkippedPointsExcludedFormat = 10;
 // First format with work_max, the limit on the work of applying an entry.
 constexpr uint32_t kWorkBudgetFormat = 9;
 // First format whose conditions have the semantics of FilterVersion::kV4.
@@ -36,7 +37,8 @@ constexpr uint32_t kFilterV4Format = 13;
 constexpr uint32_t kFilterV3Format = 10;
 // First format whose conditions have the semantics of FilterVersion::kV2.
 constexpr uint32_t kFilterV2Format = 9;
-// First format with fence entries and with the catalog version that a write was routed with.
+// First format with fence entries (model/fence.h) and with the catalog version that a write was
+// routed with.
 constexpr uint32_t kFenceFormat = 9;
 // First format that can change stored id sets.
 constexpr uint32_t kIdSetFormat = 8;
@@ -54,9 +56,9 @@ constexpr uint32_t kChangeBytesFormat = 3;
 // Defaults for entries that omit the limits. Changing them would make replicas diverge.
 constexpr uint64_t kDefaultPayloadBytesMax = 1 << 20;
 constexpr uint64_t kDefaultChangeBytesMax = std::numeric_limits<uint64_t>::max();
-// The change_bytes_max of vector updates in formats before kWrittenPointsFormat. It overrides the
-// value in the entry.
-constexpr uint64_t kOldVectorChangeBytesMax = 64 << 20;
+// The change_bytes_max of vector updates in formats before kSkippedPointsExcludedFormat. It
+// overrides the value in the entry.
+constexpr uint64_t kOldVectorUpdateBytesMax = 64 << 20;
 
 namespace pb = ::vectron::internal;
 
@@ -83,11 +85,11 @@ struct LimitsAndFormatVisitor {
   }
   uint32_t operator()(const UpdateVectors& op) const {
     command->set_change_bytes_max(header.change_bytes_max);
-    return op.condition.empty() ? kWrittenPointsFormat : ConditionFormat();
+    return op.condition.empty() ? kSkippedPointsExcludedFormat : ConditionFormat();
   }
   uint32_t operator()(const DeleteVectors&) const {
     command->set_change_bytes_max(header.change_bytes_max);
-    return kWrittenPointsFormat;
+    return kSkippedPointsExcludedFormat;
   }
   uint32_t operator()(const DeletePoints&) const { return 1; }
   uint32_t operator()(const SetPayload&) const {
@@ -114,7 +116,7 @@ bool RequiresSparseFormat(const VectorConfig& config) {
 
 // Returns the lowest format that can represent the descriptor.
 uint32_t MinFormatFor(const ShardDescriptorPtr& descriptor) {
-  if (!descriptor->slots.empty()) return kVectorChangeFormat;
+  if (!descriptor->field_states.empty()) return kVectorFieldChangeFormat;
   const auto& vectors = descriptor->vectors;
   return std::any_of(vectors.begin(), vectors.end(), RequiresSparseFormat) ? kSparseFormat
                                                                            : kRangeVersionFormat;
@@ -154,8 +156,8 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   }
   if (header.max_mod_index != 0) {
     command->set_max_mod_index(header.max_mod_index);
-    format = std::max(format,
-                      command->has_change_bytes_max() ? kWrittenPointsFormat : kMaxModIndexFormat);
+    format = std::max(format, command->has_change_bytes_max() ? kSkippedPointsExcludedFormat
+                                                              : kMaxModIndexFormat);
   }
   if (header.descriptor != nullptr) {
     EncodeDescriptor(*header.descriptor, command->mutable_shard_descriptor());
@@ -185,8 +187,8 @@ std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descri
   if (desired_vectors != nullptr) {
     EncodeDesiredVectors(*desired_vectors, command.mutable_desired_vectors());
   }
-  const bool fits_old_format = desired_vectors == nullptr && descriptor.slots.empty();
-  command.set_format(fits_old_format ? kFenceFormat : kVectorChangeFormat);
+  const bool fits_old_format = desired_vectors == nullptr && descriptor.field_states.empty();
+  command.set_format(fits_old_format ? kFenceFormat : kVectorFieldChangeFormat);
   return command.SerializeAsString();
 }
 
@@ -227,10 +229,10 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
       message->has_payload_bytes_max() ? message->payload_bytes_max() : kDefaultPayloadBytesMax;
   header.change_bytes_max =
       message->has_change_bytes_max() ? message->change_bytes_max() : kDefaultChangeBytesMax;
-  if (message->format() < kWrittenPointsFormat) {
+  if (message->format() < kSkippedPointsExcludedFormat) {
     decoded.counts_skipped_points = true;
     if (message->has_update_vectors() || message->has_delete_vectors()) {
-      header.change_bytes_max = kOldVectorChangeBytesMax;
+      header.change_bytes_max = kOldVectorUpdateBytesMax;
     }
   }
   header.range_version = message->range_version();

@@ -54,17 +54,18 @@ struct Command {
   std::string json_condition = {};
   // In older formats, points that the write skips count toward change_bytes_max.
   bool counts_skipped_points = false;
-  // The collection's vector configurations at the catalog version of `fence`.
+  // The collection's vector fields at the catalog version of `fence`.
   std::optional<std::vector<VectorConfig>> desired_vectors = {};
 };
 
 // Encodes a validated write as a log entry.
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
-// Encodes an entry that carries only the descriptor. It also serves as a mark: a log position at
-// which every replica records its state hash for Shard::Verify.
+// Encodes an entry that carries only the descriptor. Every replica records its state hash when it
+// applies such an entry, so that Shard::Verify can compare replicas at the same log index.
 std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
-// Encodes an entry that raises the fence. It may be the first command in the log, so it carries the
-// descriptor. If `desired_vectors` is not null, the shard also adds and removes vectors to match,
+// Encodes an entry that raises the shard's fence: the minimum catalog version that it accepts in
+// requests. The entry may be the first command in the log, so it carries the descriptor. If
+// `desired_vectors` is not null, the shard also adds and removes vector fields to match that list,
 // which requires feature::kVectorChanges.
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
                                const std::vector<VectorConfig>* desired_vectors = nullptr);

@@ -201,8 +201,9 @@ TEST(CommandTest, WriteResultRoundTrips) {
   EXPECT_EQ(ReasonOf(DecodeWriteResult("abc").status()), Reason::kCorruption);
 }
 
-// An entry that cannot be decoded would stop every replica.
-TEST(CommandTest, DeepestConditionRoundTripsAsMessage) {
+// The most deeply nested valid condition must stay within protobuf's recursion limit, because an
+// entry that cannot be decoded would stop every replica.
+TEST(CommandTest, MaximallyNestedConditionRoundTrips) {
   std::string json = R"({"must":{"key":"g","geo_polygon":{"exterior":{"points":[{"lat":0,"lon":0},)"
                      R"({"lat":9,"lon":0},{"lat":0,"lon":9},{"lat":0,"lon":0}]}}}})";
   for (size_t i = 0; i < kFilterDepthMax; ++i) {

@@ -34,8 +34,8 @@ Status Compaction::Run() {
     // Even an up-to-date checkpoint may still contain deleted vectors as graph nodes.
     rule = CheckpointRule::kAlways;
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
-    for (size_t vector = 0; vector < state_->store->schema().size(); ++vector) {
-      VECTRON_RETURN_IF_ERROR(DefragmentIndex(vector));
+    for (size_t field_number = 0; field_number < state_->store->schema().size(); ++field_number) {
+      VECTRON_RETURN_IF_ERROR(DefragmentIndex(field_number));
     }
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
   }
@@ -58,7 +58,8 @@ Status Compaction::Begin() {
   store_sequence_ = state_->store->database().LatestSequence();
   const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
   if (payload_indexes == nullptr) return OkStatus();
-  // Renew the payload indexes' store snapshot, which an idle shard would hold indefinitely.
+  // The payload indexes hold a store snapshot, which keeps deleted data from being purged. Renew it
+  // here, because on an idle shard no write would do so.
   payload_indexes->EndWrites(log_index_);
   // Payload indexes shrink only when rebuilt, which delays filtered reads. The apply path rebuilds
   // them once they are mostly garbage. Under memory pressure, drop them here to rebuild them
@@ -85,30 +86,32 @@ Status Compaction::PurgeIndex() {
   return OkStatus();
 }
 
-Status Compaction::DefragmentIndex(size_t vector) {
+Status Compaction::DefragmentIndex(size_t field_number) {
   std::vector<PointId> ids;
   {
     const auto guard = states_.Enter();
-    VECTRON_RETURN_IF_ERROR(CheckActive());  // the ids of a removed vector may have been freed
-    ids = state_->index->FragmentedPoints(vector);
+    // If the vector field was removed in the meantime, its id table may have been freed.
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    ids = state_->index->FragmentedPoints(field_number);
   }
   for (size_t first = 0; first < ids.size(); first += kRelocationBatchSize) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
     const size_t count = std::min(kRelocationBatchSize, ids.size() - first);
-    VECTRON_RETURN_IF_ERROR(Relocate(vector, std::span(ids).subspan(first, count)));
-    // Link as many vectors as were moved, because unindexed vectors slow down searches and writes.
+    VECTRON_RETURN_IF_ERROR(Relocate(field_number, std::span(ids).subspan(first, count)));
+    // Relocated vectors must be inserted into the graph again. Index as many as were just moved,
+    // because a backlog of unindexed vectors slows down searches and writes.
     DoIndexWork(count);
   }
   return OkStatus();
 }
 
-Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
+Status Compaction::Relocate(size_t field_number, std::span<const PointId> ids) {
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state_->failure);
   const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
   ++state_->relocations_begun;
   Status status;
-  for (const PointId& id : ids) status.Update(RelocateOne(vector, id, payload_indexes.get()));
+  for (const PointId& id : ids) status.Update(RelocateOne(field_number, id, payload_indexes.get()));
   if (payload_indexes != nullptr) payload_indexes->EndWrites(state_->applied());
   ++state_->relocations_ended;
   state_->index->Reclaim();
@@ -116,13 +119,14 @@ Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
 }
 
 // The vector index and the payload indexes see this as an overwrite with the same content.
-Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes* payload_indexes) {
+Status Compaction::RelocateOne(size_t field_number, const PointId& id,
+                               PayloadIndexes* payload_indexes) {
   const Store& store = *state_->store;
   const std::string key = id.Key();
   VECTRON_ASSIGN_OR_RETURN(const auto records, store.ReadRecords({&key, 1}, nullptr));
   if (!records.front().has_value()) return OkStatus();  // deleted since it was chosen
   VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(*records.front()));
-  const std::string& name = store.schema().vector(vector).name;
+  const std::string& name = store.schema().vector(field_number).name;
   VECTRON_ASSIGN_OR_RETURN(const auto values,
                            store.ReadVectors(key, record.header, {&name, 1}, nullptr));
   if (values.empty()) return OkStatus();
@@ -131,13 +135,14 @@ Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes*
     state_->index->ReportSlots(id, payload_indexes);
   }
   state_->index->RetainVectors(id);
-  return state_->index->Relocate(vector, id, values.front(), payload_indexes);
+  return state_->index->Relocate(field_number, id, values.front(), payload_indexes);
 }
 
 Status Compaction::PurgeStore() {
   storage::Database& database = state_->store->database();
   const auto has_no_old_snapshot = [&]() -> StatusOr<bool> {
-    // Retained vectors hold snapshots, which an idle shard would not release.
+    // PointIndex::RetainVectors holds store snapshots for concurrent searches. Release them here,
+    // because on an idle shard no write would do so.
     MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state_->failure);
     state_->index->Reclaim();
@@ -148,7 +153,7 @@ Status Compaction::PurgeStore() {
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
     VECTRON_RETURN_IF_ERROR(database.PurgeDeletedValues(family, cancelled_));
   }
-  // Reads in progress keep the replaced files on disk.
+  // Reads in progress keep the replaced files on disk, so wait until those files are deleted.
   VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListNonLiveFiles());
   return WaitUntil([&]() -> StatusOr<bool> {
     VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListNonLiveFiles());
@@ -182,7 +187,7 @@ Status Compaction::CheckActive() const {
   if (states_.Shared() != state_) {
     return MakeError(
         Reason::kUnavailable,
-        "the replica restored a snapshot or changed its vectors during the compaction");
+        "the replica restored a snapshot or changed its vector fields during the compaction");
   }
   return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();
 }

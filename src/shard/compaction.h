@@ -11,8 +11,8 @@ namespace vectron::shard {
 
 class PayloadIndexes;
 
-// One compaction of one replica (ADR 54). Removes all data that was deleted or overwritten before
-// Run from the index, its checkpoint and the store. Reads and writes continue concurrently.
+// One compaction of one replica (ADR 54). Purges the index, its checkpoint and the store of all
+// data that was deleted or overwritten before Run was called. Reads and writes continue meanwhile.
 //
 // The caller calls Run, purges the log up to index(), and then calls Commit. After a crash before
 // Commit, the garbage is still counted, so the compaction is repeated.
@@ -27,7 +27,8 @@ class Compaction {
   // is no space for one step (see Database::PurgeDeletedValues), and UNAVAILABLE during log replay
   // or if a snapshot replaces the state.
   Status Run();
-  // The last log entry covered, valid after Run. The shard is durable at least up to this index.
+  // The index of the last log entry that the compaction covers. Valid after Run. The shard is
+  // durable at least up to this index.
   LogIndex index() const { return log_index_; }
   // Subtracts the purged garbage from the counters in Shard::garbage().
   Status Commit();
@@ -37,9 +38,9 @@ class Compaction {
 
   Status Begin();
   Status PurgeIndex();
-  Status DefragmentIndex(size_t vector);
-  Status Relocate(size_t vector, std::span<const PointId> ids);
-  Status RelocateOne(size_t vector, const PointId& id, PayloadIndexes* payload_indexes);
+  Status DefragmentIndex(size_t field_number);
+  Status Relocate(size_t field_number, std::span<const PointId> ids);
+  Status RelocateOne(size_t field_number, const PointId& id, PayloadIndexes* payload_indexes);
   Status PurgeStore();
   // See Shard::DoIndexWork.
   bool DoIndexWork(size_t count_max);

@@ -70,7 +70,7 @@ TEST_F(CompactionTest, RemovesOneDeletedPointFromAllFilesAfterARestart) {
   ExpectEqualToModel();
 }
 
-TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
+TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
   constexpr uint64_t kCount = 2000;
   VectorConfig& config = options_.descriptor.vectors[0];
   config.dimension = 2048;
@@ -84,7 +84,8 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
     if (id % 4 != 0) deletion.ids.emplace_back(id);
   }
   ASSERT_TRUE(Write(deletion).ok());
-  // A selective filter uses a list of slots. An unselective one tests each slot.
+  // The two bounds cover both filter paths. A selective filter lists the matching index slots,
+  // while an unselective one is evaluated for each slot.
   const auto search = [&] {
     std::vector<PointId> ids;
     for (const std::string bound : {"200", "900"}) {
@@ -114,7 +115,7 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
   ExpectEqualToModel();
 }
 
-TEST_F(CompactionTest, LosesNothingIfItFailsAfterDeletingTheCheckpointForSpace) {
+TEST_F(CompactionTest, FailureAfterDeletingTheOldCheckpointLosesNoData) {
   Start();
   Fill(300);
   MakeDurable();

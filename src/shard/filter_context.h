@@ -17,10 +17,12 @@ struct FilterContext {
   Filter filter;
   std::shared_ptr<PayloadIndexes> payload_indexes;
   PayloadIndexes::ReadViewPtr view;
-  // ShardState::relocations_ended, read before `view` was taken.
+  // The value of ShardState::relocations_ended before `view` was taken. A search uses it to detect
+  // that a compaction moved vectors to other slots in the meantime.
   uint64_t relocations_ended = 0;
   const PayloadPath* values_path = nullptr;  // Optional extra path whose values the read needs.
-  bool declares_indexes = false;             // True if `filter` lists the declared payload indexes.
+  // True if `filter` is not a query, but lists the fields that have a user-declared payload index.
+  bool declares_indexes = false;
 };
 
 }  // namespace vectron::shard

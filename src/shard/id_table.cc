@@ -18,7 +18,8 @@ constexpr size_t kMaxLoadEighths = 6;
 
 IdTable::IdTable() : entries_(kCapacityMin) {}
 
-// RingHash is unsuitable because all ids in a shard share its upper bits.
+// PointId::RingHash is unsuitable here. It assigns ids to shards by range, so its upper bits are
+// about the same for all ids in one shard.
 uint32_t IdTable::HashOf(const PointId& id) {
   if (id.is_number()) {
     const uint64_t number = id.number();

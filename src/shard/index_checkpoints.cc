@@ -85,7 +85,7 @@ StatusOr<std::vector<LogIndex>> IndexCheckpoints::List() {
   return found;
 }
 
-StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
+StatusOr<std::optional<IndexCheckpoints::LoadedCheckpoint>> IndexCheckpoints::Load(
     const Schema& schema, ReadEpochs* epochs, const IndexResources& resources,
     LogIndex applied_max) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<LogIndex> found, List());
@@ -96,10 +96,10 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
       continue;
     }
     auto index = LoadCheckpointDir(dir, applied, schema, epochs, resources);
-    if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
+    if (index.ok()) return std::optional<LoadedCheckpoint>({*std::move(index), applied});
     VECTRON_LOG_WARN("ignoring checkpoint {}: {}", dir, index.status().ToString());
   }
-  return std::optional<Loaded>();
+  return std::optional<LoadedCheckpoint>();
 }
 
 Status IndexCheckpoints::Write(const PointIndex& index, const PointIndex::Snapshot& snapshot,

@@ -19,15 +19,16 @@ class IndexCheckpoints {
  public:
   explicit IndexCheckpoints(std::string dir) : dir_(std::move(dir)) {}
 
-  struct Loaded {
+  struct LoadedCheckpoint {
     std::unique_ptr<PointIndex> index;
     LogIndex applied;
   };
   // Loads the newest intact checkpoint that is not newer than `applied_max`. Logs and skips corrupt
   // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be
   // read.
-  StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReadEpochs* epochs,
-                                       const IndexResources& resources, LogIndex applied_max);
+  StatusOr<std::optional<LoadedCheckpoint>> Load(const Schema& schema, ReadEpochs* epochs,
+                                                 const IndexResources& resources,
+                                                 LogIndex applied_max);
 
   // Writes `snapshot`, which reflects the log up to `applied`, and removes all other checkpoints.
   Status Write(const PointIndex& index, const PointIndex::Snapshot& snapshot, LogIndex applied,

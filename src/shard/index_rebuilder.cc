@@ -24,36 +24,37 @@ constexpr size_t kRebuildBatchSize = 128;
 // writes, the number never reaches 0.
 constexpr uint64_t kRebuildBacklogMax = 1'000;
 
-// Returns the settings that vector `number` must be rebuilt with, if any.
-std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t number,
+// Returns the settings that the vector field's index must be rebuilt with, if any.
+std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t field_number,
                                           const std::vector<VectorConfig>& desired) {
-  const VectorConfig& current = schema.vector(number);
-  const VectorConfig* const target = FindVectorByName(desired, current.name);
+  const VectorConfig& current = schema.vector(field_number);
+  const VectorConfig* const target = FindVectorField(desired, current.name);
   if (target == nullptr || !IsSameVectorSpace(current, *target)) return std::nullopt;
   VectorConfig config = WithIndexSettings(current, *target);
   if (config == current) return std::nullopt;
   return config;
 }
 
-// Returns the number of the first vector that must be rebuilt, or schema.size().
-size_t FirstOutdatedVector(const Schema& schema, const std::vector<VectorConfig>& desired) {
-  size_t number = 0;
-  while (number < schema.size() && !RebuildTarget(schema, number, desired).has_value()) ++number;
-  return number;
+// Returns the number of the first vector field whose index must be rebuilt, or schema.size().
+size_t FirstOutdatedVectorField(const Schema& schema, const std::vector<VectorConfig>& desired) {
+  size_t field_number = 0;
+  while (field_number < schema.size() && !RebuildTarget(schema, field_number, desired).has_value())
+    ++field_number;
+  return field_number;
 }
 
 // Copies the next batch of stored vectors into the new index. Requires the apply mutex.
-Status CopyRebuildBatch(ShardState& state, size_t number) {
+Status CopyRebuildBatch(ShardState& state, size_t field_number) {
   storage::IterateOptions options;
   options.read.fill_cache = false;
   options.lower = *state.rebuild_cursor;
-  options.upper = VectorKey(number + 1, "");
+  options.upper = VectorKey(field_number + 1, "");
   const auto it = state.store->database().NewIterator(Store::kVectors, std::move(options));
   it->SeekToFirst();
   for (size_t count = 0; it->Valid() && count < kRebuildBatchSize; it->Next(), ++count) {
     VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key().substr(1)));
     VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
-                             DecodeVector(state.store->schema().vector(number), it->value()));
+                             DecodeVector(state.store->schema().vector(field_number), it->value()));
     VECTRON_RETURN_IF_ERROR(state.index->CopyToRebuild(id, vector));
   }
   VECTRON_RETURN_IF_ERROR(it->status());
@@ -67,7 +68,7 @@ Status CopyRebuildBatch(ShardState& state, size_t number) {
 void IndexRebuilder::Sync(const std::vector<VectorConfig>& desired) {
   const std::shared_ptr<ShardState> state = states_.Shared();
   const Schema& schema = state->store->schema();
-  if (FirstOutdatedVector(schema, desired) == schema.size() &&
+  if (FirstOutdatedVectorField(schema, desired) == schema.size() &&
       !state->index->rebuild_progress().has_value()) {
     return;
   }
@@ -78,19 +79,20 @@ uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& desired
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
   uint64_t count = 0;
-  for (size_t number = 0; number < state.store->schema().size(); ++number) {
+  for (size_t field_number = 0; field_number < state.store->schema().size(); ++field_number) {
     const std::optional<VectorConfig> target =
-        RebuildTarget(state.store->schema(), number, desired);
+        RebuildTarget(state.store->schema(), field_number, desired);
     if (!target.has_value()) continue;
-    const uint64_t total = state.index->Stats(number).live_count;
+    const uint64_t total = state.index->Stats(field_number).live_count;
     if (total == 0) continue;
-    uint64_t linked = 0;
+    uint64_t indexed_count = 0;
     const auto progress = state.index->rebuild_progress();
     if (progress.has_value() && progress->config == *target) {
       const index::IndexStats& stats = progress->stats;
-      linked = stats.live_count - std::min(stats.live_count, stats.unindexed_vector_count);
+      indexed_count = stats.live_count - std::min(stats.live_count, stats.unindexed_vector_count);
     }
-    count += total - std::min(total - 1, linked);  // at least 1 until the switch
+    // Report at least 1 until searches have switched to the new index.
+    count += total - std::min(total - 1, indexed_count);
   }
   return count;
 }
@@ -108,8 +110,8 @@ void IndexRebuilder::Run(const std::vector<VectorConfig>& desired) {
     status = checkpointer_.Checkpoint(CheckpointRule::kAlways);
   }
   if (!std::exchange(has_warned_, !status.ok()) && !status.ok()) {
-    VECTRON_LOG_WARN("shard {}: rebuilding a vector index: {}; will retry", options_.shard.value(),
-                     status.ToString());
+    VECTRON_LOG_WARN("shard {}: failed to rebuild a vector index: {}; will retry",
+                     options_.shard.value(), status.ToString());
   }
 }
 
@@ -118,36 +120,37 @@ StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorC
   const std::shared_ptr<ShardState> state = states_.Shared();
   if (!state->failure.ok() || !state->CheckServeable().ok()) return Step::kWaiting;
   const Schema& schema = state->store->schema();
-  const size_t number = FirstOutdatedVector(schema, desired);
-  if (number == schema.size()) {
+  const size_t field_number = FirstOutdatedVectorField(schema, desired);
+  if (field_number == schema.size()) {
     state->index->CancelRebuild();  // the settings were changed back
     return Step::kWaiting;
   }
-  const VectorConfig config = *RebuildTarget(schema, number, desired);
+  const VectorConfig config = *RebuildTarget(schema, field_number, desired);
   const auto progress = state->index->rebuild_progress();
   if (!progress.has_value() || progress->config != config) {
-    VECTRON_RETURN_IF_ERROR(Begin(*state, number, config));
+    VECTRON_RETURN_IF_ERROR(Begin(*state, field_number, config));
     return Step::kCopied;
   }
   if (state->rebuild_cursor.has_value()) {
     Status status =
         environment_.memory != nullptr ? environment_.memory->CheckGrowth(0) : OkStatus();
-    if (status.ok()) status = state->RecordIfCorrupt(CopyRebuildBatch(*state, number));
+    if (status.ok()) status = state->RecordIfCorrupt(CopyRebuildBatch(*state, field_number));
     if (status.ok()) return Step::kCopied;
     state->index->CancelRebuild();
     return status;
   }
   if (progress->stats.unindexed_vector_count > kRebuildBacklogMax) return Step::kWaiting;
   ShardDescriptor descriptor = *state->store->descriptor();
-  descriptor.vectors[number] = config;
+  descriptor.vectors[field_number] = config;
   VECTRON_RETURN_IF_ERROR(states_.ChangeDescriptor(
       std::make_shared<const ShardDescriptor>(std::move(descriptor)), options_, environment_));
-  VECTRON_LOG_INFO("shard {}: rebuilt the index of vector \"{}\"", options_.shard.value(),
+  VECTRON_LOG_INFO("shard {}: rebuilt the index of vector field \"{}\"", options_.shard.value(),
                    config.name);
   return Step::kSwitched;
 }
 
-Status IndexRebuilder::Begin(ShardState& state, size_t number, const VectorConfig& config) const {
+Status IndexRebuilder::Begin(ShardState& state, size_t field_number,
+                             const VectorConfig& config) const {
   state.index->CancelRebuild();
   if (environment_.memory != nullptr) {
     // Per vector: the values, the codes, the links of layer 0, and the label and id table entry.
@@ -155,11 +158,12 @@ Status IndexRebuilder::Begin(ShardState& state, size_t number, const VectorConfi
         (config.on_disk ? 0 : config.dimension * sizeof(float)) +
         index::CodeBytes(config.quantization, config.metric, config.dimension) +
         2 * config.hnsw.m * sizeof(index::Slot) + 32;
-    VECTRON_RETURN_IF_ERROR(
-        environment_.memory->CheckGrowth(state.index->Stats(number).live_count * bytes_per_vector));
+    VECTRON_RETURN_IF_ERROR(environment_.memory->CheckGrowth(
+        state.index->Stats(field_number).live_count * bytes_per_vector));
   }
-  state.rebuild_cursor = VectorKey(number, "");
-  return state.index->BeginRebuild(number, config, {&state.store->database(), environment_.memory});
+  state.rebuild_cursor = VectorKey(field_number, "");
+  return state.index->BeginRebuild(field_number, config,
+                                   {&state.store->database(), environment_.memory});
 }
 
 }  // namespace vectron::shard

@@ -19,12 +19,12 @@ namespace vectron::shard {
 //
 // A rebuild is local to the replica and changes no replicated state. It starts only if both indexes
 // fit in memory, and it starts over after a restart, an error, or the addition or removal of a
-// named vector.
+// vector field.
 //
 // Thread-safe. It holds the apply mutex for one small batch at a time.
 class IndexRebuilder {
  public:
-  // All arguments must outlive this object. Stop `background` before destroying it.
+  // All arguments must outlive this object. Stop `background` before destroying this object.
   IndexRebuilder(const ShardOptions* options, const ShardEnvironment* environment,
                  StateHolder* states, BackgroundRunner* background, Checkpointer* checkpointer)
       : options_(*options),
@@ -43,7 +43,7 @@ class IndexRebuilder {
 
   void Run(const std::vector<VectorConfig>& desired);
   StatusOr<Step> Advance(const std::vector<VectorConfig>& desired);
-  Status Begin(ShardState& state, size_t number, const VectorConfig& config) const;
+  Status Begin(ShardState& state, size_t field_number, const VectorConfig& config) const;
 
   const ShardOptions& options_;
   const ShardEnvironment& environment_;

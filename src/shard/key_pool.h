@@ -16,7 +16,8 @@
 namespace vectron::shard {
 
 // Maps point ids to the 64-bit labels stored in a VectorIndex. An integer id below 2^63 is its own
-// label. Any other id is stored in the pool, and its label encodes its position.
+// label. Any other id is stored in the pool, and its label encodes its position. Positions and
+// sizes are counted in 16-byte units.
 //
 // Thread safety: any thread may call Resolve with a label that it read from the index under a
 // ReadEpochs guard. Only a single writer may call the other methods, except that Serialize may run
@@ -70,7 +71,7 @@ class KeyPool {
   static constexpr size_t kEntryUnitsMax =
       (kHeaderBytes + 1 + kPointIdBytesMax + kUnitBytes - 1) / kUnitBytes;
 
-  struct Retired {
+  struct RetiredEntry {
     uint64_t unit;
     uint64_t epoch;
   };
@@ -90,9 +91,9 @@ class KeyPool {
   std::atomic<size_t> chunk_count_{0};
   uint64_t next_unit_ = 0;  // First unit that has never been allocated.
   std::atomic<int> freeze_count_{0};
-  std::array<std::vector<uint64_t>, kEntryUnitsMax + 1>
-      free_lists_;               // Free lists, by size in units.
-  std::deque<Retired> retired_;  // oldest first
+  // The positions of free entries, indexed by entry size in units.
+  std::array<std::vector<uint64_t>, kEntryUnitsMax + 1> free_lists_;
+  std::deque<RetiredEntry> retired_;  // oldest first
 };
 
 }  // namespace vectron::shard

@@ -99,8 +99,8 @@ class DenseNamedIndex final : public NamedIndexAdapter<VectorIndex> {
     return stored.ok() && SameBits(*stored, vector.values);
   }
   bool DoWork(size_t count_max) override {
-    const bool linked = index_->LinkPending(count_max) > 0;
-    return index_->Consolidate() || linked;
+    const bool indexed_any = index_->IndexPending(count_max) > 0;
+    return index_->Consolidate() || indexed_any;
   }
   bool PurgeDeleted(const Snapshot& snapshot) override { return index_->PurgeDeleted(snapshot); }
   std::vector<uint64_t> FragmentedLabels() override { return index_->FragmentedLabels(); }

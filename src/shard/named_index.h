@@ -29,8 +29,8 @@ struct VectorView {
   std::span<const uint32_t> indices;  // Sparse vectors only. See NamedVector.
 };
 
-// Common interface to the dense, sparse or multi-vector index of one named vector. Arguments must
-// match the vector's configuration.
+// Common interface to the dense, sparse or multi-vector index of one vector field (a named vector
+// of the collection schema). Arguments must match the field's configuration.
 //
 // Thread safety and all other guarantees are those of index::VectorIndex and index::SparseIndex.
 class NamedIndex {
@@ -38,7 +38,7 @@ class NamedIndex {
   using Snapshot = index::VectorIndex::Snapshot;
   struct Resources {
     MemoryLimit* memory = nullptr;  // Must outlive the index. Null means unlimited.
-    // Provides the full-precision values of a dense `on_disk` vector. See index::IndexOptions.
+    // Provides the full-precision values of a dense `on_disk` field. See index::IndexOptions.
     std::shared_ptr<const index::VectorSource> vector_source;
   };
 
@@ -76,7 +76,8 @@ class NamedIndex {
   // SparseIndex::CountTerms). Returns INVALID_ARGUMENT for a dense index.
   virtual StatusOr<index::SparseIndex::TermCounts> CountIndices(
       std::span<const uint32_t> indices, const index::SearchOptions& filter) const = 0;
-  // Links up to `count_max` vectors and repairs the graph. Returns false if there was no work.
+  // Inserts up to `count_max` unindexed vectors into the HNSW graph, and repairs the graph after
+  // deletes. Returns false if there was no work.
   virtual bool DoWork(size_t count_max) = 0;
   // See VectorIndex. The other index types free deleted vectors automatically and never checkpoint
   // them.

@@ -17,8 +17,9 @@
 namespace vectron::shard {
 namespace {
 
-// A build catches up without blocking writes until a round adds at most this many versions. The
-// final round blocks writes.
+// The build of a column (the in-memory index of one payload field) catches up with concurrent
+// writes in rounds, without blocking them. Once a round adds at most this many point versions, a
+// final round runs that blocks writes.
 constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 
 }  // namespace

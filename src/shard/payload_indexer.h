@@ -30,13 +30,14 @@ struct ShardState;
 // last round of a build. It is acquired before ShardState::payload_indexes_mutex.
 class PayloadIndexer {
  public:
-  // `states` and `background` must outlive this object. Stop `background` before destroying it.
+  // `states` and `background` must outlive this object. Stop `background` before destroying this
+  // object.
   PayloadIndexer(ShardId shard_id, const ShardEnvironment& environment, const StateHolder* states,
                  BackgroundRunner* background);
 
   // Takes a read view between two writes and builds any missing columns, which scans all points.
-  // Does nothing if the state is not serveable. Must not be called under an epoch guard: it may
-  // wait for writes, which may wait for readers.
+  // Does nothing if the state is not serveable. The caller must not hold a ReadEpochs::Guard,
+  // because this method may wait for writes, which may wait for that guard to be released.
   Status PrepareFilterContext(FilterContext* filter_context) const;
 
   // See the methods of the same names in Shard.

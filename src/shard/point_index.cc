@@ -21,16 +21,16 @@ constexpr std::string_view kIdsMagic = "VTRNKEYS";
 constexpr uint32_t kIdsFormat = 1;
 constexpr std::string_view kIdsFile = "ids";
 
-// The name includes the log index at which the vector was added, so that a reused vector number
-// never loads the file of a removed vector.
-std::string IndexFileName(size_t number, const Schema& schema) {
-  const VectorConfig& config = schema.vector(number);
-  const uint64_t since = schema.slot(number).since;
+// The name includes the log index at which the vector field was added, so that a field that takes
+// the position of a removed field never loads the removed field's file.
+std::string IndexFileName(size_t field_number, const Schema& schema) {
+  const VectorConfig& config = schema.vector(field_number);
+  const uint64_t since = schema.field_state(field_number).since;
   const std::string_view kind = config.is_sparse()  ? "sparse"
                                 : config.is_multi() ? "multi"
                                                     : "hnsw";
-  return since == 0 ? fmt::format("{}.{}", number, kind)
-                    : fmt::format("{}-{}.{}", number, since, kind);
+  return since == 0 ? fmt::format("{}.{}", field_number, kind)
+                    : fmt::format("{}-{}.{}", field_number, since, kind);
 }
 
 const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_view name) {
@@ -79,7 +79,7 @@ class PointIndex::Snapshot {
   Snapshot(const Snapshot&) = delete;
   Snapshot& operator=(const Snapshot&) = delete;
 
-  std::vector<std::unique_ptr<NamedIndex::Snapshot>> indexes;  // Indexed by vector number.
+  std::vector<std::unique_ptr<NamedIndex::Snapshot>> indexes;  // One per vector field.
   const uint64_t frozen_unit_count;
 
  private:
@@ -104,36 +104,37 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   const auto has_file = [&](std::string_view name) {
     return std::find(files.begin(), files.end(), name) != files.end();
   };
-  std::vector<PooledSlot> pooled;
-  for (size_t number = 0; number < schema.size(); ++number) {
-    VectorField& field = loaded->fields_[number];
-    const VectorConfig& config = schema.vector(number);
-    const std::string file = IndexFileName(number, schema);
+  std::vector<PooledSlot> pooled_slots;
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    VectorField& field = loaded->fields_[field_number];
+    const VectorConfig& config = schema.vector(field_number);
+    const std::string file = IndexFileName(field_number, schema);
     const std::string path = has_file(file) ? dir + "/" + file : "";
-    VECTRON_ASSIGN_OR_RETURN(field, loaded->MakeField(number, config, resources, path));
+    VECTRON_ASSIGN_OR_RETURN(field, loaded->MakeField(field_number, config, resources, path));
     if (path.empty()) continue;
     field.ids->Reserve(field.index->Stats().live_count);
     field.index->ForEachLive([&](Slot slot, uint64_t label) {
       if (KeyPool::IsPooledLabel(label)) {
-        pooled.push_back({number, slot, label});
+        pooled_slots.push_back({field_number, slot, label});
       } else {
         field.ids->Insert(IdTable::HashOf(PointId(label)), slot);
       }
     });
   }
-  if (has_file(kIdsFile) || !pooled.empty()) {
-    VECTRON_RETURN_IF_ERROR(loaded->LoadPooledIds(dir + "/" + std::string(kIdsFile), pooled));
+  if (has_file(kIdsFile) || !pooled_slots.empty()) {
+    VECTRON_RETURN_IF_ERROR(loaded->LoadPooledIds(dir + "/" + std::string(kIdsFile), pooled_slots));
   }
   for (const VectorField& field : loaded->fields_) field.index->FinishLoad();
   return loaded;
 }
 
-StatusOr<PointIndex::VectorField> PointIndex::MakeField(size_t number, const VectorConfig& config,
+StatusOr<PointIndex::VectorField> PointIndex::MakeField(size_t field_number,
+                                                        const VectorConfig& config,
                                                         const IndexResources& resources,
                                                         const std::string& path) const {
   VectorField field;
   if (config.on_disk && !config.is_sparse() && !config.is_multi()) {
-    field.stored = std::make_shared<StoredVectors>(resources.database, number, key_pool_);
+    field.stored = std::make_shared<StoredVectors>(resources.database, field_number, key_pool_);
   }
   const NamedIndex::Resources index_resources{resources.memory, field.stored};
   VECTRON_ASSIGN_OR_RETURN(field.index, path.empty()
@@ -142,18 +143,19 @@ StatusOr<PointIndex::VectorField> PointIndex::MakeField(size_t number, const Vec
   return field;
 }
 
-Status PointIndex::LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled) {
+Status PointIndex::LoadPooledIds(const std::string& path,
+                                 std::span<const PooledSlot> pooled_slots) {
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return Corruption(fmt::format("{} is missing", path));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view keys,
                            VerifyChecksumAndUnwrap(kIdsMagic, kIdsFormat, *file, path));
   std::vector<uint64_t> labels;
-  labels.reserve(pooled.size());
-  for (const PooledSlot& entry : pooled) labels.push_back(entry.label);
+  labels.reserve(pooled_slots.size());
+  for (const PooledSlot& entry : pooled_slots) labels.push_back(entry.label);
   VECTRON_RETURN_IF_ERROR(key_pool_->Load(keys, std::move(labels)));
-  for (const PooledSlot& entry : pooled) {
+  for (const PooledSlot& entry : pooled_slots) {
     const PointId id = key_pool_->Resolve(entry.label);
-    fields_[entry.number].ids->Insert(IdTable::HashOf(id), entry.slot);
+    fields_[entry.field_number].ids->Insert(IdTable::HashOf(id), entry.slot);
   }
   return OkStatus();
 }
@@ -163,19 +165,20 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
   std::unique_ptr<PointIndex> next(new PointIndex(schema, epochs_));
   next->key_pool_ = key_pool_;
   next->fields_.resize(schema.size());
-  const std::shared_ptr<Rebuild> pending = rebuild();
-  for (size_t number = 0; number < schema.size(); ++number) {
-    const VectorConfig& config = schema.vector(number);
-    VectorField& field = next->fields_[number];
-    if (!schema_.IsKeptIn(schema, number)) {
-      VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
-    } else if (WithIndexSettings(config, schema_.vector(number)) == config) {
-      field = fields_[number];
-    } else if (pending != nullptr && pending->number == number && pending->config == config) {
-      field = pending->field;
+  const std::shared_ptr<Rebuild> current_rebuild = rebuild();
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    const VectorConfig& config = schema.vector(field_number);
+    VectorField& field = next->fields_[field_number];
+    if (!schema_.IsKeptIn(schema, field_number)) {
+      VECTRON_ASSIGN_OR_RETURN(field, MakeField(field_number, config, resources));
+    } else if (WithIndexSettings(config, schema_.vector(field_number)) == config) {
+      field = fields_[field_number];
+    } else if (current_rebuild != nullptr && current_rebuild->field_number == field_number &&
+               current_rebuild->config == config) {
+      field = current_rebuild->field;
     } else {
-      VECTRON_CHECK(Stats(number).live_count == 0);
-      VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
+      VECTRON_CHECK(Stats(field_number).live_count == 0);
+      VECTRON_ASSIGN_OR_RETURN(field, MakeField(field_number, config, resources));
     }
   }
   return next;
@@ -183,9 +186,9 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
 
 void PointIndex::RetireIdsOf(const PointIndex& previous) {
   std::vector<uint64_t> labels;
-  for (size_t number = 0; number < previous.fields_.size(); ++number) {
-    if (previous.schema_.IsKeptIn(schema_, number)) continue;
-    previous.fields_[number].index->ForEachLive([&](Slot, uint64_t label) {
+  for (size_t field_number = 0; field_number < previous.fields_.size(); ++field_number) {
+    if (previous.schema_.IsKeptIn(schema_, field_number)) continue;
+    previous.fields_[field_number].index->ForEachLive([&](Slot, uint64_t label) {
       if (KeyPool::IsPooledLabel(label)) labels.push_back(label);
     });
   }
@@ -210,38 +213,39 @@ void PointIndex::SetRebuild(std::shared_ptr<Rebuild> next) {
 }
 
 std::optional<PointIndex::RebuildProgress> PointIndex::rebuild_progress() const {
-  const std::shared_ptr<Rebuild> pending = rebuild();
-  if (pending == nullptr) return std::nullopt;
-  return RebuildProgress{pending->number, pending->config, pending->field.index->Stats()};
+  const std::shared_ptr<Rebuild> current_rebuild = rebuild();
+  if (current_rebuild == nullptr) return std::nullopt;
+  return RebuildProgress{current_rebuild->field_number, current_rebuild->config,
+                         current_rebuild->field.index->Stats()};
 }
 
-Status PointIndex::BeginRebuild(size_t number, const VectorConfig& config,
+Status PointIndex::BeginRebuild(size_t field_number, const VectorConfig& config,
                                 const IndexResources& resources) {
-  auto pending = std::make_shared<Rebuild>();
-  pending->number = number;
-  pending->config = config;
-  VECTRON_ASSIGN_OR_RETURN(pending->field, MakeField(number, config, resources));
-  SetRebuild(std::move(pending));
+  auto current_rebuild = std::make_shared<Rebuild>();
+  current_rebuild->field_number = field_number;
+  current_rebuild->config = config;
+  VECTRON_ASSIGN_OR_RETURN(current_rebuild->field, MakeField(field_number, config, resources));
+  SetRebuild(std::move(current_rebuild));
   return OkStatus();
 }
 
 Status PointIndex::CopyToRebuild(const PointId& id, VectorView vector) {
-  const std::shared_ptr<Rebuild> pending = rebuild();
-  VECTRON_CHECK(pending != nullptr);
+  const std::shared_ptr<Rebuild> current_rebuild = rebuild();
+  VECTRON_CHECK(current_rebuild != nullptr);
   const uint32_t hash = IdTable::HashOf(id);
-  if (FindSlot(pending->field, id, hash) != kNoSlot) return OkStatus();
+  if (FindSlot(current_rebuild->field, id, hash) != kNoSlot) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
-  VECTRON_ASSIGN_OR_RETURN(const Slot slot, pending->field.index->Put(vector, label));
-  pending->field.ids->Insert(hash, slot);
+  VECTRON_ASSIGN_OR_RETURN(const Slot slot, current_rebuild->field.index->Put(vector, label));
+  current_rebuild->field.ids->Insert(hash, slot);
   return OkStatus();
 }
 
 void PointIndex::MirrorWrite(const VectorField& field, uint32_t hash, uint64_t label,
                              const VectorView* vector) {
-  const std::shared_ptr<Rebuild> pending = rebuild();
-  if (pending == nullptr || &fields_[pending->number] != &field) return;
-  NamedIndex& mirror = *pending->field.index;
-  IdTable& ids = *pending->field.ids;
+  const std::shared_ptr<Rebuild> current_rebuild = rebuild();
+  if (current_rebuild == nullptr || &fields_[current_rebuild->field_number] != &field) return;
+  NamedIndex& mirror = *current_rebuild->field.index;
+  IdTable& ids = *current_rebuild->field.ids;
   const Slot old = ids.Find(hash, [&](Slot slot) { return mirror.Label(slot) == label; });
   if (old != kNoSlot) {
     ids.Erase(hash, old);
@@ -250,8 +254,8 @@ void PointIndex::MirrorWrite(const VectorField& field, uint32_t hash, uint64_t l
   if (vector == nullptr) return;
   const StatusOr<Slot> slot = mirror.Put(*vector, label);
   if (slot.ok()) return ids.Insert(hash, *slot);
-  VECTRON_LOG_WARN("abandoning the index rebuild of vector \"{}\": {}", pending->config.name,
-                   slot.status().ToString());
+  VECTRON_LOG_WARN("abandoning the index rebuild of vector field \"{}\": {}",
+                   current_rebuild->config.name, slot.status().ToString());
   CancelRebuild();
 }
 
@@ -306,11 +310,11 @@ void PointIndex::Erase(VectorField& field, uint32_t hash, Slot slot) {
   change_count_.fetch_add(1, std::memory_order_relaxed);
 }
 
-Status PointIndex::Replace(size_t number, uint32_t hash, Slot old, uint64_t label,
+Status PointIndex::Replace(size_t field_number, uint32_t hash, Slot old, uint64_t label,
                            VectorView vector, SlotObserver* observer) {
-  VectorField& field = fields_[number];
+  VectorField& field = fields_[field_number];
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, field.index->Put(vector, label));
-  if (observer != nullptr) observer->OnSlot(number, slot);
+  if (observer != nullptr) observer->OnSlot(field_number, slot);
   MirrorWrite(field, hash, label, &vector);
   change_count_.fetch_add(1, std::memory_order_relaxed);
   if (old == kNoSlot) {
@@ -325,17 +329,17 @@ Status PointIndex::Replace(size_t number, uint32_t hash, Slot old, uint64_t labe
 
 void PointIndex::ReportSlots(const PointId& id, SlotObserver* observer) const {
   const uint32_t hash = IdTable::HashOf(id);
-  for (size_t number = 0; number < fields_.size(); ++number) {
-    const Slot slot = FindSlot(fields_[number], id, hash);
-    if (slot != kNoSlot) observer->OnSlot(number, slot);
+  for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
+    const Slot slot = FindSlot(fields_[field_number], id, hash);
+    if (slot != kNoSlot) observer->OnSlot(field_number, slot);
   }
 }
 
 void PointIndex::ForEachLive(
-    const std::function<void(size_t vector, Slot slot, const PointId& id)>& visit) const {
-  for (size_t number = 0; number < fields_.size(); ++number) {
-    fields_[number].index->ForEachLive(
-        [&](Slot slot, uint64_t label) { visit(number, slot, key_pool_->Resolve(label)); });
+    const std::function<void(size_t field_number, Slot slot, const PointId& id)>& visit) const {
+  for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
+    fields_[field_number].index->ForEachLive(
+        [&](Slot slot, uint64_t label) { visit(field_number, slot, key_pool_->Resolve(label)); });
   }
 }
 
@@ -347,12 +351,12 @@ Status PointIndex::Set(const PointId& id, std::span<const NamedVector> vectors,
   }
   const uint32_t hash = IdTable::HashOf(id);
   VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
-  for (size_t number = 0; number < fields_.size(); ++number) {
-    VectorField& field = fields_[number];
+  for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
+    VectorField& field = fields_[field_number];
     const Slot old = FindSlot(field, id, hash);
-    const NamedVector* vector = FindVector(vectors, schema_.vector(number).name);
+    const NamedVector* vector = FindVector(vectors, schema_.vector(field_number).name);
     if (vector != nullptr) {
-      VECTRON_RETURN_IF_ERROR(Replace(number, hash, old, label, *vector, observer));
+      VECTRON_RETURN_IF_ERROR(Replace(field_number, hash, old, label, *vector, observer));
     } else if (old != kNoSlot) {
       Erase(field, hash, old);
     }
@@ -374,10 +378,10 @@ void PointIndex::Remove(const PointId& id) {
 
 bool PointIndex::HoldsExactly(const PointId& id, uint32_t hash,
                               std::span<const NamedVector> vectors) const {
-  for (size_t number = 0; number < fields_.size(); ++number) {
-    const VectorField& field = fields_[number];
+  for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
+    const VectorField& field = fields_[field_number];
     const Slot slot = FindSlot(field, id, hash);
-    const NamedVector* vector = FindVector(vectors, schema_.vector(number).name);
+    const NamedVector* vector = FindVector(vectors, schema_.vector(field_number).name);
     if ((vector != nullptr) != (slot != kNoSlot)) return false;
     if (vector != nullptr && !field.index->HoldsVector(slot, *vector)) return false;
   }
@@ -389,31 +393,32 @@ Status PointIndex::Reconcile(const PointId& id, std::span<const NamedVector> vec
   return Set(id, vectors);
 }
 
-Status PointIndex::Put(size_t number, const PointId& id, VectorView vector) {
+Status PointIndex::Put(size_t field_number, const PointId& id, VectorView vector) {
   const uint32_t hash = IdTable::HashOf(id);
   VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
-  return Replace(number, hash, kNoSlot, label, vector, nullptr);
+  return Replace(field_number, hash, kNoSlot, label, vector, nullptr);
 }
 
-Status PointIndex::Relocate(size_t number, const PointId& id, VectorView vector,
+Status PointIndex::Relocate(size_t field_number, const PointId& id, VectorView vector,
                             SlotObserver* observer) {
   const uint32_t hash = IdTable::HashOf(id);
-  const Slot old = FindSlot(fields_[number], id, hash);
+  const Slot old = FindSlot(fields_[field_number], id, hash);
   if (old == kNoSlot) return OkStatus();
-  return Replace(number, hash, old, fields_[number].index->Label(old), vector, observer);
+  return Replace(field_number, hash, old, fields_[field_number].index->Label(old), vector,
+                 observer);
 }
 
 bool PointIndex::PurgeDeleted(const Snapshot& snapshot) {
   bool is_done = true;
-  for (size_t number = 0; number < fields_.size(); ++number) {
-    is_done &= fields_[number].index->PurgeDeleted(*snapshot.indexes[number]);
+  for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
+    is_done &= fields_[field_number].index->PurgeDeleted(*snapshot.indexes[field_number]);
   }
   return is_done;
 }
 
-std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
+std::vector<PointId> PointIndex::FragmentedPoints(size_t field_number) {
   std::vector<PointId> ids;
-  for (const uint64_t label : fields_[number].index->FragmentedLabels()) {
+  for (const uint64_t label : fields_[field_number].index->FragmentedLabels()) {
     ids.push_back(key_pool_->Resolve(label));
   }
   return ids;
@@ -451,9 +456,9 @@ void PointIndex::SetTieBreakAndCursor(const SearchQuery::Hit* after,
 }
 
 StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
-    size_t number, VectorView query, index::SearchOptions options,
+    size_t field_number, VectorView query, index::SearchOptions options,
     const SearchQuery::Hit* after) const {
-  const NamedIndex& index = *fields_[number].index;
+  const NamedIndex& index = *fields_[field_number].index;
   SetTieBreakAndCursor(after, &options);
   VECTRON_ASSIGN_OR_RETURN(std::vector<index::Hit> hits, index.Search(query, options));
   if (HasDuplicates(hits)) {
@@ -466,7 +471,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
   }
   std::vector<Neighbor> neighbors;
   neighbors.reserve(hits.size());
-  const Metric metric = schema_.vector(number).metric;
+  const Metric metric = schema_.vector(field_number).metric;
   for (const index::Hit& hit : hits) {
     neighbors.push_back({key_pool_->Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
   }
@@ -474,10 +479,10 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
 }
 
 StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
-    size_t number, const SearchQuery& query, index::SearchOptions options) const {
+    size_t field_number, const SearchQuery& query, index::SearchOptions options) const {
   SetTieBreakAndCursor(query.after.has_value() ? &*query.after : nullptr, &options);
   VECTRON_ASSIGN_OR_RETURN(const std::vector<index::ScoredHit> hits,
-                           fields_[number].index->SearchByExamples(query, options));
+                           fields_[field_number].index->SearchByExamples(query, options));
   std::vector<Neighbor> neighbors;
   neighbors.reserve(hits.size());
   for (const index::ScoredHit& hit : hits) {
@@ -514,7 +519,8 @@ bool PointIndex::DoWork(size_t count_max) {
   for (VectorField& field : fields_) {
     made_progress = field.index->DoWork(count_max) || made_progress;
   }
-  if (const auto pending = rebuild()) made_progress |= pending->field.index->DoWork(count_max);
+  if (const auto current_rebuild = rebuild())
+    made_progress |= current_rebuild->field.index->DoWork(count_max);
   return made_progress;
 }
 
@@ -522,10 +528,10 @@ StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Snapshot& snapsh
                                                           const std::string& dir,
                                                           uint64_t bytes_per_second_max) const {
   std::vector<std::string> files;
-  for (size_t number = 0; number < fields_.size(); ++number) {
-    files.push_back(IndexFileName(number, schema_));
-    VECTRON_RETURN_IF_ERROR(fields_[number].index->WriteCheckpoint(
-        *snapshot.indexes[number], dir + "/" + files.back(), bytes_per_second_max));
+  for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
+    files.push_back(IndexFileName(field_number, schema_));
+    VECTRON_RETURN_IF_ERROR(fields_[field_number].index->WriteCheckpoint(
+        *snapshot.indexes[field_number], dir + "/" + files.back(), bytes_per_second_max));
   }
   files.emplace_back(kIdsFile);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(

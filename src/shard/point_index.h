@@ -31,7 +31,9 @@ struct IndexResources {
   MemoryLimit* memory = nullptr;                // Null means unlimited.
 };
 
-// A shard's vector indexes (one per named vector), addressed by point id instead of slot.
+// A shard's vector indexes, addressed by point id instead of slot. There is one index per vector
+// field (a named vector of the collection schema). `field_number` is the field's position in the
+// Schema.
 //
 // Thread safety: "writer" methods must be called by one thread at a time. Other methods may run
 // concurrently on any thread that holds a ReadEpochs::Guard.
@@ -46,7 +48,7 @@ class PointIndex {
   // notification, but the point's previous slot is still live until then.
   class SlotObserver {
    public:
-    virtual void OnSlot(size_t vector, index::Slot slot) = 0;
+    virtual void OnSlot(size_t field_number, index::Slot slot) = 0;
 
    protected:
     ~SlotObserver() = default;
@@ -64,7 +66,7 @@ class PointIndex {
   static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema, ReadEpochs* epochs,
                                                       const IndexResources& resources);
   // Loads the `files` that WriteFiles wrote to `dir`. Returns CORRUPTION or another error if they
-  // are unusable. Named vectors without a file get an empty index.
+  // are unusable. Vector fields without a file get an empty index.
   static StatusOr<std::unique_ptr<PointIndex>> Load(const Schema& schema, ReadEpochs* epochs,
                                                     const IndexResources& resources,
                                                     const std::string& dir,
@@ -77,41 +79,44 @@ class PointIndex {
   // Keeps the point's `on_disk` vectors readable for concurrent searches. Call before changing them
   // in the store or moving them in the index, and call Reclaim between writes to the store.
   void RetainVectors(const PointId& id);
-  // Replaces the point's vectors, which must match the schema. For each named vector, a concurrent
+  // Replaces the point's vectors, which must match the schema. For each vector field, a concurrent
   // search finds the old value, the new value or both. `observer` may be null.
   Status Set(const PointId& id, std::span<const NamedVector> vectors,
              SlotObserver* observer = nullptr);
   // Reports the current slots of the point's vectors to `observer`.
   void ReportSlots(const PointId& id, SlotObserver* observer) const;
-  void ForEachLive(
-      const std::function<void(size_t vector, index::Slot slot, const PointId& id)>& visit) const;
+  void ForEachLive(const std::function<void(size_t field_number, index::Slot slot,
+                                            const PointId& id)>& visit) const;
   void Remove(const PointId& id);
   // Like Set, but does nothing if the index already has these vectors. Used for log replay.
   Status Reconcile(const PointId& id, std::span<const NamedVector> vectors);
-  // Adds vector `number`, which the point must not have yet. Used to rebuild from the store.
-  Status Put(size_t number, const PointId& id, VectorView vector);
+  // Adds `vector` to a vector field in which the point has no vector yet. Used to rebuild the index
+  // from the store.
+  Status Put(size_t field_number, const PointId& id, VectorView vector);
   // Moves one of the point's vectors to the lowest free slot. `vector` is its current value.
-  Status Relocate(size_t number, const PointId& id, VectorView vector, SlotObserver* observer);
-  void Reserve(size_t number, size_t count) { fields_[number].ids->Reserve(count); }
-  // Frees the retired ids and retained vectors that no reader can still see. Cheap if there are
-  // none. The index must be up to date with the store.
+  Status Relocate(size_t field_number, const PointId& id, VectorView vector,
+                  SlotObserver* observer);
+  void Reserve(size_t field_number, size_t count) { fields_[field_number].ids->Reserve(count); }
+  // Frees the ids of removed points and the vectors kept by RetainVectors, if no reader can still
+  // see them. Cheap if there are none. The index must be up to date with the store.
   void Reclaim();
   SnapshotPtr TakeSnapshot();
 
   // --- writer: schema changes and rebuilds (ADR 67) ---
 
-  // Returns an index for `schema` that shares the indexes of unchanged vectors with this one. A
-  // vector whose index settings differ gets its rebuilt index, and a new vector an empty one. Only
-  // one of the two objects may be written to afterwards.
+  // Returns a PointIndex for `schema` that shares the indexes of unchanged vector fields with this
+  // object. A field whose index settings differ gets its rebuilt index, and a new field gets an
+  // empty index. Only one of the two objects may be written to afterwards.
   StatusOr<std::unique_ptr<PointIndex>> Derive(const Schema& schema,
                                                const IndexResources& resources) const;
-  // Retires the key pool entries of points whose only vectors in `previous` were removed from the
-  // schema. Call once, after Derive.
+  // Retires (see KeyPool::Retire) the ids of points that had vectors in `previous` only in fields
+  // that were removed from the schema. Call once, after Derive.
   void RetireIdsOf(const PointIndex& previous);
-  // Starts a second index for vector `number` with the settings in `config`, cancelling any other
-  // rebuild. It receives all later writes and is not searched. If a write to it fails, the rebuild
-  // is cancelled.
-  Status BeginRebuild(size_t number, const VectorConfig& config, const IndexResources& resources);
+  // Starts a second index for the vector field with the settings in `config`, cancelling any other
+  // rebuild. The second index receives all later writes and is not searched. If a write to it
+  // fails, the rebuild is cancelled.
+  Status BeginRebuild(size_t field_number, const VectorConfig& config,
+                      const IndexResources& resources);
   // Adds the current value of a point's vector to the second index, unless it is there already.
   Status CopyToRebuild(const PointId& id, VectorView vector);
   void CancelRebuild() { SetRebuild(nullptr); }
@@ -120,77 +125,81 @@ class PointIndex {
 
   // Returns the nearest distinct points, best first, with ties broken by id. If `after` is not
   // null, returns only points that follow it in this order.
-  StatusOr<std::vector<Neighbor>> Search(size_t number, VectorView query,
+  StatusOr<std::vector<Neighbor>> Search(size_t field_number, VectorView query,
                                          index::SearchOptions options,
                                          const SearchQuery::Hit* after = nullptr) const;
   // Like Search, but scores by query.examples. Higher scores are better.
-  StatusOr<std::vector<Neighbor>> SearchByExamples(size_t number, const SearchQuery& query,
+  StatusOr<std::vector<Neighbor>> SearchByExamples(size_t field_number, const SearchQuery& query,
                                                    index::SearchOptions options) const;
-  StatusOr<float> ScoreByExamples(size_t number, const SearchQuery& query,
+  StatusOr<float> ScoreByExamples(size_t field_number, const SearchQuery& query,
                                   VectorView vector) const {
-    return fields_[number].index->ScoreByExamples(query, vector);
+    return fields_[field_number].index->ScoreByExamples(query, vector);
   }
   // Returns the score that Search would give `vector`, or nullopt if it would not match.
-  StatusOr<std::optional<float>> Score(size_t number, VectorView query, VectorView vector) const {
-    return fields_[number].index->Score(query, vector);
+  StatusOr<std::optional<float>> Score(size_t field_number, VectorView query,
+                                       VectorView vector) const {
+    return fields_[field_number].index->Score(query, vector);
   }
   // Counts the points that contain each sparse dimension in `indices`. See
   // index::SparseIndex::CountTerms.
-  StatusOr<index::SparseIndex::TermCounts> CountIndices(size_t number,
+  StatusOr<index::SparseIndex::TermCounts> CountIndices(size_t field_number,
                                                         std::span<const uint32_t> indices,
                                                         const index::SearchOptions& filter) const {
-    return fields_[number].index->CountIndices(indices, filter);
+    return fields_[field_number].index->CountIndices(indices, filter);
   }
-  // Links vectors and repairs the graphs. Returns false if there was no work.
+  // Inserts unindexed vectors into the HNSW graphs, and repairs the graphs after deletes. Returns
+  // false if there was no work.
   bool DoWork(size_t count_max);
   // See VectorIndex::PurgeDeleted.
   bool PurgeDeleted(const Snapshot& snapshot);
   // Returns the points to Relocate so that the memory of deleted vectors can be released.
-  std::vector<PointId> FragmentedPoints(size_t number);
-  index::IndexStats Stats(size_t number) const { return fields_[number].index->Stats(); }
+  std::vector<PointId> FragmentedPoints(size_t field_number);
+  index::IndexStats Stats(size_t field_number) const {
+    return fields_[field_number].index->Stats();
+  }
   struct RebuildProgress {
-    size_t number = 0;
+    size_t field_number = 0;
     VectorConfig config;
     index::IndexStats stats;  // Of the index being built.
   };
   std::optional<RebuildProgress> rebuild_progress() const;
-  // Returns totals over all named vectors. change_count starts at 0 in Create and Load.
+  // Returns totals over all vector fields. change_count starts at 0 in Create and Load.
   CheckpointPolicy::IndexCounts Counts() const;
   // Whether a new checkpoint would be much smaller than the one that Load read.
   bool HasOversizedCheckpoint() const;
-  // Returns the memory that the indexes of all vectors use.
+  // Returns the memory that the indexes of all vector fields use.
   uint64_t MemoryBytes() const;
   // Writes and syncs the checkpoint files in the existing directory `dir`. Returns their names.
   StatusOr<std::vector<std::string>> WriteFiles(const Snapshot& snapshot, const std::string& dir,
                                                 uint64_t bytes_per_second_max) const;
 
  private:
-  // The index of one named vector, and the table that maps point ids to its slots.
+  // The index of one vector field, and the table that maps point ids to its slots.
   struct VectorField {
     // All three members are shared with the PointIndex that Derive returns.
     std::shared_ptr<NamedIndex> index;
     std::shared_ptr<IdTable> ids = std::make_shared<IdTable>();
-    std::shared_ptr<StoredVectors> stored;  // Null unless the vector is on disk.
+    std::shared_ptr<StoredVectors> stored;  // Null unless the field is `on_disk`.
   };
   struct PooledSlot {
-    size_t number;
+    size_t field_number;
     index::Slot slot;
     uint64_t label;
   };
   struct Rebuild {
-    size_t number = 0;
+    size_t field_number = 0;
     VectorConfig config;
     VectorField field;
   };
 
   PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
 
-  // Loads the index of vector `number` from `path`, or creates an empty one if `path` is empty.
-  StatusOr<VectorField> MakeField(size_t number, const VectorConfig& config,
+  // Loads the index of a vector field from `path`, or creates an empty one if `path` is empty.
+  StatusOr<VectorField> MakeField(size_t field_number, const VectorConfig& config,
                                   const IndexResources& resources,
                                   const std::string& path = "") const;
   // Loads the key pool from `path`, and inserts the points with pooled ids into the id tables.
-  Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled);
+  Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled_slots);
   index::Slot FindSlot(const VectorField& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
   // Configures `options` to break ties by id and to start after `after`, if that is not null.
@@ -201,9 +210,9 @@ class PointIndex {
   // Retires the label if no index contains the point any more.
   void RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label);
   void Erase(VectorField& field, uint32_t hash, index::Slot slot);
-  // `old` is kNoSlot if the point did not have this vector.
-  Status Replace(size_t number, uint32_t hash, index::Slot old, uint64_t label, VectorView vector,
-                 SlotObserver* observer);
+  // `old` is kNoSlot if the point had no vector in this field.
+  Status Replace(size_t field_number, uint32_t hash, index::Slot old, uint64_t label,
+                 VectorView vector, SlotObserver* observer);
   std::shared_ptr<Rebuild> rebuild() const;
   void SetRebuild(std::shared_ptr<Rebuild> next);
   // Repeats a write to `field` in its second index, if it has one. A null `vector` is a delete.
@@ -213,7 +222,7 @@ class PointIndex {
 
   const Schema schema_;
   ReadEpochs* const epochs_;
-  std::vector<VectorField> fields_;  // Indexed by vector number.
+  std::vector<VectorField> fields_;  // In schema order.
   std::shared_ptr<KeyPool> key_pool_ = std::make_shared<KeyPool>();
   std::atomic<bool> is_rebuilding_{false};  // Lets writes skip the mutex.
   mutable Mutex rebuild_mutex_;

@@ -46,11 +46,11 @@ TEST(ReadEpochsTest, NothingIsReclaimedWhileVisibleToReader) {
   };
   Thread first("reader-1", ThreadPriority::kNormal, read);
   Thread second("reader-2", ThreadPriority::kNormal, read);
-  struct Retired {
+  struct RetiredCell {
     Cell* cell;
     uint64_t epoch;
   };
-  std::vector<Retired> retired;
+  std::vector<RetiredCell> retired;
   uint64_t reclaimed_count = 0;
   for (int i = 0; i < 20'000 || (reclaimed_count < 100 && i < 2'000'000); ++i) {
     Cell* old = current.load();

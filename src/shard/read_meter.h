@@ -11,7 +11,8 @@
 
 namespace vectron::shard {
 
-// Enforces a read's limits and charges its records to the request's work budget. Not thread-safe.
+// Enforces the size limits of one read, and charges the records that it returns to the request's
+// work and memory budgets. Not thread-safe.
 class ReadMeter {
  public:
   explicit ReadMeter(const ReadLimits& limits) : limits_(limits) {}

@@ -78,10 +78,10 @@ uint64_t HashVectors(std::span<const NamedVector> vectors) {
   return hash;
 }
 
-std::string VectorKey(size_t number, std::string_view point_key) {
+std::string VectorKey(size_t field_number, std::string_view point_key) {
   std::string key;
   key.reserve(1 + point_key.size());
-  key.push_back(static_cast<char>(number));
+  key.push_back(static_cast<char>(field_number));
   key.append(point_key);
   return key;
 }

@@ -14,7 +14,8 @@
 
 // Storage format of points, by column family:
 // - "points": PointId::Key -> record
-// - "vectors": vector number (1 byte) + PointId::Key -> VectorBytes
+// - "vectors": field number (1 byte) + PointId::Key -> VectorBytes
+// A field number is the position of a vector field in the shard's Schema.
 
 namespace vectron::shard {
 
@@ -22,13 +23,14 @@ namespace vectron::shard {
 struct RecordHeader {
   uint64_t version = 0;       // Log index of the point's last write.
   uint64_t vectors_hash = 0;  // HashVectors of the point's vectors.
-  uint16_t vector_mask = 0;   // Bit n is set if the point has vector number n.
+  uint16_t vector_mask = 0;   // Bit n is set if the point has a vector in field number n.
 
-  bool Has(size_t number) const { return (vector_mask >> number & 1) != 0; }
+  bool Has(size_t field_number) const { return (vector_mask >> field_number & 1) != 0; }
 };
 
-// Returns `header` without the vectors that were removed from `schema` after the record was
-// written. Removing a vector rewrites no records, so `vectors_hash` may still include it.
+// Returns `header` with the mask bits cleared for the vector fields that were removed from `schema`
+// after the record was written. Removing a field does not rewrite any record, so `vectors_hash` may
+// still include the vectors of removed fields.
 inline RecordHeader LiveHeader(RecordHeader header, const Schema& schema) {
   header.vector_mask = schema.LiveMask(header.vector_mask, header.version);
   return header;
@@ -51,7 +53,7 @@ uint64_t HashVectors(std::span<const NamedVector> vectors);
 // Returns one vector's contribution to HashVectors.
 uint64_t HashVector(std::string_view name, std::string_view bytes);
 
-std::string VectorKey(size_t number, std::string_view point_key);
+std::string VectorKey(size_t field_number, std::string_view point_key);
 
 // Returns the stored form of a vector: its indices (if sparse) followed by its values. The result
 // points into `vector` or `scratch` and is valid until either changes.

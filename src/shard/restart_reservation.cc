@@ -29,9 +29,10 @@ void RestartReservation::EndCheckpoint() {
 }
 
 bool RestartReservation::NeedsCheckpoint() const {
-  constexpr uint64_t kSignificantDivisor = 16;
+  // A reservation of at most 1/16 of the peak index size is not worth a checkpoint.
+  constexpr uint64_t kPeakDivisor = 16;
   MutexLock lock(mutex_);
-  return memory_ != nullptr && reserved_bytes_ > peak_bytes_ / kSignificantDivisor &&
+  return memory_ != nullptr && reserved_bytes_ > peak_bytes_ / kPeakDivisor &&
          memory_->GrowthBytesLeft() == 0;
 }
 

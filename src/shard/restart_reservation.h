@@ -25,7 +25,8 @@ class RestartReservation {
   void BeginCheckpoint(uint64_t index_bytes);
   void EndCheckpoint();
 
-  // Returns true if writes are being rejected and a checkpoint would release significant memory.
+  // Returns true if writes are being rejected for lack of memory and a checkpoint would release a
+  // significant amount of reserved memory.
   bool NeedsCheckpoint() const;
 
  private:
@@ -35,6 +36,7 @@ class RestartReservation {
   mutable Mutex mutex_;
   // Invariant: index_bytes_ <= peak_since_begin_bytes_ <= peak_bytes_.
   uint64_t index_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  // The peak since the last call to BeginCheckpoint.
   uint64_t peak_since_begin_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   // The peak since the last durable checkpoint took its snapshot.
   uint64_t peak_bytes_ ABSL_GUARDED_BY(mutex_) = 0;

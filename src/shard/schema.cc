@@ -50,36 +50,38 @@ Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
 }  // namespace
 
 uint16_t Schema::LiveMask(uint16_t mask, uint64_t version) const {
-  for (size_t number = 0; number < slots_.size(); ++number) {
-    if (version < slots_[number].since) mask &= static_cast<uint16_t>(~(1u << number));
+  for (size_t field_number = 0; field_number < field_states_.size(); ++field_number) {
+    if (version < field_states_[field_number].since)
+      mask &= static_cast<uint16_t>(~(1u << field_number));
   }
   return mask;
 }
 
 std::optional<size_t> Schema::Find(std::string_view name) const {
-  for (size_t number = 0; number < vectors_.size(); ++number) {
-    if (vectors_[number].name == name && !slot(number).is_vacant) return number;
+  for (size_t field_number = 0; field_number < vectors_.size(); ++field_number) {
+    if (vectors_[field_number].name == name && !field_state(field_number).is_vacant)
+      return field_number;
   }
   return std::nullopt;
 }
 
 StatusOr<size_t> Schema::Require(std::string_view name) const {
-  const std::optional<size_t> number = Find(name);
-  if (number.has_value()) return *number;
+  const std::optional<size_t> field_number = Find(name);
+  if (field_number.has_value()) return *field_number;
   std::string names;
   for (const VectorConfig& config : vectors_) {
-    if (!Find(config.name).has_value()) continue;  // vacant
+    if (!Find(config.name).has_value()) continue;  // The placeholder of a removed field.
     names += fmt::format("{}\"{}\"", names.empty() ? "" : ", ", config.name);
   }
   return InvalidArgument(
-      fmt::format("there is no vector \"{}\"; available vectors: {}", name, names));
+      fmt::format("there is no vector field \"{}\"; available vector fields: {}", name, names));
 }
 
 Status Schema::Check(const Point& point) const {
   for (size_t i = 0; i < point.vectors.size(); ++i) {
     const NamedVector& vector = point.vectors[i];
-    VECTRON_ASSIGN_OR_RETURN(const size_t number, Require(vector.name));
-    VECTRON_RETURN_IF_ERROR(CheckVector(vectors_[number], vector));
+    VECTRON_ASSIGN_OR_RETURN(const size_t field_number, Require(vector.name));
+    VECTRON_RETURN_IF_ERROR(CheckVector(vectors_[field_number], vector));
     for (size_t j = 0; j < i; ++j) {
       if (point.vectors[j].name == vector.name) {
         return InvalidArgument(fmt::format("vector \"{}\" is given twice", vector.name));

@@ -13,51 +13,57 @@
 
 namespace vectron::shard {
 
-// The history of one vector number, which is reused after its vector is removed (ADR 67).
-struct VectorSlot {
-  // The log index at which a vector with this number was last added or removed, or 0. Records that
-  // were written earlier do not have this vector, regardless of their mask.
+// The state of one field number (see Schema). After a vector field is removed, its field number can
+// be reused for a new field (ADR 67).
+struct FieldNumberState {
+  // The log index at which a field with this number was last added or removed, or 0. Records that
+  // were written earlier have no vector in this field, regardless of their vector mask.
   uint64_t since = 0;
-  bool is_vacant = false;  // The number's VectorConfig is a placeholder that holds no vectors.
+  bool is_vacant = false;  // No field has this number. Its VectorConfig is only a placeholder.
 
-  bool operator==(const VectorSlot&) const = default;
+  bool operator==(const FieldNumberState&) const = default;
 };
 
-// The named vectors of a shard. Empty until the shard has a descriptor. A vector's number is its
-// position in the schema; it appears in storage keys and never changes. Immutable.
+// The vector fields (named vectors) of a shard. Empty until the shard has a descriptor. The
+// position of a field in the schema is its "field number", which appears in storage keys and never
+// changes. Immutable.
 class Schema {
  public:
   Schema() = default;
-  // `slots` is empty or has one element per vector.
-  explicit Schema(std::vector<VectorConfig> vectors, std::vector<VectorSlot> slots = {})
-      : vectors_(std::move(vectors)), slots_(std::move(slots)) {}
+  // `field_states` is empty or has one element per element of `vectors`.
+  explicit Schema(std::vector<VectorConfig> vectors,
+                  std::vector<FieldNumberState> field_states = {})
+      : vectors_(std::move(vectors)), field_states_(std::move(field_states)) {}
 
   size_t size() const { return vectors_.size(); }
-  const VectorConfig& vector(size_t number) const { return vectors_[number]; }
-  VectorSlot slot(size_t number) const { return slots_.empty() ? VectorSlot{} : slots_[number]; }
-  // Returns true if vector `number` of this schema is the same vector in `next`.
-  bool IsKeptIn(const Schema& next, size_t number) const {
-    return number < size() && number < next.size() && slot(number) == next.slot(number) &&
-           IsSameVectorSpace(vector(number), next.vector(number));
+  const VectorConfig& vector(size_t field_number) const { return vectors_[field_number]; }
+  FieldNumberState field_state(size_t field_number) const {
+    return field_states_.empty() ? FieldNumberState{} : field_states_[field_number];
   }
-  // Returns true if a vector was ever added or removed.
-  bool has_changed() const { return !slots_.empty(); }
-  // Returns `mask`, the vector mask of a record written at log index `version`, without the vectors
-  // that were removed since.
+  // Returns true if `field_number` refers to the same vector field in this schema and in `next`.
+  bool IsKeptIn(const Schema& next, size_t field_number) const {
+    return field_number < size() && field_number < next.size() &&
+           field_state(field_number) == next.field_state(field_number) &&
+           IsSameVectorSpace(vector(field_number), next.vector(field_number));
+  }
+  // Returns true if a vector field was ever added or removed.
+  bool has_changed() const { return !field_states_.empty(); }
+  // Returns `mask`, the vector mask of a record written at log index `version`, without the bits of
+  // the fields that were removed after that index.
   uint16_t LiveMask(uint16_t mask, uint64_t version) const;
-  // Returns the number of the named vector.
+  // Returns the field number of the vector field with this name.
   std::optional<size_t> Find(std::string_view name) const;
   // Like Find, but returns INVALID_ARGUMENT, listing the available names, if it does not exist.
   StatusOr<size_t> Require(std::string_view name) const;
 
   // Checks the point's vectors: known names, correct dimensions, ascending sparse indices, and
-  // finite values. The proposer has already validated the point. Checking again keeps an invalid
-  // entry from halting all replicas.
+  // finite values. The point was already validated before its log entry was proposed. Checking
+  // it again prevents an invalid entry from stopping all replicas when they apply it.
   Status Check(const Point& point) const;
 
  private:
   std::vector<VectorConfig> vectors_;
-  std::vector<VectorSlot> slots_;
+  std::vector<FieldNumberState> field_states_;
 };
 
 }  // namespace vectron::shard

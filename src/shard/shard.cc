@@ -28,7 +28,7 @@ using consensus::CommittedEntry;
 
 // Entries are applied in one batch until it reaches this size. The records that an entry rewrites
 // may be many times larger than the entry.
-constexpr size_t kStageBytes = 32 << 20;
+constexpr size_t kBatchBytesMax = 32 << 20;
 
 constexpr std::chrono::milliseconds kPollPeriod{1};
 // Timeouts for ReclaimMemoryBeforeApply and UnloadIndex to wait for memory to be freed. They are
@@ -65,12 +65,13 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
 // `stored`. Returns null if `current` is already correct.
 ShardDescriptorPtr DescriptorNeededBy(const Command& command, LogIndex index,
                                       const ShardDescriptor& current, const StoreState& stored) {
-  // An initial replica that was created late took its vectors from a newer map than the others.
-  // While the replica is empty, the descriptor in the log overrides its own. A later fence entry
-  // applies the vector change again.
+  // One of the shard's initial replicas may be created later than the others, from a newer cluster
+  // map with different vector fields. To keep the replicas identical, a replica that is still empty
+  // replaces its descriptor with the one in the log. A later fence entry (model/fence.h) then
+  // changes the vector fields on all replicas.
   const ShardDescriptorPtr& logged = command.header.descriptor;
   const bool is_unmodified =
-      stored.fence.version() == 0 && stored.hash.point_count == 0 && current.slots.empty();
+      stored.fence.version() == 0 && stored.hash.point_count == 0 && current.field_states.empty();
   if (is_unmodified && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
   if (!command.desired_vectors.has_value() || !command.fence.has_value() ||
       command.fence->version() <= stored.fence.version()) {
@@ -190,15 +191,15 @@ LogIndex Shard::DurableIndex() const {
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
 
-// Deletes and overwrites are applied much faster than old vectors are removed from the graph.
-// Nothing else throttles log replay, so it could need twice the memory that the shard used before
-// the restart.
+// Deletes and overwrites are applied much faster than old vectors are removed from the graph. This
+// function is the only throttle on log replay. Without it, a replay could need twice the memory
+// that the shard used before the restart.
 bool Shard::ReclaimMemoryBeforeApply() {
   if (environment_.memory == nullptr) return true;
   const std::shared_ptr<ShardState> state = states_.Shared();
   const auto has_backlog = [&] {
-    for (size_t number = 0; number < state->store->schema().size(); ++number) {
-      const index::IndexStats stats = state->index->Stats(number);
+    for (size_t field_number = 0; field_number < state->store->schema().size(); ++field_number) {
+      const index::IndexStats stats = state->index->Stats(field_number);
       if (stats.deleted_count > stats.live_count / 8) return true;
     }
     return false;
@@ -206,8 +207,8 @@ bool Shard::ReclaimMemoryBeforeApply() {
   const Deadline deadline = SystemClock().Now() + kReclaimTimeout;
   bool made_progress = false;
   while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog()) {
-    // After the timeout, only a replay keeps waiting. New entries may proceed, because leaders
-    // accept only deletes at this pressure.
+    // After the timeout, a log replay stays paused as long as memory is being freed. New entries
+    // are applied, because leaders accept only deletes under critical memory pressure.
     if (SystemClock().Now() >= deadline) return state->serveable() || !made_progress;
     if (DoIndexWork(kRecordsPerRead)) {
       made_progress = true;
@@ -275,10 +276,10 @@ void Shard::LogReady(const ShardState& state) const {
   const ShardState::OpenTimes& times = state.open_times;
   VECTRON_LOG_INFO(
       "shard {} with {} points is ready after {} ms: store {} ms, index {} ms, replay from log "
-      "index {} to {} {} ms",
-      options_.shard.value(), state.point_count.load(), ms(now - times.begun), ms(times.store),
+      "index {} to {} in {} ms",
+      options_.shard.value(), state.point_count.load(), ms(now - times.start), ms(times.store),
       ms(times.index), state.replay_from.value(), state.serveable_from.value(),
-      ms(now - times.opened));
+      ms(now - times.end));
 }
 
 // The store has already applied these entries, and possibly later ones, but the index has not.
@@ -379,7 +380,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
     state.sessions = *std::move(sessions);
     return status;
   }
-  state.Publish(stage.state(), stage.marks());
+  state.Publish(stage.state(), stage.recorded_hashes());
   state.failure = ApplyToIndex(state, stage);
   if (!state.failure.ok()) return state.failure;
   return results;
@@ -392,7 +393,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
-    if (stage->held_bytes() >= kStageBytes || stage->work_used() >= options_.apply_yield_work)
+    if (stage->held_bytes() >= kBatchBytesMax || stage->work_used() >= options_.apply_yield_work)
       break;
     if (entry.command.empty()) {
       results.emplace_back(std::string());
@@ -416,8 +417,8 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       results.emplace_back(EncodeWriteResult(0));
       continue;
     }
-    // Id sets are read from the store, not from the stage, so each id set change needs a batch of
-    // its own.
+    // Id sets are read from the store, which does not yet contain the writes in `stage`. Each id
+    // set change therefore needs a batch of its own.
     const bool is_id_set_change = std::holds_alternative<ChangeIdSet>(*command.op);
     if (is_id_set_change && !results.empty()) break;
     const uint64_t range_version = command.header.range_version;
@@ -451,9 +452,10 @@ Status Shard::RetainVectors(ShardState& state, const WriteStage& stage) {
   });
 }
 
-// Returns MEMORY_FULL if the batch's new sparse terms do not fit in memory. A leader checks this
-// for the voters that it can reach, but not for a replica that catches up later. Stopping that
-// replica is better than the process running out of memory.
+// Returns MEMORY_FULL if the batch's new sparse terms do not fit in memory. Before it proposes a
+// write, the leader checks this for the voters that it can reach. That check does not cover a
+// replica that catches up later. Stopping such a replica is better than letting its process run
+// out of memory.
 Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage) const {
   const MemoryLimit* const memory = environment_.memory;
   if (memory == nullptr) return OkStatus();
@@ -466,10 +468,11 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
     });
   };
   const auto fits_in_memory = [memory](uint64_t term_count) {
-    // Small writes need no check, because admission control stops them before the limit.
-    constexpr uint64_t kSmallDivisor = 64;
+    // Writes of at most 1/64 of the memory limit need no check, because admission control starts
+    // to reject writes before the limit is reached.
+    constexpr uint64_t kLimitDivisor = 64;
     const uint64_t bytes = term_count * kSparseTermBytes;
-    return bytes <= memory->limit_bytes() / kSmallDivisor ||
+    return bytes <= memory->limit_bytes() / kLimitDivisor ||
            memory->UsedBytes() + bytes < memory->limit_bytes();
   };
   uint64_t total_term_count = 0;
@@ -477,16 +480,17 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
       [&](const NamedVector& vector) { total_term_count += vector.indices.size(); }));
   if (fits_in_memory(total_term_count)) return OkStatus();
 
-  std::map<size_t, std::vector<uint32_t>> terms;  // by vector number
+  std::map<size_t, std::vector<uint32_t>> terms;  // by field number
   VECTRON_RETURN_IF_ERROR(for_each_sparse([&](const NamedVector& vector) {
     std::vector<uint32_t>& list = terms[*state.store->schema().Find(vector.name)];
     list.insert(list.end(), vector.indices.begin(), vector.indices.end());
   }));
   uint64_t new_term_count = 0;
-  for (auto& [number, list] : terms) {
+  for (auto& [field_number, list] : terms) {
     std::sort(list.begin(), list.end());
     list.erase(std::unique(list.begin(), list.end()), list.end());
-    VECTRON_ASSIGN_OR_RETURN(const auto term_counts, state.index->CountIndices(number, list, {}));
+    VECTRON_ASSIGN_OR_RETURN(const auto term_counts,
+                             state.index->CountIndices(field_number, list, {}));
     new_term_count += static_cast<uint64_t>(
         std::count(term_counts.counts.begin(), term_counts.counts.end(), uint64_t{0}));
   }
@@ -634,7 +638,7 @@ Status Shard::UnloadIndex() {
   return OkStatus();
 }
 
-Status Shard::ReplaceState(const MakeState& make) {
+Status Shard::ReplaceState(const StateFactory& make) {
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
   StatusOr<std::shared_ptr<ShardState>> next = make(path);
   const Status status = next.ok() ? directory_.SwitchToNext() : next.status();
@@ -676,8 +680,8 @@ ShardStats Shard::Stats() const {
   ShardStats stats;
   stats.applied = state.applied();
   stats.point_count = state.point_count.load(std::memory_order_relaxed);
-  for (size_t number = 0; number < state.store->schema().size(); ++number) {
-    const index::IndexStats index = state.index->Stats(number);
+  for (size_t field_number = 0; field_number < state.store->schema().size(); ++field_number) {
+    const index::IndexStats index = state.index->Stats(field_number);
     stats.unindexed_vector_count += index.unindexed_vector_count;
     stats.indexed_vector_count +=
         index.live_count - std::min(index.live_count, index.unindexed_vector_count);
@@ -702,30 +706,33 @@ Status Shard::CorruptionStatus() const {
   return states_.Current().CorruptionStatus();
 }
 
-// Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
-// as many bytes. Low-bit codes are unpacked to bytes, so they count as 8-bit codes.
+// Returns how many unindexed vectors a search can scan within `unindexed_scan_max`. Assumes that it
+// takes 4 ns to scan 128 bytes, the size of a 128-dimensional vector with 8-bit quantization.
+// Floats take four times as many bytes. Codes with fewer bits are unpacked to bytes, so they count
+// as 8-bit codes.
 uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
   constexpr double kNanosecondsPerByte = 4.0 / 128;
   const double bytes_per_value = config.quantization != Quantization::kNone ? 1 : sizeof(float);
   const double scan_ns =
       std::max(1.0, kNanosecondsPerByte * bytes_per_value * static_cast<double>(config.dimension));
-  const auto budget =
+  const auto scan_time_max =
       std::chrono::duration_cast<std::chrono::nanoseconds>(options_.unindexed_scan_max);
-  return std::max<uint64_t>(1,
-                            static_cast<uint64_t>(static_cast<double>(budget.count()) / scan_ns));
+  return std::max<uint64_t>(
+      1, static_cast<uint64_t>(static_cast<double>(scan_time_max.count()) / scan_ns));
 }
 
 double Shard::IndexingBacklog() const {
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
-  double fill = 0;
-  for (size_t number = 0; number < state.store->schema().size(); ++number) {
-    const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
+  double fraction = 0;
+  for (size_t field_number = 0; field_number < state.store->schema().size(); ++field_number) {
+    const auto pending =
+        static_cast<double>(state.index->Stats(field_number).unindexed_vector_count);
     const auto backlog_max =
-        static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
-    fill = std::max(fill, pending / backlog_max);
+        static_cast<double>(UnindexedCountMax(state.store->schema().vector(field_number)));
+    fraction = std::max(fraction, pending / backlog_max);
   }
-  return fill;
+  return fraction;
 }
 
 StateHash Shard::CurrentStateHash() const {

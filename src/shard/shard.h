@@ -43,7 +43,8 @@ struct ShardState;
 class WriteStage;
 
 // One shard of a collection, as a replicated state machine. Points are stored in RocksDB without a
-// write-ahead log, because the Raft log serves as one. Each named vector has an HNSW index.
+// write-ahead log, because the Raft log serves as one. Each vector field has a vector index
+// (an HNSW graph for a dense field). "The index" below refers to these indexes together.
 //
 // After a crash, the store and the index may be at different log indexes. AppliedIndex() is the
 // lower of the two. The log is replayed from there, and each part skips the entries that it already
@@ -69,7 +70,8 @@ class Shard : public consensus::StateMachine {
   // Opens the shard, creating it unless it exists or `must_exist` is set. A missing or corrupt
   // index is rebuilt from the store with a warning. Errors:
   // - CORRUPTION: names the corrupt or missing file.
-  // - INCOMPATIBLE_FORMAT: written by a newer version, or by an older one with different vectors.
+  // - INCOMPATIBLE_FORMAT: the shard was written by a newer version, or it is in the legacy format
+  //   and its vector fields differ from those in `options`.
   // - UNAVAILABLE: the shard is already open.
   static StatusOr<std::shared_ptr<Shard>> Open(const ShardOptions& options,
                                                const ShardEnvironment& environment);
@@ -93,7 +95,7 @@ class Shard : public consensus::StateMachine {
 
   // --- Backups ---
 
-  // Like SaveSnapshot, but returns the snapshot's hash, which includes its index and point count.
+  // Like SaveSnapshot, but returns the snapshot's StateHash, with its log index and point count.
   StatusOr<StateHash> ExportSnapshot(const std::string& dir);
   // Verifies the checksums of all of the store's files. Calls `check_cancelled` every few megabytes
   // and stops if it returns an error. CORRUPTION is recorded in CorruptionStatus().
@@ -124,17 +126,18 @@ class Shard : public consensus::StateMachine {
                                         const ReadLimits& limits = {}) const;
   ShardStats Stats() const;
 
-  // Returns the index of the last entry written to the store, which is ahead of AppliedIndex()
-  // while Apply is updating the vector index. Get and Scroll reflect all entries up to this index.
-  // A Search that selects no fields reflects no later entry.
+  // Returns the log index of the last entry written to the store, which is ahead of AppliedIndex()
+  // while Apply is updating the vector index. Get and Scroll see all entries up to this log index.
+  // A Search that selects neither payloads nor vectors sees no entry after it.
   LogIndex StoredIndex() const;
   // The shard's descriptor (vector configs and hash range) as of the last applied entry. Null for
   // an uninitialized replica, which serves no reads.
   ShardDescriptorPtr descriptor() const;
-  // Checks the range version that a request was routed with. Returns STALE_EPOCH if it is older
-  // than the shard's, and UNAVAILABLE if it is newer.
+  // Checks the version of the hash range that a request was routed with. Returns STALE_EPOCH if it
+  // is older than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
-  // The highest fence applied so far: the minimum cluster map version of requests (model/fence.h).
+  // The highest fence applied so far. A fence is the minimum cluster map version that a request
+  // must be based on (model/fence.h).
   Fence fence() const;
   // Returns true if the log is known to contain the descriptor. Until then, new entries should
   // carry it for replicas that start from the log.
@@ -149,8 +152,8 @@ class Shard : public consensus::StateMachine {
   // --- admission of writes, before they are proposed ---
 
   // Returns the backlog of unindexed vectors as a fraction of the limit implied by
-  // unindexed_scan_max, for the named vector with the highest fraction. The worker delays writes as
-  // this approaches 1 and rejects them from 1 on.
+  // unindexed_scan_max, for the vector field with the highest fraction. The worker delays writes as
+  // this approaches 1 and rejects them once it reaches 1.
   double IndexingBacklog() const;
   // Returns OK if the store accepts writes, otherwise the reason (such as DISK_FULL).
   Status StoreHealth() const;
@@ -177,8 +180,8 @@ class Shard : public consensus::StateMachine {
     return {&states_, &checkpointer_, environment_.memory};
   }
   // Builds the payload indexes for the fields in `filter` in the background, and drops the indexes
-  // that only the previous filter declared. An empty filter declares none. Call about once a
-  // second; it is cheap if the indexes are up to date.
+  // that were needed only for the filter of the previous call. An empty filter needs no indexes.
+  // Call about once a second; it is cheap if the indexes are up to date.
   void SyncPayloadIndexes(const FilterRef& filter);
   bool HasPayloadIndexes(const FilterRef& filter) const;
   // Returns the number of points that must still be read to build the indexes for `filter`.
@@ -212,8 +215,9 @@ class Shard : public consensus::StateMachine {
   // Reads all stored data and returns CORRUPTION if it does not match the maintained hash.
   // Otherwise returns the hash as of `mark`. A mark is the log index of an entry, encoded with
   // EncodeDescriptorCommand, at which every replica records its hash for comparison. Returns
-  // UNAVAILABLE unless this replica applied that entry recently and since it was opened. Calls
-  // `check_cancelled` every few points and stops if it returns an error.
+  // UNAVAILABLE if this replica has no hash for that entry: only the most recent hashes are kept,
+  // and none survive a restart. Calls `check_cancelled` every few points and stops if it returns an
+  // error.
   StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& check_cancelled) const;
 
   // For metrics.
@@ -259,9 +263,11 @@ class Shard : public consensus::StateMachine {
   Status CheckSparseMemory(const ShardState& state, const WriteStage& stage) const;
   Status ApplyToIndex(ShardState& state, const WriteStage& stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
-  using MakeState = std::function<StatusOr<std::shared_ptr<ShardState>>(const std::string& path)>;
+  using StateFactory =
+      std::function<StatusOr<std::shared_ptr<ShardState>>(const std::string& path)>;
   // Atomically replaces the current state, on disk and in memory, with the one that `make` creates.
-  Status ReplaceState(const MakeState& make) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
+  Status ReplaceState(const StateFactory& make)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
 
   // Frees the index without changing any files. The shard serves nothing until a snapshot is
   // restored.
@@ -286,7 +292,7 @@ class Shard : public consensus::StateMachine {
   // Results of the entries that the last Apply call completed before it failed.
   std::map<LogIndex, consensus::ApplyResult> unreported_results_
       ABSL_GUARDED_BY(states_.apply_mutex());
-  // Work units used by the current Apply call.
+  // Work units (base/budget.h) used by the current Apply call.
   uint64_t apply_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
 };
 

@@ -63,7 +63,7 @@ TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
       ++search_count;
     });
   }
-  Spawn("link", [&] { shard_->DoIndexWork(16); });
+  Spawn("index", [&] { shard_->DoIndexWork(16); });
   for (int i = 0; i < 1500 || search_count < 200; ++i) {
     const auto x = static_cast<float>(i % 5);
     ASSERT_TRUE(Upsert({{hot, {{"", Vector(x)}}, "{\"v\":1}"}}).ok());
@@ -192,7 +192,7 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   EXPECT_EQ(shard_->SeenIndex(), last());
 }
 
-// Background threads can starve on a busy machine.
+// Reads wait for payload index builds, and background threads can starve on a busy machine.
 TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());
@@ -242,7 +242,7 @@ TEST_F(ShardConcurrencyTest, AllOperationsRunConcurrently) {
     shard_->IndexingBacklog();
     shard_->CurrentStateHash();
   });
-  Spawn("link", [&] { shard_->DoIndexWork(8); });
+  Spawn("index", [&] { shard_->DoIndexWork(8); });
   Spawn("flush", [&] {
     shard_->RequestFlush();
     shard_->Tick();

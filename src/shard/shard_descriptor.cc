@@ -20,11 +20,11 @@ StatusOr<pb::ShardDescriptor> Parse(std::string_view bytes) {
   return Corruption("cannot parse shard descriptor");
 }
 
-// Stored in place of the `added_version` of an orphaned vector.
+// Stored in place of the `added_version` of an orphaned vector field (see IsOrphaned).
 constexpr uint64_t kOrphanedVersion = UINT64_MAX;
 
-// Returns the placeholder for a vacant slot. It is sparse, because an empty sparse index is cheap.
-// No real vector can have this name.
+// Returns the placeholder config for an unused field number. It is sparse, because an empty sparse
+// index is cheap. No real vector field can have this name.
 VectorConfig VacantConfig() {
   return {.name = "/", .metric = Metric::kDot, .kind = VectorKind::kSparse};
 }
@@ -47,10 +47,10 @@ void EncodeDescriptor(const ShardDescriptor& descriptor, pb::ShardDescriptor* ou
     vector->set_on_disk(config.on_disk);
     vector->set_datatype(static_cast<uint32_t>(config.datatype));
   }
-  for (const VectorSlot& slot : descriptor.slots) {
+  for (const FieldNumberState& field_state : descriptor.field_states) {
     auto* encoded = out->add_slots();
-    encoded->set_since(slot.since);
-    encoded->set_is_vacant(slot.is_vacant);
+    encoded->set_since(field_state.since);
+    encoded->set_is_vacant(field_state.is_vacant);
   }
   out->set_first(descriptor.range.first);
   out->set_last(descriptor.range.last);
@@ -76,8 +76,8 @@ StatusOr<ShardDescriptor> DecodeDescriptor(const pb::ShardDescriptor& message) {
     if (MetricName(config.metric) == "unknown" ||
         QuantizationName(config.quantization) == "unknown" ||
         vector.kind() > static_cast<uint32_t>(VectorKind::kMulti)) {
-      return Corruption(
-          fmt::format("invalid shard descriptor: vector \"{}\" has an unknown kind", config.name));
+      return Corruption(fmt::format(
+          "invalid shard descriptor: vector field \"{}\" has an unknown kind", config.name));
     }
     config.hnsw = {vector.hnsw_m(), vector.hnsw_ef_construction(), vector.hnsw_ef_search()};
     if (vector.kind() != 0) config.kind = static_cast<VectorKind>(vector.kind());
@@ -89,19 +89,19 @@ StatusOr<ShardDescriptor> DecodeDescriptor(const pb::ShardDescriptor& message) {
   descriptor.range = {message.first(), message.last()};
   descriptor.version = message.version();
   for (const auto& slot : message.slots()) {
-    descriptor.slots.push_back({slot.since(), slot.is_vacant()});
+    descriptor.field_states.push_back({slot.since(), slot.is_vacant()});
   }
   std::vector<VectorConfig> live = descriptor.vectors;
-  if (!descriptor.slots.empty()) {
-    if (descriptor.slots.size() != live.size() || live.size() > kVectorNamesMax) {
-      return Corruption("invalid shard descriptor: bad number of vector slots");
+  if (!descriptor.field_states.empty()) {
+    if (descriptor.field_states.size() != live.size() || live.size() > kVectorFieldsMax) {
+      return Corruption("invalid shard descriptor: bad number of vector fields");
     }
     live.clear();
-    for (size_t number = 0; number < descriptor.slots.size(); ++number) {
-      if (descriptor.slots[number].is_vacant) {
-        descriptor.vectors[number] = VacantConfig();
+    for (size_t field_number = 0; field_number < descriptor.field_states.size(); ++field_number) {
+      if (descriptor.field_states[field_number].is_vacant) {
+        descriptor.vectors[field_number] = VacantConfig();
       } else {
-        live.push_back(descriptor.vectors[number]);
+        live.push_back(descriptor.vectors[field_number]);
       }
     }
   }
@@ -140,21 +140,22 @@ ShardDescriptor WithDesiredVectors(ShardDescriptor current,
                                    const std::vector<VectorConfig>& desired,
                                    uint64_t applied_version, uint64_t desired_version,
                                    uint64_t index) {
-  // After an unsafe placement recovery, a vector that is missing from `desired` was not necessarily
-  // removed: the recovered catalog may be older than the vector.
+  // After an unsafe recovery of the placement driver, a vector field that is missing from `desired`
+  // was not necessarily removed: the recovered catalog may date from before the field was added.
   const bool was_recovered =
       desired_version / kRecoveryVersionGap != applied_version / kRecoveryVersionGap;
   std::vector<VectorConfig>& vectors = current.vectors;
-  std::vector<VectorSlot> slots = current.slots;
-  slots.resize(vectors.size());
+  std::vector<FieldNumberState> field_states = current.field_states;
+  field_states.resize(vectors.size());
   bool has_changed = false;
-  for (size_t number = 0; number < vectors.size(); ++number) {
-    if (slots[number].is_vacant || slots[number].since == index) continue;
-    VectorConfig& existing = vectors[number];
-    const VectorConfig* const desired_config = FindVectorByName(desired, existing.name);
+  for (size_t field_number = 0; field_number < vectors.size(); ++field_number) {
+    if (field_states[field_number].is_vacant || field_states[field_number].since == index) continue;
+    VectorConfig& existing = vectors[field_number];
+    const VectorConfig* const desired_config = FindVectorField(desired, existing.name);
     const bool is_same_space =
         desired_config != nullptr && IsSameVectorSpace(*desired_config, existing);
-    // A replica that was created from a recent map already has the vector that was added.
+    // Compare `added_version` with that of the existing field too, because a replica that was
+    // created from a recent cluster map already has the added field.
     const bool is_added = desired_config != nullptr &&
                           desired_config->added_version > applied_version &&
                           desired_config->added_version != existing.added_version;
@@ -169,31 +170,33 @@ ShardDescriptor WithDesiredVectors(ShardDescriptor current,
       existing.added_version = kOrphanedVersion;
     } else {
       existing = VacantConfig();
-      slots[number] = {index, true};
+      field_states[field_number] = {index, true};
     }
     has_changed = true;
   }
   for (const VectorConfig& vector : desired) {
-    if (FindVectorByName(vectors, vector.name) != nullptr) continue;
-    size_t number = 0;
-    while (number < slots.size() && !slots[number].is_vacant) ++number;
-    if (number == kVectorNamesMax) break;  // orphaned vectors use the remaining numbers
-    vectors.resize(std::max(vectors.size(), number + 1));
-    slots.resize(vectors.size());
-    vectors[number] = vector;
-    slots[number] = {index, false};
+    if (FindVectorField(vectors, vector.name) != nullptr) continue;
+    size_t field_number = 0;
+    while (field_number < field_states.size() && !field_states[field_number].is_vacant)
+      ++field_number;
+    if (field_number == kVectorFieldsMax) break;  // Orphaned fields use up the field numbers.
+    vectors.resize(std::max(vectors.size(), field_number + 1));
+    field_states.resize(vectors.size());
+    vectors[field_number] = vector;
+    field_states[field_number] = {index, false};
     has_changed = true;
   }
-  if (has_changed) current.slots = std::move(slots);
+  if (has_changed) current.field_states = std::move(field_states);
   return current;
 }
 
 bool HasExactVectors(const ShardDescriptor& descriptor, const std::vector<VectorConfig>& vectors) {
   size_t count = 0;
-  for (size_t number = 0; number < descriptor.vectors.size(); ++number) {
-    if (!descriptor.slots.empty() && descriptor.slots[number].is_vacant) continue;
-    const VectorConfig& existing = descriptor.vectors[number];
-    const VectorConfig* const desired_config = FindVectorByName(vectors, existing.name);
+  for (size_t field_number = 0; field_number < descriptor.vectors.size(); ++field_number) {
+    if (!descriptor.field_states.empty() && descriptor.field_states[field_number].is_vacant)
+      continue;
+    const VectorConfig& existing = descriptor.vectors[field_number];
+    const VectorConfig* const desired_config = FindVectorField(vectors, existing.name);
     if (desired_config != nullptr && IsSameVectorSpace(*desired_config, existing)) {
       ++count;
     } else if (!IsOrphaned(existing)) {
@@ -207,8 +210,9 @@ bool HasSameVectors(const ShardDescriptor& a, const ShardDescriptor& b) {
   const auto is_same = [](const VectorConfig& x, const VectorConfig& y) {
     return IsSameVectorSpace(x, y) && x.added_version == y.added_version;
   };
-  return a.slots == b.slots && std::equal(a.vectors.begin(), a.vectors.end(), b.vectors.begin(),
-                                          b.vectors.end(), is_same);
+  return a.field_states == b.field_states &&
+         std::equal(a.vectors.begin(), a.vectors.end(), b.vectors.begin(), b.vectors.end(),
+                    is_same);
 }
 
 StatusOr<ShardDescriptor> DecodeLegacyDescriptor(std::string_view stored,
@@ -217,12 +221,12 @@ StatusOr<ShardDescriptor> DecodeLegacyDescriptor(std::string_view stored,
   ShardDescriptor descriptor = reference;
   descriptor.vectors.clear();
   for (const auto& vector : message.vectors()) {
-    const VectorConfig* config = FindVectorByName(reference.vectors, vector.name());
+    const VectorConfig* config = FindVectorField(reference.vectors, vector.name());
     if (config == nullptr || config->dimension != vector.dimension() ||
         static_cast<uint32_t>(config->metric) != vector.metric()) {
       return MakeError(Reason::kIncompatibleFormat,
-                       fmt::format("vector \"{}\" is stored with dimension {} and metric {}, which "
-                                   "does not match the collection",
+                       fmt::format("vector field \"{}\" is stored with dimension {} and metric {}, "
+                                   "which does not match the collection",
                                    vector.name(), vector.dimension(),
                                    MetricName(static_cast<Metric>(vector.metric()))));
     }
@@ -230,7 +234,7 @@ StatusOr<ShardDescriptor> DecodeLegacyDescriptor(std::string_view stored,
   }
   if (descriptor.vectors.size() != reference.vectors.size()) {
     return MakeError(Reason::kIncompatibleFormat,
-                     fmt::format("{} vectors are stored, the collection has {}",
+                     fmt::format("the shard has {} vector fields, but the collection has {}",
                                  descriptor.vectors.size(), reference.vectors.size()));
   }
   return descriptor;

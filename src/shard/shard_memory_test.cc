@@ -77,7 +77,7 @@ TEST_F(ShardMemoryTest, ApplyFailsWhileNewSparseTermsExceedMemory) {
   EXPECT_EQ(shard_->Stats().point_count, 2u);
 }
 
-TEST_F(ShardMemoryTest, SearchMemoryChargeIsCappedByPointCount) {
+TEST_F(ShardMemoryTest, MemoryChargedToSearchIsCappedByPointCount) {
   StoreDense(100);
   for (const uint32_t offset : {0u, 50u, UINT32_MAX - 1}) {
     const SearchQuery query{

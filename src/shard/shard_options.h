@@ -32,29 +32,30 @@ struct ShardOptions {
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
   std::chrono::microseconds unindexed_scan_max{5000};
   // Shard::Tick starts an index checkpoint when the last one is `checkpoint_interval` old and the
-  // changed vectors reach both `checkpoint_changed_fraction` and `checkpoint_changed_min`. (A
-  // checkpoint writes all vectors, whereas replaying a change is cheap.) It first waits for
-  // unindexed vectors to be inserted into the HNSW graph, for at most `checkpoint_wait_max` if the
-  // backlog is not shrinking. See CheckpointPolicy.
+  // number of changed vectors is at least `checkpoint_changed_min` and at least
+  // `checkpoint_changed_fraction` of all vectors. (A checkpoint writes all vectors, whereas
+  // replaying a change is cheap.) The checkpoint is delayed until the unindexed vectors are in the
+  // HNSW graph, but by at most `checkpoint_wait_max` if their number is not decreasing. See
+  // CheckpointPolicy.
   std::chrono::milliseconds checkpoint_interval{120'000};
   double checkpoint_changed_fraction = 0.25;
   uint64_t checkpoint_changed_min = 20'000;
   std::chrono::milliseconds checkpoint_wait_max{120'000};
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
-  // Apply yields between entries after this many work units, so that a backlog of expensive writes
-  // does not block other shards, a checkpoint, a drop or a shutdown.
+  // Apply yields between entries after this many work units (base/budget.h), so that a backlog of
+  // expensive writes does not block other shards, a checkpoint, the shard's removal or a shutdown.
   uint64_t apply_yield_work = 250'000'000;
   size_t write_buffer_bytes = 24 << 20;  // For the vectors column family. The others use less.
 };
 
 // Limits on the size of a read's result. The work limit, deadline and cancellation come from the
-// calling thread's budget (base/budget.h).
+// Budget of the request that the calling thread is executing (base/budget.h).
 struct ReadLimits {
   // Maximum total ContentBytes of the records.
   size_t bytes_max = std::numeric_limits<size_t>::max();
   // Lets a single record exceed bytes_max, since the client cannot request less.
   bool allow_one_oversized = true;
-  // A page in id order ends once the MemoryBytes of its records reach this limit.
+  // A scroll page in id order ends once the total MemoryBytes of its records reaches this limit.
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
   // Default ef for searches that specify none. 0 means the value in the shard's descriptor.
   uint32_t ef = 0;

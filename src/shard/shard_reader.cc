@@ -105,7 +105,7 @@ auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
     const ShardState& state = states_.Current();
     const Status serveable = state.CheckServeable();
     if (!serveable.ok()) return Result(serveable);
-    // A snapshot restore may have replaced the prepared state.
+    // A snapshot restore may have replaced the state since the filter context was prepared.
     const bool is_ready = filter_context.payload_indexes != nullptr &&
                           state.GetPayloadIndexes() == filter_context.payload_indexes;
     if (!filter.empty() && !is_ready) continue;
@@ -129,8 +129,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const ShardState& state, const SearchQuery& query, const FilterContext* filter_context,
     const Select& select, const ReadLimits& limits, Explainer* explainer) const {
   const Schema& schema = state.store->schema();
-  VECTRON_ASSIGN_OR_RETURN(const size_t vector_number, schema.Require(query.vector_name));
-  const VectorConfig& config = schema.vector(vector_number);
+  VECTRON_ASSIGN_OR_RETURN(const size_t field_number, schema.Require(query.vector_name));
+  const VectorConfig& config = schema.vector(field_number);
   const Metric metric = SortMetricOf(query, config);
   const uint32_t k = RequestedHitCount(query);
   index::SearchOptions options;
@@ -142,8 +142,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   options.oversampling = std::max(query.params.oversampling(), 1.0f);
 
   // A hit may be deleted or updated before its payload is read, and another point may then belong
-  // in the result. In that case the search is retried with extra hits. Dropping hits is harmless as
-  // long as the k-th remaining hit is no worse than the worst hit that the index returned.
+  // in the result. In that case the search is retried with extra hits. No retry is needed if the
+  // k-th remaining hit is no worse than the worst hit that the index returned.
   constexpr int kAttemptCountMax = 4;
   std::optional<PayloadIndexes::VersionSet> slots;
   PayloadIndexes::VersionSet selected;
@@ -155,7 +155,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     explainer->EndPhase("filter");
     if (selected.isEmpty()) return std::vector<ScoredRecord>();
     options.filter_count = selected.cardinality();
-    slots = payload_indexes.SlotsOf(selected, vector_number);
+    slots = payload_indexes.SlotsOf(selected, field_number);
   } else {
     explainer->SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
   }
@@ -165,21 +165,22 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(k, matching_count) * kHitBytes));
   const index::SearchTrace trace;
   for (int attempt = 1;; ++attempt) {
-    LogIndex seen = filter_context != nullptr ? filter_context->view->applied : state.applied();
+    LogIndex searched_index =
+        filter_context != nullptr ? filter_context->view->applied : state.applied();
     const uint64_t relocations = filter_context != nullptr ? filter_context->relocations_ended
                                                            : state.relocations_ended.load();
     options.k = k + ExtraHits(attempt);
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
     if (filter_context != nullptr && !slots.has_value()) {
-      options.filter = [&, vector_number](index::Slot slot) {
+      options.filter = [&, field_number](index::Slot slot) {
         return filter_context->payload_indexes->Passes(selected, *filter_context->view,
-                                                       vector_number, slot);
+                                                       field_number, slot);
       };
     }
     const auto find = [&](const index::SearchOptions& search_options) {
       return query.examples.has_value()
-                 ? state.index->SearchByExamples(vector_number, query, search_options)
-                 : state.index->Search(vector_number, {query.vector, query.indices}, search_options,
+                 ? state.index->SearchByExamples(field_number, query, search_options)
+                 : state.index->Search(field_number, {query.vector, query.indices}, search_options,
                                        query.after.has_value() ? &*query.after : nullptr);
     };
     const auto comes_before = [&](const auto& a, const auto& b) {
@@ -192,10 +193,10 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
                                                            : find(options));
     explainer->EndSearch(trace);
     // A compaction may have moved any point to another slot, so treat all points as rewritten.
-    if (state.relocations_begun > relocations) seen = LogIndex();
+    if (state.relocations_begun > relocations) searched_index = LogIndex();
     // Points written after the read view was taken bypassed the filter and must be rechecked.
     const bool needs_recheck = (filter_context != nullptr || query.examples.has_value()) &&
-                               LogIndex(state.store_visible_max.load()) > seen;
+                               LogIndex(state.store_visible_max.load()) > searched_index;
     // A rewritten point has a new slot that is not in `slots`, so the search may have missed it.
     std::vector<PointId> rewritten;
     if (needs_recheck && slots.has_value()) {
@@ -232,8 +233,9 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
       results.back().score = worst;
     }
     if ((!select.includes_content() && !needs_recheck) || results.empty()) return results;
-    VECTRON_ASSIGN_OR_RETURN(const bool complete, FillRecords(state, query, seen, filter_context,
-                                                              select, limits, &results));
+    VECTRON_ASSIGN_OR_RETURN(
+        const bool complete,
+        FillRecords(state, query, searched_index, filter_context, select, limits, &results));
     explainer->EndPhase("records");
     const bool has_enough =
         results.size() >= k && !IsBetterScore(metric, last_score, results[k - 1].score);
@@ -243,12 +245,13 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
 }
 
 StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQuery& query,
-                                        LogIndex seen, const FilterContext* filter_context,
-                                        const Select& select, const ReadLimits& limits,
+                                        LogIndex searched_index,
+                                        const FilterContext* filter_context, const Select& select,
+                                        const ReadLimits& limits,
                                         std::vector<ScoredRecord>* results) const {
   const Schema& schema = state.store->schema();
-  VECTRON_ASSIGN_OR_RETURN(const size_t vector_number, schema.Require(query.vector_name));
-  const Metric metric = SortMetricOf(query, schema.vector(vector_number));
+  VECTRON_ASSIGN_OR_RETURN(const size_t field_number, schema.Require(query.vector_name));
+  const Metric metric = SortMetricOf(query, schema.vector(field_number));
   // Read records and their vectors from the same snapshot.
   const std::unique_ptr<storage::Snapshot> snapshot = state.store->database().NewSnapshot();
   // Use the id sets as of this snapshot, not as of the start of the search. Otherwise a point that
@@ -275,9 +278,9 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
       }
       ScoredRecord& result = (*results)[i];
       VECTRON_ASSIGN_OR_RETURN(const RecordView view, DecodeRecord(*record));
-      // The store is written before the index, so a record with a version of at most `seen` belongs
-      // to the vector that the search found.
-      if (view.header.version > seen.value()) {
+      // The store is written before the index, so if the record's version is at most
+      // `searched_index`, the search scored the point's current vector. Otherwise rescore it.
+      if (view.header.version > searched_index.value()) {
         rescored = true;
         VECTRON_ASSIGN_OR_RETURN(const std::optional<float> score,
                                  ScoreStoredPoint(state, query, keys[i], view.header, *snapshot));
@@ -313,7 +316,7 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
     const ShardState& state, const SearchQuery& query, std::string_view key,
     const RecordHeader& header, const storage::Snapshot& snapshot) const {
   const Schema& schema = state.store->schema();
-  VECTRON_ASSIGN_OR_RETURN(const size_t vector_number, schema.Require(query.vector_name));
+  VECTRON_ASSIGN_OR_RETURN(const size_t field_number, schema.Require(query.vector_name));
   VECTRON_ASSIGN_OR_RETURN(
       const std::vector<NamedVector> vectors,
       state.store->ReadVectors(key, header, std::vector<std::string>{query.vector_name},
@@ -324,10 +327,10 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
   VECTRON_RETURN_IF_ERROR(
       ChargeWorkOrFail((1 + example_count) * work::Comparison(vectors.front().values.size())));
   if (!query.examples.has_value()) {
-    return state.index->Score(vector_number, {query.vector, query.indices}, vectors.front());
+    return state.index->Score(field_number, {query.vector, query.indices}, vectors.front());
   }
   VECTRON_ASSIGN_OR_RETURN(const float score,
-                           state.index->ScoreByExamples(vector_number, query, vectors.front()));
+                           state.index->ScoreByExamples(field_number, query, vectors.front()));
   return std::optional<float>(score);
 }
 
@@ -569,7 +572,7 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
                                                                 const FilterRef& filter) const {
   const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
-    VECTRON_ASSIGN_OR_RETURN(const size_t vector_number,
+    VECTRON_ASSIGN_OR_RETURN(const size_t field_number,
                              state.store->schema().Require(spec.vector_name));
     index::SearchOptions options;
     PayloadIndexes::VersionSet selected;
@@ -577,15 +580,15 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
       const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
       VECTRON_ASSIGN_OR_RETURN(
           selected, payload_indexes.Select(filter_context->filter, *filter_context->view));
-      options.filter = [&, vector_number](index::Slot slot) {
-        return payload_indexes.IsSlotSelected(selected, vector_number, slot);
+      options.filter = [&, field_number](index::Slot slot) {
+        return payload_indexes.IsSlotSelected(selected, field_number, slot);
       };
     }
     MemoryCharge memory;
     VECTRON_RETURN_IF_ERROR(
         memory.Add(spec.indices.size() * sizeof(std::pair<AggregationValue, uint64_t>)));
     VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts term_counts,
-                             state.index->CountIndices(vector_number, spec.indices, options));
+                             state.index->CountIndices(field_number, spec.indices, options));
     AggregationResult result;
     result.point_count = term_counts.live_count;
     for (size_t i = 0; i < spec.indices.size(); ++i) {

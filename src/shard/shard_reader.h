@@ -31,8 +31,8 @@ struct ShardState;
 // read that finds corruption marks the state as corrupt.
 //
 // Thread-safe, with no mutable state of its own. A read that needs no payload indexes takes none of
-// the shard's locks. Other reads first get a read view from PayloadIndexer, outside the epoch
-// guard, which may wait for Apply or for a payload field index to be built.
+// the shard's locks. Other reads first get a read view from PayloadIndexer, before they take the
+// epoch guard. Getting the view may wait for Apply or for the index of a payload field to be built.
 class ShardReader {
  public:
   // All arguments must outlive this object.
@@ -62,12 +62,13 @@ class ShardReader {
                                                const FilterContext* filter_context,
                                                const Select& select, const ReadLimits& limits,
                                                Explainer* explainer) const;
-  // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
-  // Points written since then are rescored, so that each hit's score, vectors and payload belong to
-  // the same version. Returns false if any hit was dropped or now scores worse.
-  StatusOr<bool> FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
-                             const FilterContext* filter_context, const Select& select,
-                             const ReadLimits& limits, std::vector<ScoredRecord>* results) const;
+  // Fills in the fields in `select` for the hits of a search that observed the log up to
+  // `searched_index`. Points written since then are rescored, so that each hit's score, vectors and
+  // payload belong to the same version. Returns false if any hit was dropped or now scores worse.
+  StatusOr<bool> FillRecords(const ShardState& state, const SearchQuery& query,
+                             LogIndex searched_index, const FilterContext* filter_context,
+                             const Select& select, const ReadLimits& limits,
+                             std::vector<ScoredRecord>* results) const;
   // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.
   StatusOr<std::optional<float>> ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
                                                   std::string_view key, const RecordHeader& header,

@@ -127,7 +127,7 @@ TEST_F(ShardRecoveryTest, NothingIsDurableBeforeItIsFlushedAndCheckpointed) {
 
 TEST_F(ShardRecoveryTest, ReadsFailUntilIndexHasCaughtUp) {
   Random random(3);
-  options_.checkpoint_changed_min = 1'000'000;  // the first checkpoint stays the only one
+  options_.checkpoint_changed_min = 1'000'000;  // prevents a second checkpoint
   Start();
   WriteMany(10, &random);
   MakeDurable();
@@ -357,7 +357,7 @@ TEST_F(ShardRecoveryTest, MustExistPreventsCreation) {
   Start();
   ExpectEqualToModel();
   Kill();
-  // CURRENT must not refer to a missing state directory in a new shard either.
+  // A missing state directory is also corruption in a shard that has no writes yet.
   options_.dir = dir_.Join("new");
   options_.must_exist = false;
   Start();
@@ -409,7 +409,7 @@ TEST_F(ShardRecoveryTest, StoredDescriptorOverridesOptions) {
   ExpectEqualToModel();
 }
 
-// Earlier versions stored only the names, dimensions and metrics of the vectors.
+// Earlier versions stored only the names, dimensions and metrics of the vector fields.
 TEST_F(ShardRecoveryTest, StoreFormatV1IsUpgraded) {
   Random random(6);
   Start();
@@ -474,7 +474,7 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   MutexLock lock(mutex);
   while (shard_->StoreHealth().ok()) never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
   EXPECT_EQ(ReasonOf(shard_->StoreHealth()), Reason::kDiskFull);
-  // The entry is committed. It fails atomically and is applied once there is free space.
+  // Applying this committed entry fails without any effect, and succeeds once there is free space.
   const WriteSession session{.session = 5, .sequence = 1};
   Point point = MakePoint(PointId(1), &random);
   EXPECT_EQ(ReasonOf(Write(UpsertPoints{{point}}, session).status()), Reason::kDiskFull);
@@ -578,7 +578,7 @@ TEST_F(ShardRecoveryTest, AnInterruptedRestoreOrCheckpointIsCleanedUp) {
 }
 
 // A checkpoint taken in the middle of a bulk load would contain a mostly unbuilt graph.
-TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
+TEST_F(ShardRecoveryTest, CheckpointWaitsForVectorsToBeIndexed) {
   Random random(16);
   options_.checkpoint_wait_max = std::chrono::hours(1);
   Start();
@@ -594,7 +594,7 @@ TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, NewLinksTriggerCheckpoint) {
+TEST_F(ShardRecoveryTest, NewlyIndexedVectorsTriggerCheckpoint) {
   Random random(17);
   options_.checkpoint_interval = std::chrono::hours(1);
   Start();
@@ -615,7 +615,7 @@ TEST_F(ShardRecoveryTest, NewLinksTriggerCheckpoint) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, ClosePersistsLinksAddedSinceCheckpoint) {
+TEST_F(ShardRecoveryTest, ClosePersistsGraphChangesSinceCheckpoint) {
   Random random(18);
   Start();
   WriteMany(60, &random);

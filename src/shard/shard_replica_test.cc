@@ -132,6 +132,7 @@ TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
   EXPECT_EQ(ReasonOf(shard_->CheckRoute(2)), Reason::kStaleEpoch);
 }
 
+// A fence is the minimum cluster map version that a request must be based on (model/fence.h).
 TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
   Start();
   const auto write = [&](uint64_t id, CatalogStamp stamp) {
@@ -145,7 +146,7 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
   write(2, {4, false});
   write(3, {7, true});
   write(4, {7, false});
-  write(2, {});  // retried after the catalog was confirmed
+  write(2, {});  // a retry after the gateway has confirmed that its metadata is current
   const auto applied = ApplyLog(1, 8);
   ASSERT_TRUE(applied.ok()) << applied.status();
   for (size_t i = 0; i < 8; ++i) EXPECT_EQ(IsFenced((*applied)[i].status()), i == 4 || i == 5) << i;

@@ -16,7 +16,7 @@ namespace {
 
 // Number of recent hashes kept for Shard::Verify. A consistency check requests its hash soon after
 // proposing its marker entry, but several checks may run concurrently.
-constexpr size_t kMarksMax = 16;
+constexpr size_t kRecordedHashesMax = 16;
 
 }  // namespace
 
@@ -33,11 +33,11 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   store_options.applied = initial.applied;
   store_options.write_buffer_bytes = options.write_buffer_bytes;
   OpenTimes times;
-  times.begun = environment.clock->Now();
+  times.start = environment.clock->Now();
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(store_options, environment.resources));
   auto state = std::make_shared<ShardState>(path, std::move(store), options, environment.memory,
-                                            times.begun);
+                                            times.start);
   VECTRON_RETURN_IF_ERROR(state->VerifyStore(mode));
   VECTRON_ASSIGN_OR_RETURN(const StoreState stored, state->store->ReadState());
   VECTRON_ASSIGN_OR_RETURN(state->sessions, state->store->ReadSessions());
@@ -47,9 +47,9 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   VECTRON_RETURN_IF_ERROR(
       state->OpenIndex(epochs, {&state->store->database(), environment.memory}, store_opened));
   state->restart_reservation.SetIndexBytes(state->index->MemoryBytes());
-  times.store = store_opened - times.begun;
-  times.opened = environment.clock->Now();
-  times.index = times.opened - store_opened;
+  times.store = store_opened - times.start;
+  times.end = environment.clock->Now();
+  times.index = times.end - store_opened;
   state->open_times = times;
   state->replay_from = LogIndex(state->index_applied.load());
   return state;
@@ -120,7 +120,7 @@ Status ShardState::RecordIfCorrupt(Status status) const {
   return CorruptionStatus();
 }
 
-void ShardState::Publish(const StoreState& state, std::span<const StateHash> new_marks) {
+void ShardState::Publish(const StoreState& state, std::span<const StateHash> new_hashes) {
   store_state = state;
   fence_by_name = state.fence.by_name;
   fence_by_alias = state.fence.by_alias;
@@ -130,21 +130,22 @@ void ShardState::Publish(const StoreState& state, std::span<const StateHash> new
   MutexLock lock(hash_mutex);
   published_hash = state.hash;
   published_garbage = state.garbage;
-  marks.insert(marks.end(), new_marks.begin(), new_marks.end());
-  while (marks.size() > kMarksMax) marks.pop_front();
+  recorded_hashes.insert(recorded_hashes.end(), new_hashes.begin(), new_hashes.end());
+  while (recorded_hashes.size() > kRecordedHashesMax) recorded_hashes.pop_front();
 }
 
 std::optional<StateHash> ShardState::HashAt(LogIndex mark) const {
   MutexLock lock(hash_mutex);
-  const auto it = std::find_if(marks.begin(), marks.end(),
+  const auto it = std::find_if(recorded_hashes.begin(), recorded_hashes.end(),
                                [mark](const StateHash& hash) { return hash.index == mark; });
-  return it == marks.end() ? std::nullopt : std::optional(*it);
+  return it == recorded_hashes.end() ? std::nullopt : std::optional(*it);
 }
 
 Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now) {
   VECTRON_ASSIGN_OR_RETURN(
       auto loaded, checkpoints.Load(store->schema(), epochs, resources, store_state.applied()));
-  // For a checkpoint from early in a bulk load, rebuilding is faster than replaying the rest.
+  // If the checkpoint has only a small fraction of the points, as one from early in a bulk load
+  // does, rebuilding the index from the store is faster than replaying the rest of the log.
   constexpr uint64_t kRebuildGrowthFactor = 8;
   if (!loaded.has_value() ||
       loaded->index->Counts().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
@@ -154,7 +155,8 @@ Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources
   index = std::move(loaded->index);
   index_applied.store(loaded->applied.value());
   checkpoint_applied.store(loaded->applied.value());
-  // Do not register an oversized checkpoint, so that it is replaced even if nothing changes.
+  // If a new checkpoint would be much smaller, do not tell the policy about the loaded one. The
+  // policy then asks for a new checkpoint even if nothing changes.
   if (!index->HasOversizedCheckpoint()) checkpoint_policy.SetCheckpoint(index->Counts(), now);
   return OkStatus();
 }
@@ -165,18 +167,18 @@ Status ShardState::BuildIndex(ReadEpochs* epochs, const IndexResources& resource
                      store_state.hash.point_count);
   }
   VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, resources));
-  for (size_t number = 0; number < store->schema().size(); ++number) {
+  for (size_t field_number = 0; field_number < store->schema().size(); ++field_number) {
     storage::IterateOptions options;
     options.read.fill_cache = false;
-    options.lower = VectorKey(number, "");
-    options.upper = VectorKey(number + 1, "");
+    options.lower = VectorKey(field_number, "");
+    options.upper = VectorKey(field_number + 1, "");
     options.readahead_bytes = 1 << 20;
     const auto it = store->database().NewIterator(Store::kVectors, std::move(options));
     for (it->SeekToFirst(); it->Valid(); it->Next()) {
       VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key().substr(1)));
       VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
-                               DecodeVector(store->schema().vector(number), it->value()));
-      VECTRON_RETURN_IF_ERROR(index->Put(number, id, vector));
+                               DecodeVector(store->schema().vector(field_number), it->value()));
+      VECTRON_RETURN_IF_ERROR(index->Put(field_number, id, vector));
     }
     VECTRON_RETURN_IF_ERROR(it->status());
   }

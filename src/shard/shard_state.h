@@ -91,22 +91,22 @@ struct ShardState {
   // Returns CORRUPTION once corruption has been detected, and UNAVAILABLE unless serveable().
   Status CheckServeable() const;
   // Makes `state` (applied index, hash, counts and fence) visible to other threads, and appends
-  // `new_marks` to `marks`.
-  void Publish(const StoreState& state, std::span<const StateHash> new_marks = {});
+  // `new_hashes` to `recorded_hashes`.
+  void Publish(const StoreState& state, std::span<const StateHash> new_hashes = {});
   StateHash hash() const {
     MutexLock lock(hash_mutex);
     return published_hash;
   }
-  // Returns the hash as of the entry at `mark` (see Shard::Verify), if it was applied recently and
-  // since Open.
+  // Returns the hash that was recorded at log index `mark` for a consistency check (see
+  // Shard::Verify). Only the most recent hashes since Open are kept.
   std::optional<StateHash> HashAt(LogIndex mark) const;
 
   // Timings of Open, for logging.
   struct OpenTimes {
-    Duration store{};
-    Duration index{};
-    TimePoint begun;
-    TimePoint opened;
+    Duration store{};  // Time to open the store.
+    Duration index{};  // Time to load or rebuild the vector index.
+    TimePoint start;
+    TimePoint end;
   };
 
   // Constant after Open.
@@ -115,8 +115,8 @@ struct ShardState {
   const std::string path;
   std::shared_ptr<Store> store;
   std::unique_ptr<PointIndex> index;
-  LogIndex replay_from;     // The index's applied index at Open.
-  LogIndex serveable_from;  // The store's applied index at Open.
+  LogIndex replay_from;     // The last log index that the vector index had applied at Open.
+  LogIndex serveable_from;  // The last log index that the store had applied at Open.
 
   // Guarded by StateHolder::apply_mutex().
   consensus::SessionTable sessions;
@@ -144,8 +144,8 @@ struct ShardState {
   std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
   // Number of batches of vectors that compaction has started and finished moving to other slots.
-  // These moves do not advance the log index. A search ran concurrently with a move if
-  // `relocations_begun` after the search exceeds `relocations_ended` before it.
+  // These moves do not advance the log index. A search overlapped a move if `relocations_begun`,
+  // read after the search, exceeds `relocations_ended`, read before the search.
   std::atomic<uint64_t> relocations_begun{0};
   std::atomic<uint64_t> relocations_ended{0};
   // True if an entry applied since Open carried the descriptor.
@@ -155,7 +155,7 @@ struct ShardState {
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
   GarbageStats published_garbage ABSL_GUARDED_BY(hash_mutex);
-  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
+  std::deque<StateHash> recorded_hashes ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
   // modified under StateHolder::apply_mutex().

@@ -225,7 +225,7 @@ TEST_F(ShardTest, LastDuplicateIdInBatchWins) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, DeletesIgnoreMissingIdsAndCountTheOthers) {
+TEST_F(ShardTest, DeleteIgnoresMissingIdsAndCountsDeletedPoints) {
   ASSERT_TRUE(
       Upsert({{PointId(1), {DefaultVector(1)}, ""}, {PointId(2), {DefaultVector(2)}, ""}}).ok());
   EXPECT_EQ(*Write(DeletePoints{{PointId(2), PointId(3), PointId(2)}}), 1u);
@@ -426,7 +426,7 @@ TEST_F(ShardTest, InvalidVectorInLogEntryIsApplicationError) {
     return Message(status);
   };
   EXPECT_THAT(write_invalid({{"", {1, 2}}}), HasSubstr("has 2 dimensions, not 8"));
-  EXPECT_THAT(write_invalid({{"other", {1, 2}}}), HasSubstr("there is no vector \"other\""));
+  EXPECT_THAT(write_invalid({{"other", {1, 2}}}), HasSubstr("there is no vector field \"other\""));
   EXPECT_THAT(write_invalid({SmallVector(1, NAN, 0)}), HasSubstr("not finite"));
   EXPECT_THAT(write_invalid({SmallVector(1, 0, 0), SmallVector(1, 0, 0)}),
               HasSubstr("given twice"));
@@ -439,7 +439,8 @@ TEST_F(ShardTest, InvalidSearchIsRejectedWithReason) {
   query.vector.pop_back();
   EXPECT_EQ(ReasonOf(Search(query).status()), Reason::kInvalidArgument);
   query.vector_name = "none";
-  EXPECT_THAT(Message(Search(query).status()), HasSubstr("available vectors: \"\", \"small\""));
+  EXPECT_THAT(Message(Search(query).status()),
+              HasSubstr("available vector fields: \"\", \"small\""));
 }
 
 TEST_F(ShardTest, MalformedLogEntryFailsApplyWithoutChanges) {
@@ -506,7 +507,7 @@ TEST_F(ShardTest, EmptyEntriesAdvanceAppliedIndex) {
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(5));
 }
 
-TEST_F(ShardTest, MaxModIndexSkipsPointsWrittenLater) {
+TEST_F(ShardTest, WriteSkipsPointsModifiedAfterItsMaxModIndex) {
   Random random(1);
   for (uint64_t id = 1; id <= 3; ++id) {
     ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random)}).ok());
@@ -528,6 +529,7 @@ TEST_F(ShardTest, MaxModIndexSkipsPointsWrittenLater) {
   EXPECT_EQ(write(DeletePoints{{PointId(3)}}), 1u);
 }
 
+// A mark is the log index of an entry at which every replica records its hash.
 TEST_F(ShardTest, VerifyReturnsHashAtMark) {
   const auto check_cancelled = [] { return OkStatus(); };
   Random random(1);

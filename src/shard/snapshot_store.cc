@@ -34,13 +34,14 @@ Status CheckStoredVectors(const Store& store) {
   options.readahead_bytes = 1 << 20;
   const auto it = store.database().NewIterator(Store::kVectors, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
-    const size_t number =
+    const size_t field_number =
         it->key().empty() ? store.schema().size() : static_cast<unsigned char>(it->key().front());
-    if (number >= store.schema().size() || store.schema().slot(number).is_vacant) {
-      return Corruption("a vector is not in the shard's schema");
+    if (field_number >= store.schema().size() ||
+        store.schema().field_state(field_number).is_vacant) {
+      return Corruption("a stored vector belongs to no vector field of the shard");
     }
     VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
-                             DecodeVector(store.schema().vector(number), it->value()));
+                             DecodeVector(store.schema().vector(field_number), it->value()));
     if (!std::all_of(vector.values.begin(), vector.values.end(),
                      [](float value) { return std::isfinite(value); })) {
       return Corruption("a vector has a value that is not finite");
@@ -65,7 +66,7 @@ StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(options, std::move(resources)));
   if (store->descriptor() == nullptr || !MatchesCollection(*store->descriptor(), expected)) {
-    return Corruption("the shard's vectors or hash range differ from those of its collection");
+    return Corruption("the shard's vector fields or hash range differ from its collection's");
   }
   return std::unique_ptr<SnapshotStore>(new SnapshotStore(std::move(store)));
 }
@@ -75,9 +76,12 @@ Status SnapshotStore::PrepareForImport() {
   if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax) {
     return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
   }
-  for (const VectorSlot& slot : store_->descriptor()->slots) {
-    // A descriptor is stored just before the entry that changes it.
-    if (slot.since > state.applied().value() + 1) return Corruption("a vector slot is invalid");
+  for (const FieldNumberState& field_state : store_->descriptor()->field_states) {
+    // A new descriptor is stored just before the entry that introduces it is applied, so `since`
+    // may exceed the applied index by one.
+    if (field_state.since > state.applied().value() + 1) {
+      return Corruption("a vector field was added or removed at an invalid log index");
+    }
   }
   VECTRON_RETURN_IF_ERROR(
       ForEachRecord([&](const PointId& id, std::string_view, const RecordView& record) {
@@ -100,9 +104,10 @@ Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) co
   return ForEachRecord([&](PointId id, std::string_view key, const RecordView& record) -> Status {
     VECTRON_ASSIGN_OR_RETURN(std::vector<NamedVector> vectors,
                              store_->ReadVectors(key, record.header, {}, nullptr));
-    // Drop orphaned vectors: the target collection would reject vectors that are not in its config.
+    // Drop the vectors of orphaned fields (see IsOrphaned). The target collection does not have
+    // these fields and would reject the point.
     std::erase_if(vectors, [&](const NamedVector& vector) {
-      return IsOrphaned(*FindVectorByName(store_->descriptor()->vectors, vector.name));
+      return IsOrphaned(*FindVectorField(store_->descriptor()->vectors, vector.name));
     });
     return visit({std::move(id), std::move(vectors), std::string(record.payload)});
   });

@@ -28,9 +28,9 @@ class SnapshotStore {
       std::shared_ptr<storage::SharedResources> resources);
   ~SnapshotStore();
 
-  // Checks the points' ids, payloads and vectors, and then durably removes the fence and the write
-  // sessions, which have no meaning in another shard. The log index stays, because point versions
-  // and id set generations refer to it.
+  // Checks the points' ids, payloads and vectors, and then durably removes the fence
+  // (model/fence.h) and the write sessions, which have no meaning in another shard. The applied log
+  // index is kept, because point versions and id set generations are log indexes.
   Status PrepareForImport();
 
   // The ForEach methods stop at the first error that a callback returns.

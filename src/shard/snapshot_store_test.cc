@@ -40,7 +40,7 @@ TEST_F(SnapshotStoreTest, APreparedSnapshotKeepsItsPoints) {
   ExpectEqualToModel();
 }
 
-TEST_F(SnapshotStoreTest, RejectsAForgedVectorThatIsNotFinite) {
+TEST_F(SnapshotStoreTest, RejectsAStoredVectorThatIsNotFinite) {
   {
     Store::Options options;
     options.dir = snapshot_ + "/store";

@@ -50,18 +50,18 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
   VECTRON_ASSIGN_OR_RETURN(next->index,
                            old->index->Derive(schema, {&database, environment.memory}));
   StoreState stored = old->store_state;
-  for (size_t number = 0; number < old->store->schema().size(); ++number) {
-    if (old->store->schema().IsKeptIn(schema, number)) continue;
-    stored.garbage.vector_count += old->index->Stats(number).live_count;
+  for (size_t field_number = 0; field_number < old->store->schema().size(); ++field_number) {
+    if (old->store->schema().IsKeptIn(schema, field_number)) continue;
+    stored.garbage.vector_count += old->index->Stats(field_number).live_count;
   }
   Store::PutState(stored, &batch);
 
-  std::vector<StateHash> marks;
+  std::vector<StateHash> recorded_hashes;
   {
     MutexLock lock(old->hash_mutex);
-    marks.assign(old->marks.begin(), old->marks.end());
+    recorded_hashes.assign(old->recorded_hashes.begin(), old->recorded_hashes.end());
   }
-  next->Publish(stored, marks);
+  next->Publish(stored, recorded_hashes);
   next->open_times = old->open_times;
   next->replay_from = old->replay_from;
   next->serveable_from = old->serveable_from;
@@ -72,8 +72,9 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
   // Until the next checkpoint, a restart may need the memory of the previous indexes.
   next->restart_reservation.SetIndexBytes(old->index->MemoryBytes());
   const Status superseded =
-      MakeError(Reason::kUnavailable, "the shard's vectors changed during the operation");
-  // Swap before writing: a reader of the old state would report the deleted values as corruption.
+      MakeError(Reason::kUnavailable, "the shard's vector fields changed during the operation");
+  // Swap before writing the batch, which deletes the vectors of removed fields. Otherwise a reader
+  // of the old state would find these vectors missing and report corruption.
   Swap(next);
   if (Status written = database.Write(batch); !written.ok()) {
     next->failure = superseded;

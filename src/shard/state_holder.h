@@ -20,7 +20,7 @@ struct ShardState;
 //
 // Thread-safe. Lock order: Checkpointer's mutex, then apply_mutex(), then this class's internal
 // mutex or those of ShardState. Do not wait for apply_mutex() under an epoch guard, because Swap
-// holds it while it waits for the guards.
+// holds that mutex while it waits for the guards to be released.
 class StateHolder {
  public:
   [[nodiscard]] ReadEpochs::Guard Enter() const { return epochs_.Enter(); }
@@ -36,8 +36,9 @@ class StateHolder {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
   // Installs a state with the same data and a new descriptor, and stores that descriptor. The
-  // indexes of unchanged vectors carry over. Operations that still hold the previous state fail
-  // with UNAVAILABLE. Changes nothing on failure. The index must be at the store's applied index.
+  // indexes of unchanged vector fields are reused. Operations that still hold the previous state
+  // fail with UNAVAILABLE. Changes nothing on failure. The vector index must have applied the same
+  // log entries as the store.
   Status ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardOptions& options,
                           const ShardEnvironment& environment)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
@@ -49,8 +50,8 @@ class StateHolder {
   ReadEpochs* epochs() { return &epochs_; }
 
  private:
-  // Protects readers of current_ and of the ids that index labels refer to. Declared first so that
-  // it outlives state_.
+  // Keeps the state in current_, and the point ids that the vector indexes refer to, alive while a
+  // reader uses them. Declared first so that it outlives state_.
   ReadEpochs epochs_;
   std::atomic<ShardState*> current_{nullptr};
   mutable Mutex state_mutex_;

@@ -118,7 +118,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     VECTRON_ASSIGN_OR_RETURN(descriptor_, ReadDescriptor(number[0], options));
     is_current_format = number[0] == kStoreFormat;
   }
-  if (descriptor_ != nullptr) schema_ = Schema(descriptor_->vectors, descriptor_->slots);
+  if (descriptor_ != nullptr) schema_ = Schema(descriptor_->vectors, descriptor_->field_states);
   if (is_current_format) return OkStatus();
 
   storage::WriteBatch batch(*database_);
@@ -132,7 +132,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     PutState(initial, &batch);
   }
   VECTRON_RETURN_IF_ERROR(database_->Write(batch));
-  // Persist the descriptor now, because later keys depend on its vector numbers.
+  // Persist the descriptor now, because the keys written later contain its field numbers.
   return database_->Flush();
 }
 
@@ -154,12 +154,12 @@ std::shared_ptr<Store> Store::WithDescriptor(ShardDescriptorPtr descriptor,
                                              storage::WriteBatch* batch) const {
   std::shared_ptr<Store> next(new Store());
   next->database_ = database_;
-  next->schema_ = Schema(descriptor->vectors, descriptor->slots);
+  next->schema_ = Schema(descriptor->vectors, descriptor->field_states);
   batch->Put(kMeta, kDescriptorKey, EncodeDescriptor(*descriptor));
   next->descriptor_ = std::move(descriptor);
-  for (size_t number = 0; number < schema_.size(); ++number) {
-    if (schema_.IsKeptIn(next->schema_, number)) continue;
-    batch->DeleteRange(kVectors, VectorKey(number, ""), VectorKey(number + 1, ""));
+  for (size_t field_number = 0; field_number < schema_.size(); ++field_number) {
+    if (schema_.IsKeptIn(next->schema_, field_number)) continue;
+    batch->DeleteRange(kVectors, VectorKey(field_number, ""), VectorKey(field_number + 1, ""));
   }
   return next;
 }
@@ -257,15 +257,16 @@ StatusOr<std::vector<NamedVector>> Store::ReadVectors(std::string_view key,
                                                       const storage::Snapshot* snapshot) const {
   std::vector<NamedVector> vectors;
   const RecordHeader live = LiveHeader(header, schema_);
-  for (size_t number = 0; number < schema_.size(); ++number) {
-    const VectorConfig& config = schema_.vector(number);
-    if (!live.Has(number)) continue;
+  for (size_t field_number = 0; field_number < schema_.size(); ++field_number) {
+    const VectorConfig& config = schema_.vector(field_number);
+    if (!live.Has(field_number)) continue;
     if (!names.empty() && std::find(names.begin(), names.end(), config.name) == names.end()) {
       continue;
     }
     storage::PinnedValue value;
-    VECTRON_ASSIGN_OR_RETURN(const bool found, database_->Get(kVectors, VectorKey(number, key),
-                                                              &value, {.snapshot = snapshot}));
+    VECTRON_ASSIGN_OR_RETURN(
+        const bool found,
+        database_->Get(kVectors, VectorKey(field_number, key), &value, {.snapshot = snapshot}));
     if (!found) {
       return Corruption(fmt::format("database {}: a point is missing its vector \"{}\"",
                                     database_->dir(), config.name));
@@ -311,7 +312,7 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check
     VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                              ReadVectors(it->key(), view->header, {}, snapshot.get()));
     RecordHeader header = view->header;
-    // The stored hash cannot be recomputed if it includes a removed vector.
+    // The stored hash cannot be recomputed if it includes the vector of a removed field.
     if (LiveHeader(header, schema_).vector_mask == header.vector_mask) {
       header.vectors_hash = HashVectors(vectors);
     }

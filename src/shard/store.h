@@ -70,7 +70,7 @@ class Store {
   const storage::Database& database() const { return *database_; }
 
   // Returns a store on the same database with a new descriptor, and adds to `batch` the writes
-  // that store the descriptor and delete the values of removed vectors.
+  // that store the descriptor and delete the vectors of removed vector fields.
   std::shared_ptr<Store> WithDescriptor(ShardDescriptorPtr descriptor,
                                         storage::WriteBatch* batch) const;
 

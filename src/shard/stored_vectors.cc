@@ -8,7 +8,7 @@
 namespace vectron::shard {
 
 std::string StoredVectors::KeyOf(const PointId& id) const {
-  return VectorKey(vector_number_, id.Key());
+  return VectorKey(field_number_, id.Key());
 }
 
 StatusOr<bool> StoredVectors::Read(std::optional<uint64_t> label, uint64_t fingerprint,

@@ -26,8 +26,8 @@ class Snapshot;
 
 namespace vectron::shard {
 
-// Lets the index of an `on_disk` vector read the full vectors from the store, which has the only
-// copy (ADR 70).
+// Lets the index of an `on_disk` vector field read the unquantized vectors from the store, which
+// has the only copy (ADR 70). A vector is identified by its fingerprint, a hash of its values.
 //
 // A write changes the store before the index, and a search may still rescore a vector after the
 // index has deleted it. The writer therefore retains each vector that it is about to replace, in a
@@ -37,10 +37,11 @@ namespace vectron::shard {
 // it holds a ReadEpochs::Guard.
 class StoredVectors final : public index::VectorSource {
  public:
-  // Serves vector `number` of `database`, which must outlive this object. `keys` resolves labels.
-  StoredVectors(const storage::Database* database, size_t number,
+  // Reads the vector field with `field_number` from `database`, which must outlive this object.
+  // `keys` maps the index's labels to point ids.
+  StoredVectors(const storage::Database* database, size_t field_number,
                 std::shared_ptr<const KeyPool> keys)
-      : database_(*database), vector_number_(number), keys_(std::move(keys)) {}
+      : database_(*database), field_number_(field_number), keys_(std::move(keys)) {}
 
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                       std::span<float> vector) const override;
@@ -62,7 +63,7 @@ class StoredVectors final : public index::VectorSource {
   struct Batch {
     SnapshotPtr snapshot;
     std::vector<uint64_t> fingerprints;
-    uint64_t epoch = 0;  // By this epoch, the index had deleted the vectors.
+    uint64_t epoch = 0;  // The vectors were deleted from the index in or before this epoch.
   };
 
   std::string KeyOf(const PointId& id) const;
@@ -71,7 +72,7 @@ class StoredVectors final : public index::VectorSource {
                         uint64_t fingerprint, std::span<float> vector) const;
 
   const storage::Database& database_;
-  const size_t vector_number_;
+  const size_t field_number_;
   const std::shared_ptr<const KeyPool> keys_;
 
   // Used only by the writer.

@@ -31,6 +31,8 @@ class VectorChangeTest : public ShardFixture {
     EXPECT_TRUE(results.ok()) << results.status();
     return results.ok() ? results->front() : consensus::ApplyResult(results.status());
   }
+  // Applies a fence entry (model/fence.h), which tells the shard that `desired_` lists the
+  // collection's vector fields as of this cluster map version.
   void CommitFence(uint64_t map_version) {
     EXPECT_TRUE(
         Append(EncodeFenceCommand({map_version, map_version}, *shard_->descriptor(), &desired_))
@@ -61,7 +63,7 @@ class VectorChangeTest : public ShardFixture {
   std::vector<VectorConfig> desired_;
 };
 
-TEST_F(VectorChangeTest, ReaddedVectorStartsEmpty) {
+TEST_F(VectorChangeTest, RecreatedFieldStartsEmpty) {
   Start();
   ASSERT_TRUE(Put(0, 10, {"a", "b"}));
   ASSERT_TRUE(Put(10, 15, {"b"}));
@@ -99,9 +101,9 @@ TEST_F(VectorChangeTest, ReaddedVectorStartsEmpty) {
   check();
 }
 
-TEST_F(VectorChangeTest, VectorNumbersAreReusedAndOldFencesAreIgnored) {
+TEST_F(VectorChangeTest, FieldNumbersAreReusedAndOldFencesAreIgnored) {
   Start();
-  for (uint64_t version = 1; version <= 2 * kVectorNamesMax; ++version) {
+  for (uint64_t version = 1; version <= 2 * kVectorFieldsMax; ++version) {
     const std::string previous = desired_[1].name;
     desired_[1].name = "v" + std::to_string(version);
     desired_[1].added_version = version;
@@ -124,7 +126,7 @@ TEST_F(VectorChangeTest, VectorNumbersAreReusedAndOldFencesAreIgnored) {
   ExpectHashIsValid();
 }
 
-TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
+TEST_F(VectorChangeTest, CompactsAndExportsAfterAFieldIsRemoved) {
   Start();
   ASSERT_TRUE(Put(0, 200, {"a", "b"}));
   IndexAllVectors();
@@ -142,10 +144,10 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
   EXPECT_FALSE(SnapshotStore::Open(dir, options_.descriptor, resources_).ok());
   const auto store = SnapshotStore::Open(dir, {.vectors = desired_}, resources_);
   ASSERT_TRUE(store.ok()) << store.status();
-  EXPECT_TRUE((*store)->PrepareForImport().ok());  // rejects values of a removed vector
+  EXPECT_TRUE((*store)->PrepareForImport().ok());  // fails if vectors of the removed field remain
 }
 
-TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {
+TEST_F(VectorChangeTest, ReplicaCreatedFromANewerClusterMapUsesTheLoggedDescriptor) {
   const auto original = std::make_shared<const ShardDescriptor>(options_.descriptor);
   options_.descriptor.vectors.pop_back();
   Start();
@@ -154,7 +156,7 @@ TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {
   EXPECT_EQ(HitCount("b"), 3);
 }
 
-TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedVectorKeepsItsValues) {
+TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedFieldKeepsItsVectors) {
   desired_[1].added_version = 7;
   options_.descriptor.vectors = desired_;
   Start();
@@ -163,7 +165,7 @@ TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedVectorKeepsItsValues) {
   EXPECT_EQ(HitCount("b"), 3);
 }
 
-TEST_F(VectorChangeTest, FencesWithoutAChangeKeepTheState) {
+TEST_F(VectorChangeTest, FenceWithoutFieldChangesKeepsTheDescriptor) {
   Start();
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
   const ShardDescriptorPtr before = shard_->descriptor();
@@ -172,7 +174,9 @@ TEST_F(VectorChangeTest, FencesWithoutAChangeKeepTheState) {
   EXPECT_TRUE(shard_->descriptor() == before);
 }
 
-TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
+// A jump of kRecoveryVersionGap in the cluster map version simulates an unsafe recovery of the
+// placement driver, which may restore an outdated catalog.
+TEST_F(VectorChangeTest, KeepsAddedFieldMissingFromRecoveredCatalog) {
   Start();
   desired_.push_back({.name = "c", .dimension = 2, .added_version = 5});
   CommitFence(5);
@@ -204,7 +208,7 @@ TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
   ExpectHashIsValid();
 }
 
-TEST_F(VectorChangeTest, KeepsReplacedVectorMissingFromRecoveredCatalog) {
+TEST_F(VectorChangeTest, KeepsReplacedFieldMissingFromRecoveredCatalog) {
   options_.descriptor.vectors[1].dimension = 3;
   const std::vector<VectorConfig> recovered = options_.descriptor.vectors;
   Start();
@@ -218,7 +222,7 @@ TEST_F(VectorChangeTest, KeepsReplacedVectorMissingFromRecoveredCatalog) {
   EXPECT_FALSE(HasExactVectors(*shard_->descriptor(), desired_));
 }
 
-TEST_F(VectorChangeTest, ReadsSucceedWhileAVectorIsRemoved) {
+TEST_F(VectorChangeTest, ReadsSucceedWhileAFieldIsRemoved) {
   Start();
   std::atomic<bool> is_done{false};
   std::thread reader([&] {

@@ -141,7 +141,8 @@ TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
 }
 
 TEST_F(VectorsOnDiskTest, CheckpointWithACopyOfTheVectorsIsLoadedAndReplaced) {
-  // Earlier versions wrote the same checkpoint as for vectors in memory.
+  // Earlier versions included on_disk vectors in the checkpoint. To get such a checkpoint, write it
+  // with on_disk disabled.
   config().on_disk = false;
   StartFilled();
   ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
@@ -178,7 +179,7 @@ TEST_F(VectorsOnDiskTest, SnapshotContainsGraphAndOneCopyOfVectors) {
   ExpectEqualToModel(*follower);
 }
 
-TEST_F(VectorsOnDiskTest, MoveToMemoryAndBackOnline) {
+TEST_F(VectorsOnDiskTest, OnDiskSettingCanBeToggledDuringWrites) {
   StartFilled();
   std::vector<VectorConfig> desired = options_.descriptor.vectors;
   for (const bool on_disk : {false, true}) {

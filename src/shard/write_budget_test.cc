@@ -55,7 +55,7 @@ class WriteBudgetTest : public ShardFixture {
     return status.ok();
   }
 
-  // Returns the smallest budget with which `op` succeeds.
+  // Returns the smallest work budget with which `op` succeeds.
   uint64_t CostOf(const WriteOp& op, Batching batching, const std::string& json = "") {
     uint64_t low = 0;
     for (uint64_t high = 1 << 16; low < high;) {

@@ -27,8 +27,8 @@ std::vector<PointId> IdsOf(const std::vector<Point>& points) {
   return ids;
 }
 
-// Returns the vector's bit in RecordHeader::vector_mask.
-uint16_t BitOf(size_t number) { return static_cast<uint16_t>(1u << number); }
+// Returns the vector field's bit in RecordHeader::vector_mask.
+uint16_t BitOf(size_t field_number) { return static_cast<uint16_t>(1u << field_number); }
 
 void EraseVector(std::string_view name, std::vector<NamedVector>* vectors) {
   std::erase_if(*vectors, [&](const NamedVector& vector) { return vector.name == name; });
@@ -116,7 +116,8 @@ Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
 
 bool WriteStage::MayBeStored(const StagedPoint& point) const {
   if (point.record.is_loaded) return point.record.exists && !point.record.changed;
-  // Points that lost their only vector to a schema change are not counted as vectorless.
+  // The index contains every stored point that has a vector. Points without a vector are counted in
+  // `vectorless_count`, except those whose vectors were all in fields that have since been removed.
   return state_.vectorless_count > 0 || store_.schema().has_changed() || index_.Contains(point.id);
 }
 
@@ -187,9 +188,9 @@ void WriteStage::Put(StagedPoint& point, const RecordHeader& header, std::string
 void WriteStage::Remove(StagedPoint& point) {
   SubtractFromState(point);
   batch_.Delete(Store::kPoints, point.key);
-  for (size_t number = 0; number < store_.schema().size(); ++number) {
-    if (!point.record.header.Has(number)) continue;
-    DeleteVector(point, number);
+  for (size_t field_number = 0; field_number < store_.schema().size(); ++field_number) {
+    if (!point.record.header.Has(field_number)) continue;
+    DeleteVector(point, field_number);
   }
   point.record.exists = false;
   point.record.changed = true;
@@ -206,16 +207,17 @@ Status WriteStage::CheckVectors(std::span<const Point> points) const {
   return OkStatus();
 }
 
-void WriteStage::PutVector(const StagedPoint& point, size_t number, const NamedVector& vector) {
+void WriteStage::PutVector(const StagedPoint& point, size_t field_number,
+                           const NamedVector& vector) {
   std::string joined;
   const std::string_view bytes = VectorBytes(vector, &joined);
   vector_bytes_ += bytes.size();
-  batch_.Put(Store::kVectors, VectorKey(number, point.key), bytes);
-  if (point.record.exists && point.record.header.Has(number)) ++state_.garbage.vector_count;
+  batch_.Put(Store::kVectors, VectorKey(field_number, point.key), bytes);
+  if (point.record.exists && point.record.header.Has(field_number)) ++state_.garbage.vector_count;
 }
 
-void WriteStage::DeleteVector(const StagedPoint& point, size_t number) {
-  batch_.Delete(Store::kVectors, VectorKey(number, point.key));
+void WriteStage::DeleteVector(const StagedPoint& point, size_t field_number) {
+  batch_.Delete(Store::kVectors, VectorKey(field_number, point.key));
   ++state_.garbage.vector_count;
 }
 
@@ -224,7 +226,7 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
   ConditionResult evaluation;
   const StatusOr<Filter> filter = json_condition_.empty()
                                       ? CompileFilter(condition, {.version = filter_version_})
-                                      : CompileLoggedJson(json_condition_, filter_version_);
+                                      : CompileJsonFromLogEntry(json_condition_, filter_version_);
   if (!filter.ok()) {
     evaluation.rejection = Annotate(filter.status(), "invalid condition");
     return evaluation;
@@ -242,7 +244,7 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
       filter_input.id_sets = &id_sets;
       const StatusOr<bool> matched = Matches(*filter, filter_input);
       VECTRON_RETURN_IF_ERROR(id_sets.failure());
-      // This is an application error and must not stop the replicas.
+      // Reject only this write. Returning the error would stop every replica that applies it.
       if (!matched.ok()) evaluation.rejection = Annotate(matched.status(), point.id.ToString());
       passes = matched.value_or(false);
     }
@@ -304,13 +306,13 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     header.version = index.value();
     header.vectors_hash = HashVectors(point.vectors);
     for (const NamedVector& vector : point.vectors) {
-      const size_t number = *schema.Find(vector.name);
-      header.vector_mask |= BitOf(number);
-      PutVector(staged, number, vector);
+      const size_t field_number = *schema.Find(vector.name);
+      header.vector_mask |= BitOf(field_number);
+      PutVector(staged, field_number, vector);
     }
-    for (size_t number = 0; exists && number < schema.size(); ++number) {
-      if (staged.record.header.Has(number) && !header.Has(number)) {
-        DeleteVector(staged, number);
+    for (size_t field_number = 0; exists && field_number < schema.size(); ++field_number) {
+      if (staged.record.header.Has(field_number) && !header.Has(field_number)) {
+        DeleteVector(staged, field_number);
       }
     }
     Put(staged, header, point.payload);
@@ -334,8 +336,8 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* reject
                                store_.ReadVectors(point.key, point.record.header, {}, nullptr));
       loaded.emplace_back(&point, std::move(vectors));
     }
-    // Staged vectors must cost the same as stored ones, because replicas batch entries
-    // differently.
+    // Vectors written earlier in this batch must cost as much work as vectors read from the store.
+    // Replicas batch entries differently, but must agree on whether a write exceeds its budget.
     for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
       ChargeWork(ContentBytes(vector) * kWorkPerByte);
     }
@@ -413,9 +415,9 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
   const auto update = [&](StagedPoint& point, RecordHeader* header) {
     for (const size_t i : updates_by_position.at(positions_.at(point.id))) {
       for (NamedVector& vector : op.points[i].vectors) {
-        const size_t number = *store_.schema().Find(vector.name);
-        header->vector_mask |= BitOf(number);
-        PutVector(point, number, vector);
+        const size_t field_number = *store_.schema().Find(vector.name);
+        header->vector_mask |= BitOf(field_number);
+        PutVector(point, field_number, vector);
         EraseVector(vector.name, &point.vectors);
         point.vectors.push_back(std::move(vector));
       }
@@ -425,21 +427,21 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
 }
 
 Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
-  std::vector<size_t> numbers;
+  std::vector<size_t> field_numbers;
   for (const std::string& name : op.names) {
-    const StatusOr<size_t> number = store_.schema().Require(name);
-    if (!number.ok()) {
-      *result = number.status();
+    const StatusOr<size_t> field_number = store_.schema().Require(name);
+    if (!field_number.ok()) {
+      *result = field_number.status();
       return OkStatus();
     }
-    numbers.push_back(*number);
+    field_numbers.push_back(*field_number);
   }
   const auto remove = [&](StagedPoint& point, RecordHeader* header) {
-    for (const size_t number : numbers) {
-      if (!header->Has(number)) continue;
-      header->vector_mask &= static_cast<uint16_t>(~BitOf(number));
-      DeleteVector(point, number);
-      EraseVector(store_.schema().vector(number).name, &point.vectors);
+    for (const size_t field_number : field_numbers) {
+      if (!header->Has(field_number)) continue;
+      header->vector_mask &= static_cast<uint16_t>(~BitOf(field_number));
+      DeleteVector(point, field_number);
+      EraseVector(store_.schema().vector(field_number).name, &point.vectors);
     }
   };
   return ChangeVectors(index, TrackPoints(op.ids), {}, remove, result);
@@ -519,7 +521,8 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     before.push_back(point.record);
     RecordHeader header = LiveHeader(current->header, store_.schema());
     if (header.vector_mask != current->header.vector_mask) {
-      // The record predates a schema change, and thus this stage, so its vectors are in the store.
+      // A vector field was removed after the record was written, so recompute the hash without it.
+      // The record is older than this batch, so its vectors can be read from the store.
       VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                                store_.ReadVectors(point.key, header, {}, nullptr));
       header.vectors_hash = HashVectors(vectors);

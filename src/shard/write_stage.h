@@ -21,14 +21,14 @@
 namespace vectron::shard {
 
 // Computes the effect of consecutive log entries on the store, as one write batch, and on the
-// index. Later entries see the changes staged by earlier ones. Nothing changes until the caller
-// writes the batch, and destroying the stage discards it.
+// PointIndex. Later entries see the changes staged by earlier ones. Nothing changes until the
+// caller writes the batch, and destroying the stage discards the batch.
 //
 // Stored records are held in memory only while they are examined. New records are held once, in the
 // batch.
 //
-// Used by the apply thread for a single batch. The index must be at the store's applied index,
-// because points missing from the index are assumed not to exist.
+// Used by the apply thread for a single batch. The PointIndex must have applied the same log
+// entries as the store, because points missing from the PointIndex are assumed not to exist.
 class WriteStage {
  public:
   // The final state of a modified point.
@@ -54,17 +54,18 @@ class WriteStage {
   // Total work units used by the staged entries that have a work limit.
   uint64_t work_used() const { return work_used_; }
 
-  // The caller adds the state and the session changes before writing it.
+  // Before writing the batch, the caller adds state() and the client session changes to it.
   storage::WriteBatch& batch() { return batch_; }
   const StoreState& state() const { return state_; }
   void SetApplied(LogIndex index) { state_.hash.index = index; }
+  // Raises the minimum metadata version that the shard accepts in requests (see Fence).
   void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
   // Records the state hash at this position in the log, for Shard::Verify.
   void RecordHashAt(LogIndex index) {
-    marks_.push_back(state_.hash);
-    marks_.back().index = index;
+    recorded_hashes_.push_back(state_.hash);
+    recorded_hashes_.back().index = index;
   }
-  const std::vector<StateHash>& marks() const { return marks_; }
+  const std::vector<StateHash>& recorded_hashes() const { return recorded_hashes_; }
   // Set if the stage holds an id set change, which must be its only write.
   const std::optional<ChangeIdSet>& id_set_change() const { return id_set_change_; }
 
@@ -128,8 +129,8 @@ class WriteStage {
                                               const FilterRef& condition);
   // Returns an error for the first point whose vectors do not match the schema.
   Status CheckVectors(std::span<const Point> points) const;
-  // Stages the current vectors of existing points. If they exceed the budget, sets `rejection` and
-  // stages none.
+  // Stages the current vectors of existing points. If loading them exceeds the entry's work budget,
+  // sets `rejection` and stages none.
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
   // `alter(StagedPoint&, RecordHeader*)` updates the point's vectors, its vector mask and the
   // batch.
@@ -146,8 +147,8 @@ class WriteStage {
   Status CheckPayload(std::string_view payload, std::string_view current, size_t written_count,
                       uint64_t written_bytes) const;
 
-  // Returns true if the command has a `max_mod_index` log index and the point is missing or was
-  // written after that index. The command skips such points.
+  // Returns true if the command sets `max_mod_index` and the point is missing or was last written
+  // after that log index. The command skips such points.
   bool IsExcluded(const StagedRecord& record) const {
     return max_mod_index_ != 0 && (!record.exists || record.header.version > max_mod_index_);
   }
@@ -163,8 +164,9 @@ class WriteStage {
   // Returns false if there is no need to look the point up in the store.
   bool MayBeStored(const StagedPoint& point) const;
 
-  void PutVector(const StagedPoint& point, size_t number, const NamedVector& vector);
-  void DeleteVector(const StagedPoint& point, size_t number);
+  // `field_number` is the position of the vector field in the shard's schema.
+  void PutVector(const StagedPoint& point, size_t field_number, const NamedVector& vector);
+  void DeleteVector(const StagedPoint& point, size_t field_number);
   // `payload` must not point into the batch.
   void Put(StagedPoint& point, const RecordHeader& header, std::string_view payload);
   void Remove(StagedPoint& point);
@@ -174,7 +176,7 @@ class WriteStage {
   const Store& store_;
   const PointIndex& index_;
   StoreState state_;
-  std::vector<StateHash> marks_;
+  std::vector<StateHash> recorded_hashes_;
   std::optional<ChangeIdSet> id_set_change_;
   storage::WriteBatch batch_;
   uint64_t work_used_ = 0;

@@ -66,7 +66,7 @@ class WriteStageTest : public ShardFixture {
   }
 
   // Returns the peak increase in resident memory while the entry is applied. Does not update the
-  // model.
+  // reference model (`model_`).
   uint64_t PeakBytes(const WriteOp& op, uint64_t change_bytes_max) {
     log_.push_back({{}, EncodeCommand(op, {1 << 20, change_bytes_max})});
     malloc_trim(0);
@@ -123,7 +123,8 @@ TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
   for (const WriteOp& op : ops) EXPECT_TRUE(Apply(op, 200'000).ok());
   // A single point may exceed the limit.
   EXPECT_TRUE(Apply(SetPayload{{ids[0]}, R"({"b":1})"}, 100).ok());
-  // The limit applies to the resulting payloads, not the old ones. Legacy entries are unlimited.
+  // The limit applies to the resulting payloads, not the old ones. kNoLimit stands for an entry
+  // written by an older version, which had no limit.
   EXPECT_TRUE(Apply(OverwritePayload{ids, "{}"}, 300).ok());
   EXPECT_TRUE(Apply(OverwritePayload{ids, PayloadWithString('d', 1000)}, kNoLimit).ok());
   EXPECT_TRUE(Apply(ClearPayload{ids}, 1).ok());
@@ -250,8 +251,8 @@ TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
   EXPECT_EQ(ReasonOf(Apply(update_few, 16 << 20)), Reason::kLimitExceeded);
   EXPECT_EQ(Apply(update_few, 32 << 20), OkStatus());
 
-  // Entries before format 10 have a fixed limit of 64 MiB, regardless of the limit stored in the
-  // entry.
+  // Log entries with a command format older than version 10 have a fixed limit of 64 MiB,
+  // regardless of the limit stored in the entry.
   const auto apply_old = [&](const WriteOp& op, uint64_t change_bytes_max) -> Status {
     internal::ShardCommand old;
     EXPECT_TRUE(old.ParseFromString(EncodeCommand(op, {1 << 20, change_bytes_max})));
@@ -313,7 +314,8 @@ TEST_F(WriteStageTest, DeleteDoesNotKeepPayloadsInMemory) {
   EXPECT_EQ(shard_->Stats().point_count, 0u);
 }
 
-// A legacy entry has no size limit. Only the batch may hold a copy of its payloads.
+// A log entry written by an older version has no size limit, so its payloads can be very large.
+// Only the write batch may hold a copy of them.
 TEST_F(WriteStageTest, LargePayloadChangeKeepsOneCopyInMemory) {
   ASSERT_TRUE(Write(MakeUpsert(1, 128, "")).ok());
   MakeDurable();

@@ -31,8 +31,9 @@ rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options) {
   rocks.max_total_wal_size = options.wal_bytes_max;
   // The default preallocates 4 MiB per database, but a shard needs only a few kilobytes.
   rocks.manifest_preallocation_size = 64 << 10;
-  // Use 4 table cache shards instead of 64, which take 24 KB even when empty. RocksDB pins the
-  // table readers of the first files that it opens, so their lookups bypass this cache.
+  // Use 4 table cache shards, because the default 64 take 24 KB even when empty. Fewer shards add
+  // little lock contention: RocksDB pins the table readers of the first files that it opens, so
+  // lookups in those files bypass this cache.
   rocks.table_cache_numshardbits = 2;
   rocks.atomic_flush = options.durability == Durability::kFlush;
   // The caller decides whether to flush before closing. See ~Database.

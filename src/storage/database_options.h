@@ -10,7 +10,7 @@
 namespace vectron::storage {
 
 // Maximum input size of one SST compaction, which is also the temporary disk space that it needs.
-// RocksDB's default of 800 MiB would exceed the disk reserve.
+// RocksDB's default of 800 MiB would exceed the free disk space that a node keeps in reserve.
 inline constexpr uint64_t kCompactionBytesMax = 128 << 20;
 
 // Converts our options to RocksDB's. Used only by Database.

@@ -341,7 +341,8 @@ TEST_F(DatabaseTest, FullDiskRejectsWritesButServesReadsAndResumes) {
   ASSERT_TRUE(resumed.ok()) << resumed;
   EXPECT_TRUE(db->BackgroundError().ok());
   EXPECT_TRUE(Put(*db, kRecords, "after", "3").ok());
-  // RocksDB 7.8's own Flush would return before completion here.
+  // After recovering from an error, RocksDB 7.8's Flush returns before the flush completes.
+  // Database::Flush must still wait for it.
   ASSERT_TRUE(db->Flush().ok());
   EXPECT_EQ(Read(*db, kRecords, "after", {.durable_only = true}), "3");
   db.reset();

@@ -11,8 +11,8 @@
 namespace vectron::storage {
 namespace {
 
-// The budget is always divided into at least this many shares, so that opening the first few
-// databases does not change any limit.
+// The process's open file limit is always divided into at least this many shares, so that opening
+// the first few databases does not change the max_open_files of any database.
 constexpr size_t kDatabasesMin = 8;
 // Upper bound on one database's max_open_files, because each open table reader uses memory.
 constexpr int kShareMax = 4096;

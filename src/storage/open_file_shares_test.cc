@@ -51,7 +51,7 @@ class OpenFileSharesTest : public ::testing::Test {
   std::vector<std::unique_ptr<rocksdb::DB>> databases_;
 };
 
-TEST_F(OpenFileSharesTest, TotalStaysWithinBudget) {
+TEST_F(OpenFileSharesTest, TotalStaysWithinOpenFileLimit) {
   for (int i = 0; i < 17; ++i) {
     OpenOne();
     const std::vector<int> limits = Limits();

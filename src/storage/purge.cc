@@ -14,11 +14,13 @@
 namespace vectron::storage {
 namespace {
 
-// Purges a family in three phases, each of which skips the files that it need not rewrite:
+// Removes deleted and overwritten values from the files of a column family. Works in three phases,
+// each of which skips the files that it does not need to rewrite:
 //
 // 1. Merge all levels into the last, so that tombstones are compacted with the values they delete.
 // 2. Rewrite the tables that may still hold obsolete values that a snapshot used to pin.
-// 3. Move the live values out of the blob files with garbage, as many files at a time as fit.
+// 3. Move the live values out of the blob files with garbage, processing as many files at a time
+//    as the free disk space allows.
 //
 // Every step is a complete RocksDB compaction, so a purge that fails keeps the space that it freed.
 class Purger {
@@ -35,6 +37,7 @@ class Purger {
     VECTRON_RETURN_IF_ERROR(ToStatus(db_->CompactRange(options_, family_, nullptr, nullptr)));
 
     // RocksDB zeroes the sequence number of an entry once no older version of its key can exist.
+    // A table whose sequence numbers are all zero therefore holds no obsolete values.
     options_.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
     VECTRON_RETURN_IF_ERROR(RewriteTables(Files(), [&](const rocksdb::SstFileMetaData& table) {
       return table.largest_seqno > 0 && table.smallest_seqno <= sequence;
@@ -110,7 +113,8 @@ class Purger {
     return OkStatus();
   }
 
-  // Returns the free space beyond what a step needs for its tables and `blob_bytes`, or DISK_FULL.
+  // Returns the disk space that remains free while one compaction rewrites its tables and
+  // `blob_bytes` of blob values. Returns DISK_FULL if there is not enough space for the compaction.
   StatusOr<uint64_t> SpareBytes(const rocksdb::ColumnFamilyMetaData& files,
                                 uint64_t blob_bytes) const {
     // A compaction may exceed kCompactionBytesMax by one table and the tables that it overlaps.

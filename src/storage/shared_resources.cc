@@ -15,8 +15,8 @@
 namespace vectron::storage {
 namespace {
 
-// Shrinks the write buffers of the manifest and the write-ahead log. Every open database has both
-// open, usually idle, and RocksDB would allocate 64 KB for each.
+// Shrinks the write buffers of the manifest and the write-ahead log. Every open database keeps both
+// files open, although they are usually idle, and RocksDB would allocate 64 KB for each.
 class SmallLogBuffers : public rocksdb::FileSystemWrapper {
  public:
   using FileSystemWrapper::FileSystemWrapper;

@@ -11,7 +11,8 @@
 namespace vectron::worker {
 namespace {
 
-// Inserts are delayed once Shard::IndexingBacklog reaches this value.
+// Inserts are delayed once a shard's unindexed vectors reach this fraction of their limit (see
+// Shard::IndexingBacklog).
 constexpr double kThrottleBacklogMin = 0.5;
 
 Status Overloaded(std::string_view message, std::chrono::milliseconds retry_after) {

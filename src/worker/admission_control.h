@@ -38,9 +38,10 @@ class AdmissionControl {
   // Returns DISK_FULL if there is not enough free space for this kind of write.
   Status CheckDiskSpace(DiskSpaceUse use) const { return disk_space_.Check(use); }
 
-  // Returns the delay for an insert, given the shard's Shard::IndexingBacklog. The delay is zero up
-  // to a backlog of 0.5 and then grows linearly to delay_max. Returns OVERLOADED if the backlog is
-  // at least 1, or if the delay would exceed `deadline`.
+  // Returns the delay for an insert. `backlog` is the shard's unindexed vectors as a fraction of
+  // their limit (Shard::IndexingBacklog). The delay is zero up to a backlog of 0.5 and then grows
+  // linearly to delay_max. Returns OVERLOADED if the backlog is at least 1, or if the delay would
+  // exceed `deadline`.
   StatusOr<Duration> DelayOf(double backlog, Deadline deadline) const;
 
   // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if
@@ -50,7 +51,7 @@ class AdmissionControl {
   size_t delayed_count() const { return delayed_count_.load(std::memory_order_relaxed); }
 
  private:
-  // Releases a delayed write's share of the limits, even if the write is dropped.
+  // Subtracts a delayed write from delayed_count_ and delayed_bytes_ when it runs or is dropped.
   struct Reservation;
 
   const Options options_;

@@ -15,8 +15,9 @@ constexpr std::chrono::seconds kCallTimeout{5};
 constexpr std::chrono::seconds kWatchTimeout{30};
 constexpr std::chrono::milliseconds kRetryBackoffMin{20};
 constexpr std::chrono::milliseconds kRetryBackoffMax{1000};
-// Membership changes require a map that placement confirmed as current within this many heartbeats.
-constexpr int kFreshHeartbeats = 3;
+// Membership changes require a cluster map that the placement driver has confirmed as current
+// within this many heartbeat intervals.
+constexpr int kMapFreshnessHeartbeats = 3;
 // Inspecting all replicas is expensive. While nothing changes, the poll interval is longer and
 // grows with the number of replicas.
 constexpr std::chrono::milliseconds kIdlePoll{200};
@@ -83,7 +84,7 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
                                   response->cluster_id, cluster_id_));
   }
   const Status before = RegistrationStatus();
-  // A temporary placement outage does not undo an earlier registration.
+  // A temporary outage of the placement driver does not undo an earlier registration.
   if (status.ok() || !before.ok() || ReasonOf(status) == Reason::kInvalidArgument) {
     MutexLock lock(mutex_);
     registration_status_ = status;
@@ -97,7 +98,7 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
   cluster_id_ = response->cluster_id;
   acked_generation_ = sent_generation.number;
   if (environment_.on_generation) environment_.on_generation(sent_generation);
-  // When registering again, the map is already being watched.
+  // Fetch the map only after the first registration. After a later one, it is already watched.
   if (environment_.lifecycle->map_version() == 0) FetchMap();
 }
 
@@ -120,8 +121,8 @@ void ClusterLink::WatchMap() {
   environment_.placement->WatchMap(
       environment_.lifecycle->map_version(), environment_.clock->Now() + kWatchTimeout,
       OnTimerThread([](ClusterLink& self, const auto& map) {
-        // An unchanged map arrives only at the deadline, but an error may be immediate, so back
-        // off.
+        // Back off after an error, which may be returned immediately. An unchanged map needs no
+        // backoff, because it is returned only at the deadline.
         const Duration delay =
             self.ApplyMap(map) || map.ok() ? Duration::zero() : kRetryBackoffMax / 4;
         self.ScheduleAfter(delay, &ClusterLink::WatchMap);
@@ -165,9 +166,9 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
   const shard::ShardDescriptorPtr descriptor = hosted.shard->descriptor();
   if (descriptor == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
-  // Adding or removing a named vector raises the fence. The collection's vector configs are sent
-  // even if they match the descriptor, because the log may hold a change that this replica has not
-  // applied yet.
+  // Adding or removing a vector field raises the fence, so the fence command also carries the
+  // collection's vector fields. They are sent even if they match the shard's descriptor, because
+  // the log may hold a change that this replica has not applied yet.
   const bool has_vector_changes =
       IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
   const std::vector<VectorConfig>* const vectors =
@@ -218,8 +219,8 @@ Duration ClusterLink::CheckReplicas() {
 
 std::vector<cluster::Tombstone> ClusterLink::DestroyedReplicas() const {
   std::vector<cluster::Tombstone> destroyed = environment_.lifecycle->DestroyedReplicas();
-  if (!environment_.destroyed) return destroyed;
-  const std::vector<cluster::Tombstone> others = environment_.destroyed();
+  if (!environment_.destroyed_replicas) return destroyed;
+  const std::vector<cluster::Tombstone> others = environment_.destroyed_replicas();
   destroyed.insert(destroyed.end(), others.begin(), others.end());
   return destroyed;
 }
@@ -255,8 +256,8 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   request.node = options_.self.node;
   request.versions = options_.self.versions;
   request.has_resource_alarm = environment_.is_full();
-  // Read the version before the table, so that replicas tombstoned in this version are not
-  // reported.
+  // Read the map version before the shard table, so that the heartbeat does not report replicas
+  // that have a tombstone in this version of the map.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto previous = summary.find(hosted->info.id);
@@ -294,7 +295,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
           std::exchange(self->newest_map_version_, response->map_version);
       if (response->map_version <= local_version) {
         self->map_is_fresh_until_ =
-            self->heartbeat_sent_at_ + kFreshHeartbeats * self->options_.heartbeat;
+            self->heartbeat_sent_at_ + kMapFreshnessHeartbeats * self->options_.heartbeat;
       } else if (local_version != 0 && local_version < previous_newest_version) {
         // The watch is stale: its server may have been removed from the placement group.
         self->FetchMissedMap();

@@ -41,7 +41,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::shared_ptr<MembershipReconciler> reconciler;
     // See WorkerEnvironment.
     std::function<void(const cluster::ClusterMapPtr&)> on_map;
-    std::function<std::vector<cluster::Tombstone>()> destroyed;
+    std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
     std::function<cluster::StoreGeneration()> generation;
     std::function<void(const cluster::StoreGeneration&)> on_generation;
     std::function<bool()> is_full;  // Whether the disk or memory is too full to accept more data.
@@ -53,7 +53,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void Stop() { stopped_ = true; }
 
   // Returns OK once registered, otherwise the last error. INVALID_ARGUMENT, which may also occur
-  // after registration, means that placement has permanently rejected this node.
+  // after registration, means that the placement driver has permanently rejected this node.
   Status RegistrationStatus() const;
   // Returns the heartbeat reports of the serving replicas.
   std::vector<cluster::ReplicaReport> Replicas() const;
@@ -94,7 +94,8 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   Duration CheckReplicas();
   // Schedules CheckReplicas without waiting for the next poll. Calls are coalesced.
   void ScheduleReplicaCheck();
-  // Proposes the map's fence to a shard that this node leads, unless it is already applied.
+  // Proposes the fence in the cluster map (the minimum metadata version that requests must carry)
+  // to a shard that this node leads, unless the shard has already applied that fence.
   void CommitFence(const HostedShard& hosted);
   // Returns the tombstones whose replicas have been completely removed from this node.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;
@@ -111,7 +112,9 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   bool is_check_queued_ = false;
   bool has_unreported_changes_ = false;  // A change was found while a heartbeat was in flight.
   std::set<ShardId> fences_in_flight_;   // Shards with a fence proposal in flight.
-  uint64_t acked_generation_ = 0;        // The generation that placement has acknowledged.
+  // The version of this node's data directory (see cluster::StoreGeneration) that the placement
+  // driver last acknowledged.
+  uint64_t acked_generation_ = 0;
   std::map<ShardId, ReplicaSummary> reported_replicas_;
   uint64_t reported_map_version_ = 0;
   std::vector<cluster::Tombstone> reported_destroyed_;

@@ -6,9 +6,9 @@
 namespace vectron::worker {
 namespace {
 
-// An urgent compaction starts once the garbage has not grown for the quiet time, so that a series
-// of deletes can finish, but waits at most kBaseCompactionDelay. Other compactions wait at least
-// kBaseCompactionDelay.
+// An urgent compaction (defined below) starts once the garbage has not grown for kQuietTime, or for
+// kQuietTimeWhenFull if memory is full, so that a series of deletes can finish first. It waits at
+// most kBaseCompactionDelay. Other compactions wait at least kBaseCompactionDelay.
 constexpr std::chrono::seconds kQuietTime{10};
 constexpr std::chrono::seconds kQuietTimeWhenFull{1};
 constexpr std::chrono::seconds kBaseCompactionDelay{60};

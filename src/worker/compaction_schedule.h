@@ -19,8 +19,9 @@ class CompactionSchedule {
     bool is_memory_full = false;
   };
 
-  // Returns true if the replica should be compacted now, which is at the latest `delay_max` after
-  // garbage was first seen. Call every few seconds. Use a new schedule after each compaction.
+  // Returns true if the replica should be compacted now. A compaction is due no later than
+  // `delay_max` after garbage was first seen. Call every few seconds. Use a new schedule after each
+  // compaction.
   bool IsDue(const ReplicaStats& replica, TimePoint now, Duration delay_max);
 
  private:

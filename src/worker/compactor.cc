@@ -14,7 +14,8 @@
 namespace vectron::worker {
 namespace {
 
-// An automatic run keeps starting compactions for this long. They share one purge of the Raft log.
+// An automatic run (RunDueCompactions) keeps starting compactions for this long. It then purges the
+// Raft log once for all of them, which removes the truncated entries from the log files.
 constexpr std::chrono::seconds kAutomaticRunTimeMax{10};
 // After an automatic run, the thread pauses for as long as the run took, up to this limit, unless
 // memory is full.
@@ -23,8 +24,8 @@ constexpr Duration kPauseMax = std::chrono::minutes(1);
 // share one purge.
 constexpr std::chrono::seconds kDiscardedEntriesPurgeDelay{10};
 // How long a compaction waits for lagging replicas and snapshot transfers before the Raft log can
-// be truncated. The timeout for a client-requested compaction is longer than the one minute for
-// which an interrupted transfer is kept.
+// be truncated. An interrupted snapshot transfer blocks truncation for up to one minute, so the
+// timeout for a client-requested compaction is longer than that.
 constexpr std::chrono::seconds kAutomaticLogTimeout{10};
 constexpr std::chrono::seconds kRequestedLogTimeout{90};
 constexpr std::chrono::milliseconds kPollPeriod{50};
@@ -190,7 +191,8 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
   }
   job->status = job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run();
   if (!job->status.ok()) {
-    job->compaction.reset();  // it may hold a state that a snapshot has replaced
+    // Release the compaction now, because it may keep alive a shard state that a snapshot replaced.
+    job->compaction.reset();
     return job;
   }
   const Deadline deadline = environment_.clock->Now() + log_timeout;

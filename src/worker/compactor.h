@@ -75,7 +75,7 @@ class Compactor {
   Mutex mutex_;
   std::map<ShardId, Replica> replicas_ ABSL_GUARDED_BY(mutex_);  // Replicas with garbage.
   std::set<Job*> jobs_ ABSL_GUARDED_BY(mutex_);                  // Jobs between Begin and Finish.
-  // When the log was last seen without discarded entries.
+  // When the Raft log files last had no discarded entries (see Host::HasDiscardedEntries).
   TimePoint log_clean_at_ ABSL_GUARDED_BY(mutex_);
   // Earliest start of the next automatic run. TimePoint::max() while one is queued or running.
   TimePoint next_run_ ABSL_GUARDED_BY(mutex_);

@@ -150,14 +150,14 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-    // This node's map may be older or newer than the backup's, so compare with the vector configs
-    // in the request.
+    // This node's cluster map may be older or newer than the one that the backup uses, so compare
+    // the shard's vector fields with those in the request, not with those in the map.
     VECTRON_ASSIGN_OR_RETURN(const shard::ShardDescriptor expected,
                              shard::DecodeDescriptor(request.data));
     const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
     if (descriptor == nullptr || !shard::HasExactVectors(*descriptor, expected.vectors)) {
       return MakeError(Reason::kUnavailable,
-                       "the shard's vectors differ from those of its collection");
+                       "the shard's vector fields differ from those of its collection");
     }
     // The store's files are hard-linked, but the index is written in full.
     VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
@@ -167,7 +167,7 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
     }
     if (!shard::HasSameVectors(*descriptor, *hosted->shard->descriptor())) {
-      return MakeError(Reason::kUnavailable, "the shard's vectors changed during the export");
+      return MakeError(Reason::kUnavailable, "the shard's vector fields changed during the export");
     }
     response->point_count = saved.point_count;
     // Verify the store's checksums before hashing the files. Otherwise a corrupt file would get a

@@ -39,7 +39,8 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
   // Returns true if no shard had steps remaining when it was last reconciled.
   bool IsIdle() const;
 
-  // Performs a leadership transfer requested by placement, unless the leader or term has changed.
+  // Performs a leadership transfer requested by the placement driver, unless the leader or term has
+  // changed.
   void TransferLeadership(const cluster::LeaderTransfer& transfer);
 
  private:

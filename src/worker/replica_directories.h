@@ -18,7 +18,7 @@ struct ReplicaKey {
 };
 
 // Manages this node's replica directories. Each is named after both the shard and the replica,
-// because a replaced replica may still be being deleted when its replacement is assigned.
+// because a new replica of a shard may be assigned before the old one has been deleted.
 // Immutable.
 class ReplicaDirectories {
  public:

@@ -64,20 +64,22 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
   return OkStatus();
 }
 
-// Returns UNAVAILABLE if the cluster map's fence rejects a write that the shard's applied fence
-// still admits. The map's fence is ahead briefly during a change, and for longer on a full disk or
-// after a forced recovery. The write must be retried, because only applying it can determine
-// whether an earlier attempt succeeded.
+// A fence is the minimum metadata version that a request must carry (model/fence.h). Returns
+// UNAVAILABLE if the fence in the cluster map rejects a write but the fence that the shard has
+// applied does not yet. The two differ briefly during a metadata change, and for longer on a full
+// disk or after an unsafe recovery. The error is retryable because an earlier attempt of the write
+// may have succeeded, which the shard can determine only when it applies the write.
 Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
   if (hosted.info.fence.Admits(stamp) || !hosted.shard->fence().Admits(stamp)) return OkStatus();
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
 
-// While a named vector is being added or removed, this node's map and the shard briefly differ, and
-// either may reject a request that is valid for the gateway. Makes such an error retryable.
+// While a vector field is being added or removed, this node's cluster map and the shard briefly
+// have different schemas, and either may reject a request that the gateway found valid. Makes such
+// an error retryable.
 Status MakeRetryableIfVectorsChanging(Status status, const HostedShard& hosted) {
   if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectors()) return status;
-  return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
+  return MakeError(Reason::kUnavailable, "the shard is changing its vector fields");
 }
 
 Status ValidateSearches(const CollectionConfig& config, const cluster::SearchRequest& request,
@@ -99,13 +101,14 @@ Status ValidateSearches(const CollectionConfig& config, const cluster::SearchReq
 // Limits for a "small" read, which takes about a millisecond at most and may run on the caller's
 // thread. Larger reads must not, because there are few network threads, other requests wait for
 // them, and a thread that is searching cannot detect that its client has disconnected.
-constexpr uint64_t kSmallSearchNodes = 1'024;
-constexpr size_t kSmallReadPoints = 256;
+constexpr uint64_t kSmallSearchCandidatesMax = 1'024;
+constexpr size_t kSmallReadPointsMax = 256;
 // Work budget of a small read. Large enough to scan a full backlog of unindexed vectors
 // (WorkerOptions::unindexed_scan_max).
-constexpr uint64_t kSmallReadWork = 8'000'000;
+constexpr uint64_t kSmallReadWorkMax = 8'000'000;
 
-// Returns the search's ef. The request's default takes precedence because the collection's setting
+// Returns the search's ef: the query's own value if set, otherwise the vector field's default. The
+// default sent in the request takes precedence over the one in `collection`, because the setting
 // may have changed since the shard was created.
 uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& request,
               const SearchQuery& query) {
@@ -117,24 +120,24 @@ uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& 
 }
 
 bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& collection) {
-  uint64_t nodes = 0;
+  uint64_t candidates = 0;
   for (const SearchQuery& query : request.queries) {
     if (query.params.exact() || query.examples.has_value() || !query.filter.empty()) return false;
     if (query.params.ignore_quantization() || query.params.oversampling() > 1) return false;
     // The cost of a sparse search depends on its posting lists, not on k.
     if (!query.indices.empty()) return false;
-    nodes += std::max(query.k, query.params.ef());
-    if (query.params.ef() == 0) nodes += EfOf(collection, request, query);
+    candidates += std::max(query.k, query.params.ef());
+    if (query.params.ef() == 0) candidates += EfOf(collection, request, query);
   }
-  return nodes <= kSmallSearchNodes;
+  return candidates <= kSmallSearchCandidatesMax;
 }
 bool IsSmall(const cluster::GetRequest& request, const CollectionConfig&) {
-  return request.ids.size() <= kSmallReadPoints;
+  return request.ids.size() <= kSmallReadPointsMax;
 }
 bool IsSmall(const cluster::ScrollRequest& request, const CollectionConfig&) {
   const ScrollQuery& query = request.query;
-  return query.limit <= kSmallReadPoints && query.filter.empty() && !query.order_by.has_value() &&
-         !query.sample_seed.has_value();
+  return query.limit <= kSmallReadPointsMax && query.filter.empty() &&
+         !query.order_by.has_value() && !query.sample_seed.has_value();
 }
 bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
   return request.filter.empty();
@@ -169,11 +172,11 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   return is_deletion ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
 }
 
-// Returns the memory that a write's points and sparse indices need, assuming that each sparse index
-// is a new term. This can be many times the size of the log entry, which is the only memory that
-// the Raft host accounts for.
-uint64_t ExpansionBytes(const WriteOp& op) {
-  // The memory headroom covers this many points, so most writes need no reservation.
+// Estimates the extra memory needed to apply a write's points, assuming that each distinct sparse
+// dimension adds a new term to the inverted index. This can be many times the size of the log
+// entry, and the Raft host accounts only for the log entry.
+uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
+  // The memory limit leaves enough headroom for this many points, so most writes reserve nothing.
   constexpr size_t kUncountedPoints = 1'024;
   uint64_t bytes = 0;
   std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector name
@@ -271,8 +274,8 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
-  // Local resource limits do not matter on a follower. Propose, to get NOT_LEADER with a leader
-  // hint.
+  // A follower skips admission control and proposes the write anyway, so that the caller gets
+  // NOT_LEADER with a leader hint.
   if ((!delay.ok() || *delay > Duration::zero()) && !IsLeader(**hosted)) delay = Duration::zero();
   if (!delay.ok()) return finish(delay.status());
 
@@ -309,7 +312,7 @@ Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
 }
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
-  uint64_t reserved_bytes = ExpansionBytes(call->request.op);
+  uint64_t reserved_bytes = EstimateApplyMemoryBytes(call->request.op);
   if (reserved_bytes > 0 && environment_.memory != nullptr && IsLeader(*call->hosted)) {
     const Status reserved = environment_.memory->Reserve(reserved_bytes);
     if (!reserved.ok()) return call->responder(Annotate(reserved, "indexing these points"));
@@ -332,24 +335,26 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
-  // Include the other writes in flight, which the followers' memory reports do not reflect.
+  // Add the memory reserved for the other writes in flight, because the memory usage that the
+  // followers last reported does not include those writes yet.
   if (reserved_bytes > 0) proposal.expansion_bytes = expansion_bytes_ += reserved_bytes;
-  environment_.host->Propose(
-      call->hosted->group(), std::move(proposal), call->request.deadline,
-      [self = shared_from_this(), call, reserved_bytes](StatusOr<consensus::Applied> applied) {
-        if (reserved_bytes > 0) {
-          self->environment_.memory->Unreserve(reserved_bytes);
-          self->expansion_bytes_ -= reserved_bytes;
-        }
-        if (!applied.ok()) {
-          return call->responder(
-              self->TranslateGroupError(applied.status(), call->hosted->info.id));
-        }
-        self->environment_.index_threads->Notify();
-        const StatusOr<uint64_t> changed = shard::DecodeWriteResult(applied->result);
-        if (!changed.ok()) return call->responder(changed.status());
-        call->responder(WriteResult{applied->index, *changed});
-      });
+  environment_.host->Propose(call->hosted->group(), std::move(proposal), call->request.deadline,
+                             [self = shared_from_this(), call,
+                              reserved_bytes](StatusOr<consensus::ProposalResult> applied) {
+                               if (reserved_bytes > 0) {
+                                 self->environment_.memory->Unreserve(reserved_bytes);
+                                 self->expansion_bytes_ -= reserved_bytes;
+                               }
+                               if (!applied.ok()) {
+                                 return call->responder(self->TranslateGroupError(
+                                     applied.status(), call->hosted->info.id));
+                               }
+                               self->environment_.index_threads->Notify();
+                               const StatusOr<uint64_t> changed =
+                                   shard::DecodeWriteResult(applied->result);
+                               if (!changed.ok()) return call->responder(changed.status());
+                               call->responder(WriteResult{applied->index, *changed});
+                             });
 }
 
 template <typename Request>
@@ -388,7 +393,7 @@ template <typename Response, typename Body>
 std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOptions& read,
                                                           bool is_small, const Body& body) const {
   const uint64_t work_max = std::min(limits_.read_work_max, read.work_max.value_or(UINT64_MAX));
-  Budget budget({.work_max = is_small ? std::min(work_max, kSmallReadWork) : work_max,
+  Budget budget({.work_max = is_small ? std::min(work_max, kSmallReadWorkMax) : work_max,
                  .memory_bytes_max = std::min<size_t>(limits_.request_memory_bytes_max,
                                                       read.memory_bytes_max.value_or(SIZE_MAX)),
                  .pool = environment_.request_memory,
@@ -396,7 +401,7 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
                  .deadline = read.deadline,
                  .cancelled = read.cancelled});
   StatusOr<Response> response = RunWithBudget(&budget, body);
-  if (is_small && budget.work_used() > kSmallReadWork) return std::nullopt;
+  if (is_small && budget.work_used() > kSmallReadWorkMax) return std::nullopt;
   if (response.ok()) response->work_used = budget.work_used();
   return response;
 }
@@ -404,7 +409,8 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
                              bool is_small) {
-  // Small reads form a separate tenant, so they do not wait behind the collection's large ones.
+  // The executor has one queue per tenant. A collection's small reads use a separate tenant, so
+  // that they do not wait behind its large reads.
   const Tenant tenant = TenantOf(call->hosted->collection->name) + (is_small ? 1 : 0);
   const bool queued = environment_.executor->TrySubmit(
       tenant,
@@ -462,7 +468,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   constexpr bool kMayBlock = std::is_same_v<Request, cluster::CountRequest>;
   if (read_index.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
     // Fast path: no thread handoff and no call state to allocate.
-    if (const FairExecutor::Slot slot = environment_.executor->TryEnter()) {
+    if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
       if (auto response = run(*hosted, request, *read_index, is_small)) {
         report(response->status());
         return done(*std::move(response));
@@ -627,7 +633,7 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
       (*hosted)->group(), {{}, shard::EncodeDescriptorCommand(descriptor), DiskSpaceUse::kRemoval},
       request.deadline,
       [self = shared_from_this(), responder,
-       shard = request.route.shard](StatusOr<consensus::Applied> applied) {
+       shard = request.route.shard](StatusOr<consensus::ProposalResult> applied) {
         if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));
         (*responder)(cluster::MarkResult{applied->index});
       });

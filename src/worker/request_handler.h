@@ -107,12 +107,13 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Request, typename Response, typename Validate, typename Execute>
   void Read(Operation operation, Request request, Callback<Response> done, Validate validate,
             Execute execute);
-  // Runs `body` within the read's budget. Returns nullopt if a small read exceeds the small budget.
+  // Runs `body` within the read's work and memory budgets. Returns nullopt if a small read exceeds
+  // the lower work budget of small reads.
   template <typename Response, typename Body>
   std::optional<StatusOr<Response>> TryRead(const cluster::ReadOptions& read, bool is_small,
                                             const Body& body) const;
   // Queues `run(shard, request, index, is_small)` on the executor and responds with its result. A
-  // small read that exceeds its budget is queued again as a large one.
+  // small read that exceeds its work budget is queued again as a large one.
   template <typename Call, typename Run>
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index, bool is_small);
   // Returns the read index if it is available without waiting.

@@ -7,8 +7,9 @@
 namespace vectron::worker {
 namespace {
 
-// Caps the rate limiter's credit, so that a process pause does not cause one long read.
-constexpr std::chrono::seconds kCreditMax{2};
+// The size of a chunk is proportional to the time since the last tick. That time is capped at this
+// value, so that a process pause does not cause one long read.
+constexpr std::chrono::seconds kElapsedTimeMax{2};
 
 }  // namespace
 
@@ -18,7 +19,7 @@ void Scrubber::Tick() {
   uint64_t bytes_max = 0;
   {
     MutexLock lock(mutex_);
-    const Duration elapsed = std::min<Duration>(now - last_tick_.value_or(now), kCreditMax);
+    const Duration elapsed = std::min<Duration>(now - last_tick_.value_or(now), kElapsedTimeMax);
     last_tick_ = now;
     if (is_reading_) return;
     hosted = PickNextShard(now);
@@ -57,7 +58,7 @@ HostedShardPtr Scrubber::PickNextShard(TimePoint now) {
   schedules_ = std::move(schedules);
   if (selected == nullptr) return nullptr;
   Schedule& schedule = schedules_.at(selected->info.id);
-  if (!schedule.is_in_progress) schedule.begun = now;
+  if (!schedule.is_in_progress) schedule.pass_start = now;
   schedule.is_in_progress = true;
   return selected;
 }
@@ -82,7 +83,7 @@ void Scrubber::ScrubChunk(const HostedShardPtr& hosted, uint64_t bytes_max) {
   if (found == schedules_.end()) return;
   Schedule& schedule = found->second;
   schedule.is_in_progress = false;
-  schedule.due = schedule.begun + options_.interval;
+  schedule.due = schedule.pass_start + options_.interval;
   schedule.last_completed = clock_->Now();
 }
 

@@ -42,7 +42,7 @@ class Scrubber {
  private:
   struct Schedule {
     TimePoint due;
-    TimePoint begun;
+    TimePoint pass_start;
     bool is_in_progress = false;
     std::optional<TimePoint> last_completed;
   };

@@ -17,7 +17,7 @@ namespace {
 // How long to wait before checking again whether requests still hold a removed shard.
 constexpr std::chrono::milliseconds kInUseRetryDelay{20};
 constexpr size_t kTaskCountMax = 1 << 20;  // at most one per shard
-// Failed attempts before a replica is reported to placement, which will then replace it.
+// Failed attempts before a replica is reported to the placement driver, which then replaces it.
 constexpr int kFailuresBeforeReport = 3;
 
 // Returns true if retrying cannot fix the error.
@@ -91,7 +91,7 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
   cluster_version_ = map.cluster_version;
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
-    const FilterRef index_filter = FilterOverIndexes(collection.payload_schema);
+    const FilterRef index_filter = FilterOnAllIndexedFields(collection.payload_schema);
     for (const cluster::ShardInfo& info : collection.shards) {
       for (const cluster::ShardReplica& replica : info.replicas) {
         if (replica.node != options_.node) continue;

@@ -29,7 +29,8 @@ namespace vectron::worker {
 // write, which a full disk blocks. The tombstone stays until both are gone. A new replica waits
 // until any other replica of the same shard has been removed from the node. A group member that has
 // lost its log or its directory is not recreated, because the group relies on its votes and
-// acknowledgments. It is reported to placement (ReplicaReport::failure), which replaces it.
+// acknowledgments. It is reported to the placement driver (ReplicaReport::failure), which replaces
+// it.
 //
 // In unsafe recovery, a surviving replica of a shard that has permanently lost its quorum is
 // converted into a successor, which keeps its data and is the only member
@@ -66,7 +67,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Apply(const cluster::ClusterMapPtr& map);
   // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
-  // The cluster version in the last map, or 0.
+  // The cluster version in the last map, which determines the enabled features, or 0.
   ClusterVersion cluster_version() const { return cluster_version_.load(); }
 
   // Opens the existing replicas using the map cached before a restart. Has no effect after the
@@ -75,10 +76,10 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Resume(const cluster::ClusterMapPtr& map);
   bool HasResumed() const;
 
-  // Replaces the data and the log of a staging collection's shard with the snapshot in `dir`.
-  // Blocks. Returns UNAVAILABLE unless this is the only replica that the shard ever had. After any
-  // other error or a crash, the replica stays failed until its collection is dropped. Must not
-  // overlap with Stop.
+  // Replaces the data and the log of a shard with the snapshot in `dir`. The shard must belong to a
+  // staging collection, the temporary collection that a backup is restored into. Blocks. Returns
+  // UNAVAILABLE unless this is the only replica that the shard ever had. After any other error or a
+  // crash, the replica stays failed until its collection is dropped. Must not overlap with Stop.
   Status Import(ShardId shard, const std::string& dir);
 
   // Removes a serving shard from the table because it is corrupt or its group stopped. A corrupt

@@ -46,7 +46,7 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
     EXPECT_NE(status.message().find("offset 30"), std::string::npos) << status;
   }
   EXPECT_EQ(*Count(17), 1u);
-  // The failure is reported to placement.
+  // The failure is reported to the placement driver.
   ASSERT_TRUE(WaitUntil([&] {
     const auto replicas = placement_.last_heartbeat().replicas;
     return std::any_of(replicas.begin(), replicas.end(),
@@ -111,7 +111,8 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
   EXPECT_EQ(*Count(17), 1u);
 }
 
-// Simulates unsafe recovery by replacing the replica of each shard with a successor.
+// Simulates unsafe recovery by replacing the replica of each shard with a successor: a replica with
+// a new id that takes over the old replica's data.
 cluster::CollectionInfo WithSuccessors(cluster::CollectionInfo collection) {
   for (cluster::ShardInfo& shard : collection.shards) {
     const cluster::ShardReplica old = shard.replicas[0];

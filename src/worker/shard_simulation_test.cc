@@ -203,8 +203,9 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
   std::set<std::string> commands_;
 };
 
-constexpr uint64_t kParts = 3;
-constexpr uint64_t kSeeds = 6;
+// The random seeds are divided among kPartCount test instances, which can run in parallel.
+constexpr uint64_t kPartCount = 3;
+constexpr uint64_t kSeedCount = 6;
 
 TEST_F(ShardSimulationTest, TheSameSeedGivesTheSameRun) {
   const auto run_once = [this] {
@@ -220,12 +221,12 @@ class ShardSeedsTest : public ShardSimulationTest,
                        public ::testing::WithParamInterface<uint64_t> {};
 
 TEST_P(ShardSeedsTest, AllReplicasMatchModel) {
-  vectron::testing::ForSeeds(GetParam(), kParts, kSeeds, [this](uint64_t seed) {
+  vectron::testing::ForEachSeed(GetParam(), kPartCount, kSeedCount, [this](uint64_t seed) {
     ResetModel();
     return vectron::testing::RandomRun(seed, this).Run();
   });
 }
-INSTANTIATE_TEST_SUITE_P(Parts, ShardSeedsTest, ::testing::Range<uint64_t>(0, kParts));
+INSTANTIATE_TEST_SUITE_P(Parts, ShardSeedsTest, ::testing::Range<uint64_t>(0, kPartCount));
 
 }  // namespace
 }  // namespace vectron::shard

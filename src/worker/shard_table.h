@@ -23,12 +23,13 @@ struct HostedShard {
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  // A filter that references every field with a payload index. Empty if no field has one.
+  // A filter that references every payload field with an index. It tells the shard which payload
+  // indexes the collection requires. Empty if no field has an index.
   FilterRef index_filter;
 
   GroupId group() const { return GroupOf(info.id); }
-  // Returns true while a named vector is being added or removed, that is, while the cluster map and
-  // the shard disagree on the set of vectors.
+  // Returns true while a vector field is being added or removed, that is, while the cluster map and
+  // the shard list different vector fields.
   bool IsChangingVectors() const {
     const uint64_t applied = shard->fence().version();
     const auto descriptor = shard->descriptor();

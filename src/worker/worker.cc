@@ -88,7 +88,7 @@ class WorkerImpl final : public Worker {
   void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
   // Returns OK if the shard has finished replaying and its group has a leader.
   Status CheckServing(const HostedShard& hosted) const;
-  // Runs once a second. Checks the disk and calls MaintainShards when it is due.
+  // Runs once a second. Checks the free disk space, and calls MaintainShards if that call is due.
   void RunMaintenance();
   // Starts the shards' background work and updates the gauges.
   void MaintainShards();
@@ -154,7 +154,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                    .thread_count = 2,
                    .queue_count_max = 1 << 16,
                    .priority = ThreadPriority::kBackground}),
-      foreground_({.name = "columns", .thread_count = 1, .queue_count_max = 1 << 16}),
+      foreground_({.name = "payload-idx", .thread_count = 1, .queue_count_max = 1 << 16}),
       metrics_(environment.metrics),
       executor_(
           {"search", ThreadCountOrDefault(options.search_concurrency), options.search_queue_max}),
@@ -179,7 +179,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
       ClusterLink::Environment{environment.clock, environment.host, environment.placement, &timers_,
                                &table_, lifecycle_, reconciler_, environment.on_map,
-                               environment.destroyed, environment.generation,
+                               environment.destroyed_replicas, environment.generation,
                                environment.on_generation, [this] { return IsFull(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.clock;
@@ -263,8 +263,8 @@ bool WorkerImpl::IsFull() const {
 }
 
 void WorkerImpl::ScheduleMaintenance() {
-  // Capturing `this` is safe because the timer queue stops before the members it uses are
-  // destroyed.
+  // Capturing `this` is safe because the timer queue stops before the members that the callback
+  // uses are destroyed.
   timers_.RunAfter(kMaintenancePeriod, [this] {
     RunMaintenance();
     ScheduleMaintenance();
@@ -280,7 +280,8 @@ void WorkerImpl::RunMaintenance() {
 
 void WorkerImpl::MaintainShards() {
   const std::vector<HostedShardPtr> shards = table_.All();
-  // Subtract half a period to tolerate timer jitter.
+  // Subtract half a period, so that a timer that fires slightly early does not postpone the next
+  // run by a whole period.
   next_shard_maintenance_ = environment_.clock->Now() - kMaintenancePeriod / 2 +
                             static_cast<int>(shards.size()) * kMaintenancePeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {

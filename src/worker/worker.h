@@ -21,13 +21,13 @@
 namespace vectron::worker {
 
 struct WorkerOptions {
-  // The node's identity, from its data directory. `node` must be the host's node id and nonzero.
-  // Only maps from `cluster_id` are accepted. If it is empty, the node adopts the id of the first
-  // cluster that registers it.
+  // The node's identity, from its data directory. `node` must be nonzero and equal to the node id
+  // of the consensus::Host. The worker accepts only cluster maps that carry `cluster_id`. If
+  // `cluster_id` is empty, the worker adopts the id of the first cluster that it registers with.
   NodeId node;
   StoreId store;
   std::string cluster_id;
-  // The next four fields are reported to placement at every startup.
+  // The next four fields are reported to the placement driver at every startup.
   cluster::NodeAddresses addresses;
   cluster::Roles roles;
   cluster::Labels labels;
@@ -87,12 +87,13 @@ struct WorkerEnvironment {
   // Hooks for the other components of the process, which share the worker's cluster map. They may
   // be null and must not block. `on_map` is called after the worker has applied each new map.
   std::function<void(const cluster::ClusterMapPtr&)> on_map;
-  // Returns the tombstones of the placement replicas that this process has destroyed. The worker
-  // does not manage those replicas, but reports them in its heartbeats.
-  std::function<std::vector<cluster::Tombstone>()> destroyed;
-  // `generation` returns the data directory's generation, which is reported to placement whenever
-  // it increases. `on_generation` is called once placement has recorded it. Both may be null and
-  // must not block.
+  // Returns the tombstones of the placement driver replicas that this process has destroyed. The
+  // worker does not manage those replicas, but reports the tombstones in its heartbeats.
+  std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
+  // `generation` returns the data directory's generation, a version number used to detect that the
+  // directory was restored from an older copy. The worker reports each new generation to the
+  // placement driver, and calls `on_generation` once the driver has recorded it. Both functions may
+  // be null and must not block.
   std::function<cluster::StoreGeneration()> generation;
   std::function<void(const cluster::StoreGeneration&)> on_generation;
   MemoryLimit* memory = nullptr;  // Null means unlimited.
@@ -102,25 +103,28 @@ struct WorkerEnvironment {
 // writes, and indexes their vectors in the background. It also registers the node and sends its
 // heartbeats, so a node without the worker role has a Worker too, with no shards. Thread-safe.
 //
-// A node starts the Host, then placement, then the Worker, and stops them in reverse order.
+// A node starts the consensus::Host, then the placement driver, then the Worker, and stops them in
+// reverse order.
 class Worker : public cluster::WorkerApi {
  public:
-  // Checks the data directory and starts the threads that register with placement, watch the map
-  // and open the shards. Requests for a shard fail until it is open. Returns INVALID_ARGUMENT if
-  // the directory has unexpected contents. A corrupt shard does not prevent startup; see
-  // ReadyOrBlocked.
+  // Checks the data directory and starts the threads that register with the placement driver,
+  // watch the cluster map and open the shards. Requests for a shard fail until it is open. Returns
+  // INVALID_ARGUMENT if the directory has unexpected contents. A corrupt shard does not prevent
+  // startup; see ReadyOrBlocked.
   static StatusOr<std::unique_ptr<Worker>> Start(const WorkerOptions& options,
                                                  const WorkerEnvironment& environment);
 
-  // Returns OK if the node is a cluster member, otherwise the reason. INVALID_ARGUMENT may occur at
-  // any time and is permanent.
+  // Returns OK if the node is a cluster member, otherwise an error that says why it is not.
+  // INVALID_ARGUMENT means that the node's registration was rejected. This error is permanent, and
+  // can occur even after earlier calls have returned OK.
   virtual Status MembershipStatus() const = 0;
 
-  // Serves the existing replicas using a cached map until a newer one arrives. For use when
-  // placement is unreachable. Creates and destroys nothing. `map` must be from this cluster.
+  // Serves the existing replicas using a cached cluster map until a newer one arrives. For use when
+  // the placement driver is unreachable. Does not create or destroy any replica. `map` must be from
+  // this cluster.
   virtual void Resume(const cluster::ClusterMapPtr& map) = 0;
 
-  // Returns the serving replicas, as reported to placement.
+  // Returns the serving replicas, as reported to the placement driver.
   virtual std::vector<cluster::ReplicaReport> Replicas() const = 0;
 
   // Returns OK if every replica that the latest known map assigns to this node is serving.

@@ -130,7 +130,7 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
            apply_lag);
   SetGauge("vectron_shard_log_entries", "Raft log entries retained for all shards", log_entries);
   SetGauge("vectron_points", "Points stored on this worker", points);
-  SetGauge("vectron_indexed_vectors", "Vectors linked into the HNSW graphs", indexed);
+  SetGauge("vectron_indexed_vectors", "Vectors indexed in the HNSW graphs", indexed);
   SetGauge("vectron_unindexed_vectors", "Unindexed vectors, which searches scan exhaustively",
            unindexed);
   SetGauge("vectron_index_bytes", "Memory used by vector indexes, in bytes", index_bytes);

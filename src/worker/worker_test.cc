@@ -101,8 +101,8 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   }
 }
 
-// The cluster map used by a backup may list a named vector that this node's map does not have yet.
-TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVector) {
+// The cluster map used by a backup may list a vector field that this node's map does not have yet.
+TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVectorField) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   shard::ShardDescriptor expected{.vectors = Collection("a", {16}).config.vectors};
@@ -238,7 +238,7 @@ TEST_F(WorkerTest, RaftGroupErrorsReachCaller) {
   EXPECT_EQ(retried->changed_count, 1u);
   EXPECT_EQ(*Count(16), 1u);
 
-  host_->SetLeading(GroupOf(ShardId(16)), false);
+  host_->SetIsLeader(GroupOf(ShardId(16)), false);
   EXPECT_EQ(ReasonOf(Upsert(16, {MakePoint(2)}).status()), Reason::kNotLeader);
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kUnavailable);
   EXPECT_EQ(*Count(16, {Consistency::kEventual, LogIndex(0), kNoDeadline}), 1u);
@@ -273,7 +273,8 @@ TEST_F(WorkerTest, DataSurvivesACrashAndAStop) {
   EXPECT_EQ(found->results[0][0].record.id, PointId(uint64_t{42}));
 }
 
-// A heartbeat reports a map version only after the shards that it drops have stopped serving.
+// A heartbeat reports a new cluster map version only after the shards removed in that version have
+// stopped serving.
 TEST_F(WorkerTest, ReportsMapVersionAfterApplyingIt) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(WaitUntil([&] {
@@ -295,7 +296,7 @@ TEST_F(WorkerTest, LeadershipChangeIsReportedImmediately) {
     const auto heartbeat = placement_.last_heartbeat();
     return heartbeat.replicas.size() == 1 && heartbeat.replicas[0].is_leader;
   }));
-  host_->SetLeading(GroupOf(ShardId(16)), false);
+  host_->SetIsLeader(GroupOf(ShardId(16)), false);
   ASSERT_TRUE(WaitUntil([&] { return !placement_.last_heartbeat().replicas[0].is_leader; }));
 }
 
@@ -313,17 +314,18 @@ TEST_F(WorkerTest, HeartbeatDetectsMapMissedByWatch) {
   EXPECT_TRUE(WaitUntil([&] { return Count(16).ok(); })) << Count(16).status();
 }
 
-TEST_F(WorkerTest, ToleratesPlacementOutage) {
+TEST_F(WorkerTest, ToleratesPlacementDriverOutage) {
   placement_.SetCollections({Collection("a", {16})});
   placement_.SetDown(true);
   StartWorker();
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kUnavailable);
-  // Registration runs on the timer thread. Keep placement down until one attempt has failed.
+  // Registration runs on the timer thread. Keep the placement driver down until one attempt has
+  // failed.
   ASSERT_TRUE(WaitUntil([&] { return placement_.register_count() >= 1; }));
   placement_.SetDown(false);
   WaitReady();
-  // Shards keep serving without placement.
+  // Shards keep serving while the placement driver is down.
   placement_.SetDown(true);
   EXPECT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   placement_.SetDown(false);
@@ -349,7 +351,7 @@ TEST_F(WorkerTest, RegistersWithItsIdentity) {
   EXPECT_EQ(request.labels, options_.labels);
 }
 
-TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
+TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
   std::atomic<uint64_t> number = 1;
   std::atomic<uint64_t> acked = 0;
   placement_.SetCollections({});
@@ -371,9 +373,9 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
   worker_.reset();
 }
 
-// The process may also run a placement replica, which the worker does not manage.
-TEST_F(WorkerTest, CallsMapHookAndReportsPlacementTombstones) {
-  const cluster::Tombstone placement{kPlacementGroup, ReplicaId(4), kNode};
+// The process may also run a replica of the placement driver, which the worker does not manage.
+TEST_F(WorkerTest, CallsMapHookAndReportsPlacementDriverTombstones) {
+  const cluster::Tombstone tombstone{kPlacementGroup, ReplicaId(4), kNode};
   std::atomic<uint64_t> seen_version = 0;
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
@@ -383,9 +385,9 @@ TEST_F(WorkerTest, CallsMapHookAndReportsPlacementTombstones) {
                                 .placement = &placement_,
                                 .metrics = &metrics_,
                                 .on_map = [&](const auto& map) { seen_version = map->version; },
-                                .destroyed = [&] { return std::vector{placement}; }});
+                                .destroyed_replicas = [&] { return std::vector{tombstone}; }});
   EXPECT_TRUE(WaitUntil([&] {
-    return placement_.last_heartbeat().destroyed == std::vector{placement} &&
+    return placement_.last_heartbeat().destroyed == std::vector{tombstone} &&
            seen_version == placement_.map_version();
   }));
   Crash();  // The callbacks refer to local variables.
@@ -610,7 +612,8 @@ TEST_F(WorkerTest, PayloadChangeSizeIsLimited) {
   EXPECT_TRUE(Write({RouteTo(16), {}, SetPayload{ids, "{\"a\":1}"}, kNoDeadline}).ok());
 }
 
-TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
+// Mark appends a marker entry to the Raft log. Verify hashes the shard's contents as of that entry.
+TEST_F(WorkerTest, VerifyReturnsHashAtMarkerEntry) {
   StartWith({Collection("a", {10})});
   ASSERT_TRUE(Upsert(10, {MakePoint(1), MakePoint(2)}).ok());
   const auto mark = SyncCall<cluster::MarkResult>([&](auto done) {
@@ -626,7 +629,7 @@ TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
   ASSERT_TRUE(hash.ok()) << hash.status();
   EXPECT_EQ(hash->point_count, 2u);
   EXPECT_EQ(*verify({RouteTo(10), {}, mark->index}), *hash);
-  // Verify waits until the mark's log index has been applied, so this request times out.
+  // Verify waits until the requested log index has been applied, so this request times out.
   cluster::VerifyRequest late{
       RouteTo(10), {.deadline = DeadlineIn(std::chrono::milliseconds(20))}, LogIndex(99)};
   EXPECT_EQ(ReasonOf(verify(late).status()), Reason::kDeadlineExceeded);

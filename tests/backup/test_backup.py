@@ -21,7 +21,7 @@ from vectron_tools import local_cluster
 
 @pytest.fixture(scope="module")
 def cluster(binary, tmp_path_factory):
-    """Three nodes that share the target `default`, and have the collection `shoes`."""
+    """Three nodes that share the backup target `default` and have the collection `shoes`."""
     directory = tmp_path_factory.mktemp("backup")
     cluster = local_cluster.Cluster(
         binary, directory / "nodes", [f"--backup-target=default={directory / 'target'}"]
@@ -127,8 +127,8 @@ def test_job_is_atomic_when_a_node_is_killed(cluster, kind, victim):
     ok(node, "DELETE", f"/collections/{name}")
 
 
-@pytest.mark.parametrize("shard_count", [2, 3], ids=["same_shards", "other_shards"])
-def test_restore_after_adding_and_removing_vectors(server, shard_count):
+@pytest.mark.parametrize("shard_count", [2, 3], ids=["same_shard_count", "new_shard_count"])
+def test_restore_after_adding_and_removing_vector_fields(server, shard_count):
     ids = range(100)
 
     def add(collection, name, size):
@@ -174,7 +174,8 @@ def test_restore_after_adding_and_removing_vectors(server, shard_count):
         backup(server, "restore", name, "--as", name, f"--shards={shard_count}")
         assert state(name) == expected
 
-    # A restored collection can change its vectors, and removed values do not come back.
+    # Vector fields can be added to and removed from a restored collection. Adding a removed field
+    # again does not bring back its old vectors.
     add("removed", "old", 2)
     write("removed", "old", 2, [7])
     ok(server, "DELETE", "/collections/added/vectors/new")
@@ -197,7 +198,7 @@ def test_incremental_backup_reuses_files_and_survives_deleting_the_first(server)
 
     before = fill(server, "shoes", 1000)
     # RocksDB rewrites a new bottommost table once after a read, to zero its sequence numbers.
-    # Compacting first keeps that from happening between the two backups.
+    # Compacting first keeps that rewrite from happening between the two backups.
     server.client("admin", "compact", "--collection", "shoes")
     first = backup(server, "create", "first")
     assert first["reused_bytes"] == 0

@@ -66,7 +66,7 @@ def test_upload_to_another_server(node, server):
     eventually(lambda: backup_names(server) == [])
 
 
-def test_chunked_upload_exceeds_the_request_size_limit(node):
+def test_chunked_upload_may_exceed_the_request_size_limit(node):
     response = upload(node, "raw", content=iter([node.archive[:999], node.archive[999:]]))
     assert response.status_code == 200, response.text
     assert contents(node, "raw") == node.shoes
@@ -132,7 +132,8 @@ def make_entry(name, data=b"", **attributes):
 
 
 def test_malicious_archives_are_rejected(node, server, tmp_path):
-    """`server` has none of the archive's files, so it must read them all."""
+    # Upload to `server`, not `node`. It does not store any of the archive's files yet, so it cannot
+    # reuse them and must read each one from the upload.
     hats = fill(server, "hats", 10)
     manifest, *files = entries_of(node.archive)
     files.sort(key=lambda file: -file[0].size)

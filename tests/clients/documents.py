@@ -16,7 +16,7 @@ DOCUMENTS = [
     ("edit music in a terminal", "sound", 2020),
 ]
 # More documents than the frameworks send in one request. They share no word with DOCUMENTS.
-FILLER = [(f"filling number{i}", "filling", 1800 + i) for i in range(120)]
+FILLER = [(f"filler number{i}", "filler", 1800 + i) for i in range(120)]
 _word_ids = {}
 
 

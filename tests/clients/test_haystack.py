@@ -115,9 +115,9 @@ def test_hybrid_search(store):
     "filters, count",
     [
         (where("group", "==", "sound"), 3),
-        (where("group", "!=", "filling"), len(documents.DOCUMENTS)),
+        (where("group", "!=", "filler"), len(documents.DOCUMENTS)),
         (where("year", ">=", 2022), 3),
-        (where("group", "not in", ["filling", "sound", "graphics"]), 1),
+        (where("group", "not in", ["filler", "sound", "graphics"]), 1),
         (all_of(where("year", "<", 2021), where("group", "in", ["sound", "editors"])), 2),
         ({"operator": "NOT", "conditions": [where("year", "<", 2021)]}, 5),
         (where("year", "<", 2021), 122),
@@ -156,4 +156,4 @@ def test_metadata_introspection(store):
     assert store.get_metadata_field_min_max("year") == {"min": 1800, "max": 2023}
     assert store.get_metadata_fields_info()["group"]["type"] == "keyword"
     values, total = store.get_metadata_field_unique_values("group")[:2]
-    assert (set(values), total) == ({"graphics", "sound", "editors", "filling"}, 4)
+    assert (set(values), total) == ({"graphics", "sound", "editors", "filler"}, 4)

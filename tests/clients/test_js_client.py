@@ -15,7 +15,7 @@ SOURCES = pathlib.Path(__file__).parent / "js"
 def js_directory(tmp_path_factory):
     """A temporary directory with the test script and its npm dependencies."""
     for program in ("node", "npm"):
-        assert shutil.which(program), f"{program} is missing: scripts/install-deps test"
+        assert shutil.which(program), f"{program} is missing; run scripts/install-deps test"
     directory = tmp_path_factory.mktemp("js")
     for name in ("package.json", "client_test.mjs"):
         shutil.copy(SOURCES / name, directory)

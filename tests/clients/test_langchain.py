@@ -67,8 +67,8 @@ def test_search(store):
     ]
     assert found[0][0].metadata["group"] == "graphics"
     assert found[0][1] > found[1][1]
-    (last,) = store.similarity_search("filling number119", k=1)
-    assert last.page_content == "filling number119"
+    (last,) = store.similarity_search("filler number119", k=1)
+    assert last.page_content == "filler number119"
 
 
 def test_search_with_a_filter(store):

@@ -101,7 +101,7 @@ def test_search(store):
         ),
         (
             [
-                ("group", FilterOperator.NIN, ["filling", "sound"]),
+                ("group", FilterOperator.NIN, ["filler", "sound"]),
                 ("year", FilterOperator.NE, 2021),
             ],
             {
@@ -147,7 +147,7 @@ def test_hybrid_search(store):
             )
         )
         assert texts_of(found.nodes)[0] == "record music from a microphone"
-        assert "filling" not in {each.metadata["group"] for each in found.nodes}
+        assert "filler" not in {each.metadata["group"] for each in found.nodes}
 
 
 def test_delete(store):

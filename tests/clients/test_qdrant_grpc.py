@@ -1,6 +1,7 @@
 """Checks that Qdrant's gRPC API gives the same results as the REST API.
 
-Each client writes its own collection with the same operations. Every read then goes through both.
+Each client writes its own collection with the same operations. Every read is then sent through
+both clients, and the results are compared.
 """
 
 import datetime
@@ -362,7 +363,7 @@ def test_other_reads(clients, method, options):
     check_same(clients, lambda client, name: getattr(client, method)(name, **options))
 
 
-def test_deprecated_methods_match_their_queries(clients):
+def test_deprecated_methods_return_the_same_results_as_query(clients):
     """Older clients call Search, Recommend and Discover, with vectors in the `data` field."""
     client = clients["grpc"]
     points = client.grpc_points
@@ -399,7 +400,7 @@ def test_deprecated_methods_match_their_queries(clients):
         ]
 
 
-def test_responses_also_fill_the_deprecated_vector_fields(clients):
+def test_responses_also_return_vectors_in_the_deprecated_format(clients):
     """Older clients read only the deprecated `data`, `indices` and `vectors_count` fields."""
     request = pb.GetPoints(collection_name="grpc", ids=[{"num": 1}], with_vectors={"enable": True})
     [point] = clients["grpc"].grpc_points.Get(request, timeout=60).result
@@ -412,7 +413,8 @@ def test_responses_also_fill_the_deprecated_vector_fields(clients):
     assert list(multi.data) == [x for each in multi.multi_dense.vectors for x in each.data]
 
 
-def test_filter_at_max_depth_works_when_the_gateway_wraps_it(clients, shared_server):
+def test_filter_at_max_depth_works_in_group_and_prefetch_queries(clients, shared_server):
+    """For these queries, the gateway nests the client's filter inside another filter."""
     deep = {"must": [{"has_id": [1, 2]}]}
     for _ in range(32):
         deep = {"must": [deep]}

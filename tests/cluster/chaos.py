@@ -113,12 +113,12 @@ class Faults:
         self._others[0].spawn()
         return self._others
 
-    def drop_in_restored_copy(self):
+    def drop_collection_in_cluster_copy(self):
         self.kill_all()
         copies = self._cluster.start_restored_copy(self._majority)
         self._cluster.up()
-        # Without a quorum, the restored copy contacts other members. Its request to drop the
-        # collection must not reach the original cluster.
+        # Once the copied cluster has lost its quorum, its node tries the other member addresses
+        # that it knows. Its request to drop the collection must not reach the original cluster.
         copies[1].kill9()
         code, response = copies[0].http("DELETE", f"/collections/{Ledger.NAME}?timeout=3")
         assert code != 200, response
@@ -200,7 +200,7 @@ def request(node, method, path, body=None):
 
 
 def create_collection(cluster, name, vectors=VECTORS):
-    # A replica on every node, so that any majority of nodes is a quorum of every shard.
+    # Put a replica on every node, so that any majority of nodes is a quorum of every shard.
     request(
         cluster.nodes[0],
         "PUT",
@@ -248,7 +248,7 @@ class Ledger:
         request(node, "PUT", self.PATH, body)
         self.acknowledged.extend(ids)
         self.check_present(node, ids)
-        for _ in range(5):  # once it has recovered, it must serve without client retries
+        for _ in range(5):  # once the node has recovered, it must serve without client retries
             code, response = node.http("PUT", self.PATH, body)
             assert code == 200, (node.name, response)
 
@@ -272,7 +272,7 @@ class Ledger:
 def run_round(cluster, ledger, fault, rng, checker):
     """Returns the number of operations in the checked history."""
     first = cluster.nodes[0]
-    # The checker assumes that every register starts empty.
+    # The linearizability checker assumes that no point or metadata exists when the history starts.
     for collection in request(first, "GET", "/collections")["collections"]:
         if collection["name"] != Ledger.NAME:
             request(first, "DELETE", f"/collections/{collection['name']}")

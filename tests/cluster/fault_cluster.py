@@ -74,7 +74,7 @@ class FaultCluster(local_cluster.Cluster):
             self._faults.close()
 
     def cut_link(self, one, other, one_way=False):
-        """Drops packets from `one` to `other` and, unless `one_way`, back."""
+        """Drops packets in both directions, or only from `one` to `other` if `one_way` is set."""
         self._network.drop_packets(one.number, other.number)
         if not one_way:
             self._network.drop_packets(other.number, one.number)
@@ -95,9 +95,10 @@ class FaultCluster(local_cluster.Cluster):
         self._network.dns.set_fault(fault)
 
     def swap_addresses(self, *nodes):
-        """Restarts `nodes`, each at the next one's IP, or a single node at a new IP.
+        """Restarts each of `nodes` at the IP of the next node in the list, wrapping around.
 
-        Does not wait for readiness. The addresses stay after `heal`.
+        If only one node is given, it gets an unused IP. Does not wait for readiness. `heal` does
+        not restore the old addresses.
         """
         ips = [self._network.peer_ip(node.number) for node in nodes]
         ips = ips[1:] + ips[:1] if len(nodes) > 1 else [self._network.free_peer_ip()]
@@ -113,7 +114,7 @@ class FaultCluster(local_cluster.Cluster):
         self._faults.callback(self._resize_disk, node, DISK_BYTES)
 
     def replace_with_foreign_node(self, node):
-        """Kills `node`, and returns a node of another cluster that has its peer address."""
+        """Kills `node`. Starts and returns a node of another cluster at the same peer address."""
         node.kill9()
         # Use different client ports, so that a running workload does not connect to this node.
         ports = ["--http-listen", f"{node.host}:0", "--grpc-listen", f"{node.host}:0"]
@@ -159,7 +160,7 @@ class FaultCluster(local_cluster.Cluster):
     def _peer_list(self, hosts):
         return ",".join(f"{self._network.name(host)}:{PORTS['internal']}" for host in hosts)
 
-    def _append(self, ports, args):
+    def _append_node(self, ports, args):
         return self._add_node(self._network.add_host(), args)
 
     def _add_node(self, host, args):

@@ -1,8 +1,9 @@
 """Clients that change and observe collection metadata, as part of a workload.Workload's history.
 
-Each piece of metadata is a register that the history checker treats like a point. Every collection
-has one vector whose name is a unique number, so a successful request that names that vector proves
-which collection served it.
+The linearizability checker models each point as a read/write register. Each piece of metadata is
+recorded under a reserved point id, so it is checked in the same way. Every collection has one
+vector field whose name is a unique number, so a successful request that names that field proves
+which collection served the request.
 """
 
 import collections
@@ -35,7 +36,8 @@ class MetadataWorkload:
         self._incorrect = incorrect
         self._stop = stop
         self._values = itertools.count(1)
-        # Maps each alias target collection to whether switching to it had an unknown outcome.
+        # Maps each collection created as a target for the alias to True if the request that pointed
+        # the alias at that collection had an unknown outcome.
         self._targets = {}
         self._last_seen = {}  # (node name, collection or alias) -> value
 
@@ -62,7 +64,7 @@ class MetadataWorkload:
         try:
             while not self._stop.wait(pause_s):
                 rng.choice(operations)(rng.choice(nodes), rng)
-        except Exception:  # a dead client must fail the check
+        except Exception:  # an exception in a client thread must fail the test
             self._incorrect.append(traceback.format_exc())
 
     # Writers ----------------------------------------------------------------
@@ -84,7 +86,8 @@ class MetadataWorkload:
         if switched.status != 200:
             self._targets[name] = True
             return
-        # Keep the previous target, so that a gateway with a stale alias can be caught using it.
+        # Keep the previous target collection. A gateway with a stale alias can then still read from
+        # it, and the checker detects that stale read.
         for old, is_outcome_unknown in list(self._targets.items())[:-2]:
             dropped = self._send(node, "DELETE", f"/collections/{old}")
             # A delayed switch may have pointed the alias at `old`. The drop then deletes the alias.
@@ -149,7 +152,7 @@ class MetadataWorkload:
             node, "POST", f"/collections/{name}/points/batch", {"operations": [upsert, upsert]}
         )
         if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
-            self._incorrect.append(("a batch saw two collections", response))
+            self._incorrect.append(("one batch was sent to two different collections", response))
         self._record_collection_read(name, vector, response)
 
     def _list_aliases(self, node, _):
@@ -221,7 +224,11 @@ class MetadataWorkload:
         )
 
     def _record_collection_read(self, name, vector, response):
-        """Records a read of `name`: a 200 observed `vector`, and a 404 observed no collection."""
+        """Records a read of the collection or alias `name`.
+
+        Status 200 means that the collection had the vector field `vector`. Status 404 means that
+        there was no such collection.
+        """
         if response.status in (200, 404):
             self._record_read(name, vector if response.status == 200 else None, response)
 

@@ -22,7 +22,7 @@ class NameServer:
         "slow",
         "nxdomain",
         "servfail",
-        "several",  # returns an unused IP and all other nodes' IPs before the correct IP
+        "wrong_ips_first",  # returns an unused IP and all other nodes' IPs before the correct IP
     )
 
     def __init__(self, ip, unused_ip):
@@ -50,7 +50,7 @@ class NameServer:
             return SERVFAIL, []
         if self._fault == "nxdomain" or ip is None:
             return NXDOMAIN, []
-        if self._fault == "several":
+        if self._fault == "wrong_ips_first":
             return NOERROR, [self._unused_ip, *(set(self.records.values()) - {ip}), ip]
         return NOERROR, [ip]
 

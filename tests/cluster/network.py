@@ -9,8 +9,8 @@ import subprocess
 
 from name_server import NameServer
 
-BRIDGE_SUFFIX = 254
-UNUSED_SUFFIX = 253
+BRIDGE_LAST_OCTET = 254
+UNUSED_LAST_OCTET = 253
 UNUSED_MAC = "02:00:00:00:00:01"
 
 
@@ -31,10 +31,10 @@ class Network:
         self._bridge = f"vtbr{self._subnet}"
         with contextlib.ExitStack() as cleanup:
             cleanup.callback(run, f"ip link del {self._bridge}")
-            bridge_ip = f"198.18.{self._subnet}.{BRIDGE_SUFFIX}"
+            bridge_ip = f"198.18.{self._subnet}.{BRIDGE_LAST_OCTET}"
             run(f"ip address add {bridge_ip}/24 dev {self._bridge}")
             self._resolv_conf.write_text(f"nameserver {bridge_ip}\n")
-            self.dns = NameServer(bridge_ip, self._peer_ip(UNUSED_SUFFIX))
+            self.dns = NameServer(bridge_ip, self._peer_ip(UNUSED_LAST_OCTET))
             cleanup.callback(self.dns.close)
             self._cleanup = cleanup.pop_all()
 
@@ -61,7 +61,7 @@ class Network:
         return f"host-{host}.test"
 
     def server_options(self, host):
-        """The keyword arguments that make a vectron_process.Server run on this host."""
+        """Returns the keyword arguments that make a vectron_process.Server run on this host."""
         # `ip netns exec` also creates a mount namespace, so only the server sees this mount.
         script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
         return {
@@ -84,11 +84,11 @@ class Network:
     def free_peer_ip(self):
         """Returns the IP after the highest one in use, wrapping around to the first free IP."""
         used = [int(ip.rpartition(".")[2]) for ip in self._peer_ips if ip]
-        suffixes = [*range(max(used, default=0) + 1, UNUSED_SUFFIX), *range(1, UNUSED_SUFFIX)]
-        return self._peer_ip(next(suffix for suffix in suffixes if suffix not in used))
+        octets = [*range(max(used, default=0) + 1, UNUSED_LAST_OCTET), *range(1, UNUSED_LAST_OCTET)]
+        return self._peer_ip(next(octet for octet in octets if octet not in used))
 
     def assign_peer_ips(self, ips):
-        """Applies a dict of host to peer IP, and updates DNS."""
+        """Assigns the peer IPs in `ips`, a dict from host number to IP, and updates DNS."""
         for host, ip in ips.items():
             if self._peer_ips[host]:
                 self._ip(host, f"address del {self._peer_ips[host]}/24 dev eth0")
@@ -121,7 +121,10 @@ class Network:
 
     @staticmethod
     def _create_bridge():
-        """Creates a bridge and returns its subnet. The bridge name locks out concurrent runs."""
+        """Creates a bridge for the first free subnet and returns the subnet's number.
+
+        The bridge is named after its subnet, so concurrent test runs cannot pick the same subnet.
+        """
         for subnet in range(256):
             try:
                 # Set a fixed MAC address. Otherwise it would change as hosts are added.
@@ -141,5 +144,5 @@ class Network:
     def _client_ip(self, host):
         return f"198.18.{self._subnet}.{host + 1}"
 
-    def _peer_ip(self, suffix):
-        return f"198.19.{self._subnet}.{suffix}"
+    def _peer_ip(self, octet):
+        return f"198.19.{self._subnet}.{octet}"

@@ -61,7 +61,7 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     assert len(body["local_shards"]) == 2 and len(body["remote_shards"]) == 4
 
 
-def test_abandoned_verify_does_not_block_shutdown(cluster):
+def test_verify_whose_client_was_killed_does_not_block_shutdown(cluster):
     node = cluster.nodes[0]
     assert (
         node.http(

@@ -53,7 +53,10 @@ def test_keys_are_managed_through_any_node_and_survive_a_restart(cluster):
 
 
 def status_with_key(node, secret):
-    """The HTTP status of a request that needs global read access but not placement."""
+    """Returns the status of GET /metrics, which needs global read permission.
+
+    The node handles this request without contacting the placement driver.
+    """
     request = urllib.request.Request(f"{node.http_url}/metrics", headers={"api-key": secret})
     try:
         with urllib.request.urlopen(request, timeout=10) as response:
@@ -90,7 +93,7 @@ def test_revocation_and_expiry_reach_every_node(make_cluster):
     wait_for_status(cluster.nodes, expiring, 401)
     wait_for_status(cluster.nodes, kept, 200)
 
-    # A node that cannot reach placement may have missed a revocation.
+    # A node that cannot reach the placement driver may have missed a revocation.
     placement.kill9()
     wait_for_status(others, kept, 503)
     assert [status_with_key(node, root) for node in others] == [200, 200]

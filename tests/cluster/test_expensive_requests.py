@@ -1,4 +1,4 @@
-"""Expensive requests stop on timeout or disconnect, and all replicas enforce the write budget."""
+"""Expensive reads stop on timeout or disconnect. All replicas enforce a write's work budget."""
 
 import http.client
 import json
@@ -38,7 +38,7 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
         for client in clients:
             client.request("POST", path + "?timeout=3600", json.dumps(slow_batch))
         wait_for_searches(cluster, lambda running: running > 0)
-        for node in cluster.nodes:  # these time out in the queue
+        for node in cluster.nodes:  # these requests time out in the queue
             assert node.http("POST", path + "?timeout=1", slow_batch, timeout_s=20)[0] == 504
         probe.check()
         assert cluster.nodes[0].http("GET", expensive.COLLECTION + "/points/100")[0] == 200
@@ -54,7 +54,7 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
         collection="expensive",
         queries=[v1.QueryTree(nearest={"vector": large}, vector_name="multi")] * 10,
     )
-    for node in cluster.nodes[:2]:  # at least one of them does not host the shard
+    for node in cluster.nodes[:2]:  # at least one of these nodes does not host the shard
         with grpc.insecure_channel(node.grpc_address) as channel:
             query_points = grpc_api.stub(channel).QueryPoints
             call = query_points.future(request, timeout=3600)
@@ -68,7 +68,7 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
         wait_for_searches(cluster, lambda running: running == 0)
 
 
-def test_every_replica_rejects_a_write_over_budget(make_cluster):
+def test_every_replica_rejects_a_write_that_exceeds_the_work_budget(make_cluster):
     cluster = make_cluster(3, "--write-work-max", "10000000")
     node = cluster.nodes[0]
     expensive.load(node, shard_number=1)

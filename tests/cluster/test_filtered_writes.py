@@ -9,7 +9,9 @@ import threading
 import time
 
 GROUPS = 3
-POINTS = 1200  # per group, across all shards; more than one page of a write by filter
+# Points per group, across all shards. A write by filter is applied in pages of points, and this
+# number is large enough to need more than one page.
+POINTS = 1200
 COLLECTION = "/collections/groups"
 
 

@@ -31,7 +31,7 @@ def point_alias_at(node, name):
     )
 
 
-def test_the_history_is_linearizable_through_placement_failovers(cluster, check_history):
+def test_the_history_is_linearizable_across_placement_driver_failovers(cluster, check_history):
     load = workload.Workload(cluster.nodes, clients=0, metadata=True).start()
 
     def wait_for_changes():
@@ -80,12 +80,15 @@ def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
     assert ok(cluster.nodes[1], "GET", "/collections/live/cluster")["shard_count"] > 0
 
 
-def test_placement_crash_during_a_settings_change(make_cluster):
+def test_placement_driver_crash_during_a_settings_change(make_cluster):
     cluster = make_cluster(3, node_args=[PLACEMENT, WORKER, WORKER])
     first, *workers = cluster.nodes
     ok(first, "PUT", "/collections/c", {**VECTORS, "shard_number": 1, "replication_factor": 2})
     version = first.admin("status")["map_version"]
-    workers[1].pause()  # The shard cannot commit the fence, so the change stays pending.
+    # A settings change completes only after every shard has committed a new fence (the minimum
+    # cluster map version that requests must carry). Pausing one of the two replicas leaves the
+    # shard without a quorum, so the change stays pending.
+    workers[1].pause()
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         pool.submit(
             first.http, "PATCH", "/collections/c", {"strict_mode_config": {"enabled": True}}
@@ -101,7 +104,7 @@ def test_placement_crash_during_a_settings_change(make_cluster):
         assert len(hits) == point + 1
 
 
-def test_partitions_from_placement(make_fault_cluster):
+def test_nodes_partitioned_from_the_placement_driver(make_fault_cluster):
     cluster = make_fault_cluster(4, node_args=[PLACEMENT, WORKER, WORKER, WORKER])
     first, worker, _, gateway = cluster.nodes
     for name in ("blue", "green"):
@@ -112,18 +115,19 @@ def test_partitions_from_placement(make_fault_cluster):
     # A gateway that misses an alias switch must not resolve the alias to the old collection. It
     # still serves that collection under its own name.
     wait_for(lambda: upsert(gateway, "live", 1) == 200)
-    gateway.pause()  # otherwise it would reach placement through a worker
+    gateway.pause()  # otherwise it would reach the placement driver through a worker
     cluster.cut_link(first, gateway)
     wait_for(lambda: upsert(worker, "blue", 1) == 200)
     point_alias_at(first, "green")
     cluster.isolate(first)
     gateway.resume()
     wait_for(lambda: upsert(gateway, "blue", 1) == 200)
-    if upsert(gateway, "live", 2) < 500:  # a worker had the new map
+    if upsert(gateway, "live", 2) < 500:  # the gateway got the new cluster map from a worker
         ok(worker, "GET", "/collections/green/points/2")
     assert ok(worker, "POST", "/collections/blue/points/count", {})["count"] == 1
 
-    # A shard that placement cannot reach keeps serving, so dropping it requires force=true.
+    # A shard that the placement driver cannot reach keeps serving, so dropping its collection
+    # requires force=true.
     status, response = first.http("DELETE", "/collections/blue?timeout=3")
     assert status == 503 and "force=true" in response["status"]["error"], response
     wait_for(lambda: upsert(worker, "blue", 3) == 200)

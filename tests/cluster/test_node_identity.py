@@ -129,7 +129,8 @@ def test_copy_starts_only_as_a_separate_cluster(cluster, make_collection, make_s
     for node, address in zip(cluster.nodes, addresses):
         shutil.copytree(node.data_dir, tmp_path / f"copy-{node.name}")
         copies.append(make_server("--internal-listen", address, name=f"copy-{node.name}"))
-    # The original of the first copy stays down, so the copy cannot be detected by probing it.
+    # The node from which the first copy was made stays down. The copy therefore cannot be detected
+    # by checking whether that node is still running at its old address.
     down, *running = cluster.nodes
     for node in running:
         node.spawn()
@@ -150,7 +151,8 @@ def test_copy_starts_only_as_a_separate_cluster(cluster, make_collection, make_s
         copy.wait_ready()
     assert copies[0].admin("status")["cluster_id"] == f"{original_id}/test"
     put(copies[0], 1, "copy")
-    # A new node joins the copy, although the copy's catalog still has an address of the original.
+    # A new node joins the copied cluster, although that cluster's catalog still lists the address
+    # of a node of the original cluster.
     joined = make_server(
         "--roles", "worker,gateway", "--internal-listen", "127.0.0.1:0", "--join", addresses[0]
     ).start()

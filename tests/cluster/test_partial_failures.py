@@ -92,7 +92,7 @@ def test_the_cluster_restarts_without_dns(fault_cluster):
     assert_serving(fault_cluster.up().nodes)
 
 
-@pytest.mark.parametrize("fault", ["slow", "several"])
+@pytest.mark.parametrize("fault", ["slow", "wrong_ips_first"])
 def test_a_new_cluster_logs_dns_errors_and_forms_despite_bad_dns(
     make_fault_cluster, make_collection, fault
 ):
@@ -150,7 +150,7 @@ def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(fault_cluster):
     fault_cluster.check_replicas()
 
 
-def test_a_drop_frees_space_while_two_disks_stay_completely_full(fault_cluster):
+def test_dropping_a_collection_frees_space_while_two_disks_stay_completely_full(fault_cluster):
     healthy, *full = fault_cluster.nodes
     for node in full:
         # Empty the ballast files, as if another program immediately took any space that is freed.
@@ -165,7 +165,7 @@ def test_a_drop_frees_space_while_two_disks_stay_completely_full(fault_cluster):
     wait_until(lambda: not any(list(node.data_dir.glob("shards/shard-*")) for node in full))
 
 
-def test_a_member_restarts_beside_a_foreign_node(fault_cluster):
+def test_a_member_restarts_while_a_foreign_node_has_another_members_address(fault_cluster):
     replaced, *members = fault_cluster.nodes
     fault_cluster.replace_with_foreign_node(replaced)
     members[0].restart()
@@ -179,7 +179,8 @@ def test_a_restored_copy_never_affects_the_original(cluster, make_collection, tm
     put(cluster.nodes[0], 1, "backup")
     cluster.wait_healthy()
     cluster.down()
-    # Only two nodes are restored, so the copy's catalog keeps the third one's address.
+    # Only two nodes are restored, so the copied cluster's catalog still lists the address of the
+    # original cluster's third node.
     copy = local_cluster.Cluster(cluster.binary, tmp_path / "copy")
     for node in cluster.nodes[:2]:
         shutil.copytree(node.data_dir, copy.directory / node.name)
@@ -217,9 +218,10 @@ def test_requests_without_a_quorum_fail_long_before_their_timeout(fault_cluster)
         assert result.result()[0] in (503, 504), result.result()
 
 
-def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_causes_no_election(
+def test_a_large_write_over_a_slow_link_succeeds_and_causes_no_election(
     make_fault_cluster, make_collection
 ):
+    """The write takes longer than the gateway's time limit for retries (base/retry_window.h)."""
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0], shards=1)
     cluster.wait_healthy()

@@ -1,4 +1,4 @@
-"""Recovery of a placement group that has permanently lost its quorum."""
+"""Recovery of the placement driver's Raft group after it has permanently lost its quorum."""
 
 import json
 import re
@@ -77,7 +77,8 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
     survivor.wait_ready()
     assert [get(survivor, point) for point in range(1, 21)] == list(range(1, 21))
 
-    # The old members would have a quorum, but neither starts, even once the survivor is gone.
+    # The two lost nodes together would form a quorum of the old membership. Both must refuse to
+    # start, even after the survivor is killed.
     for _ in range(2):
         for node in lost:
             node.spawn()
@@ -109,8 +110,8 @@ def test_recovery_from_stale_survivor_fences_paused_majority(make_cluster, make_
     cluster = make_cluster(4, node_args=roles)
     survivor, *lost, worker = (cluster.node_of(node_id) for node_id in (1, 2, 3, 4))
 
-    # While stopped, the survivor misses a new collection, a payload index (which advances the
-    # collection's fence) and an API key.
+    # While stopped, the survivor misses a new collection, a payload index and an API key. Creating
+    # the index also raises the minimum cluster map version that the shard accepts (model/fence.h).
     survivor.stop()
     wait_for(lambda: placement_members(worker))
     make_collection(worker, shards=1)

@@ -1,4 +1,4 @@
-"""A shard or the placement group loses its quorum."""
+"""A shard or the placement driver's Raft group loses its quorum."""
 
 import time
 
@@ -14,7 +14,8 @@ def wait_for(condition, timeout_s=30):
 
 
 def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collection):
-    # Only the first node runs placement, so the placement group survives the other nodes.
+    # Only the first node runs the placement driver, so the driver keeps its quorum when the other
+    # nodes are killed.
     cluster = make_cluster(
         4, node_args=[["--roles", "placement,gateway"], *[["--roles", "worker,gateway"]] * 3]
     )
@@ -54,7 +55,8 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
     assert [get(first, point) for point in range(1, 31)] == list(range(1, 31))
     put(survivor, 1, 111)
 
-    # The killed nodes hold replicas of an old membership, which are rebuilt after they restart.
+    # The killed nodes hold replicas from before the recovery. These replicas are rebuilt after the
+    # nodes restart.
     for node in others:
         node.start()
     put(first, 2, 222)
@@ -99,7 +101,7 @@ def test_last_surviving_node_reports_the_lost_quorum(cluster, make_collection):
     survivor.wait_ready()
 
 
-def test_shards_serve_without_placement_even_after_worker_restarts(make_cluster, make_collection):
+def test_restarted_workers_serve_without_the_placement_driver(make_cluster, make_collection):
     cluster = make_cluster(
         4, node_args=[["--roles", "placement,gateway"], *[["--roles", "worker,gateway"]] * 3]
     )
@@ -113,7 +115,7 @@ def test_shards_serve_without_placement_even_after_worker_restarts(make_cluster,
         worker.kill9()
         worker.spawn()
     for worker in workers[:2]:
-        worker.wait_ready()  # each first waits ten seconds for placement
+        worker.wait_ready()  # each worker first waits ten seconds for the placement driver
     workers[2].kill9()
     put(workers[0], 1, 12)
     assert [get(worker, 1) for worker in workers[:2]] == [12, 12]

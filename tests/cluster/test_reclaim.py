@@ -99,8 +99,11 @@ def assert_stayed_within_limit(node):
     assert node.memory_bytes("VmHWM") - node.memory_bytes("RssFile") < MEMORY_LIMIT
 
 
-def unmask(segment, data):
-    """Decodes a Raft log segment, which is XORed with a pseudorandom stream (see Whiten)."""
+def unscramble(segment, data):
+    """Decodes a Raft log segment, which is XORed with a pseudorandom stream.
+
+    Must match Whiten in src/consensus/log/log_record.cc.
+    """
     words = numpy.frombuffer(data + bytes(-len(data) % 8), numpy.uint64)
     mask = numpy.arange(1, len(words) + 1, dtype=numpy.uint64) * 0x9E3779B97F4A7C15
     mask += segment * 0xD1342543DE82EF95 % 2**64
@@ -116,14 +119,14 @@ def data_files(node):
             with contextlib.suppress(FileNotFoundError):
                 data = path.read_bytes()
                 is_segment = path.suffix == ".log" and len(path.stem) == 16
-                yield path, unmask(int(path.stem, 16), data) if is_segment else data
+                yield path, unscramble(int(path.stem, 16), data) if is_segment else data
 
 
 def secret(seed, size=100):
     return random.Random(seed).randbytes(size).hex()
 
 
-def suffixes_of_files_containing(node, text):
+def extensions_of_files_containing(node, text):
     # Search for fragments, because compression may split the text.
     pieces = [text[i : i + 20].encode() for i in range(0, 100, 20)]
     return {path.suffix for path, data in data_files(node) if any(p in data for p in pieces)}
@@ -187,7 +190,7 @@ def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     assert_stayed_within_limit(node)
 
 
-def test_a_leader_rejects_a_sparse_write_that_a_follower_cannot_hold(make_cluster):
+def test_a_leader_rejects_a_sparse_write_too_large_for_a_followers_memory(make_cluster):
     cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
     node, _, small_node = cluster.nodes
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}, "shard_number": 1})
@@ -236,7 +239,7 @@ def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
     )
     create(drop_node, "c", size=2)
     put_texts(drop_node, "c", [secret(1)])
-    assert suffixes_of_files_containing(drop_node, secret(1))
+    assert extensions_of_files_containing(drop_node, secret(1))
     call(drop_node, "DELETE", "c")
 
     create(delete_node, "big")
@@ -248,17 +251,17 @@ def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
     wait_for(lambda: metric(delete_node, 'vectron_compactions_total{outcome="completed"}') > 0)
     wait_for(lambda: delete_node.memory_bytes("RssAnon") < empty_bytes + data_bytes / 2)
     wait_for(lambda: sum(len(data) for _, data in data_files(delete_node)) < MIB)
-    wait_for(lambda: not suffixes_of_files_containing(drop_node, secret(1)))
+    wait_for(lambda: not extensions_of_files_containing(drop_node, secret(1)))
 
 
 def test_one_deleted_point_is_erased_within_the_maximum_delay(make_server):
     node = make_server("--compaction-delay-seconds-max", "1").start()
     create(node, "c", size=2)
     put_texts(node, "c", [secret(i) for i in range(100)])
-    assert suffixes_of_files_containing(node, secret(0))
+    assert extensions_of_files_containing(node, secret(0))
     delete(node, [0], "c")
-    wait_for(lambda: not suffixes_of_files_containing(node, secret(0)), timeout_s=50)
-    assert suffixes_of_files_containing(node, secret(1))
+    wait_for(lambda: not extensions_of_files_containing(node, secret(0)), timeout_s=50)
+    assert extensions_of_files_containing(node, secret(1))
 
 
 def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster):
@@ -278,8 +281,8 @@ def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster)
     put_texts(node, "unrelated", ["only in the log"])
     cluster.check_replicas()
     for each in cluster.nodes:
-        assert suffixes_of_files_containing(each, texts[0]) >= {".sst"}
-        assert suffixes_of_files_containing(each, texts[1]) >= {".blob"}
+        assert extensions_of_files_containing(each, texts[0]) >= {".sst"}
+        assert extensions_of_files_containing(each, texts[1]) >= {".blob"}
 
     offline_id = next(
         r["node_id"]
@@ -298,7 +301,7 @@ def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster)
     assert len(node.admin("compact", "--collection", "c")["replicas"]) == 6
     for each in cluster.nodes:
         each.kill9()
-        assert not any(suffixes_of_files_containing(each, text) for text in texts[:4])
+        assert not any(extensions_of_files_containing(each, text) for text in texts[:4])
     cluster.up()
     assert call(node, "GET", "c/points/4")["payload"]["text"] == texts[4]
     assert call(node, "GET", "unrelated/points/0")["payload"]["text"] == "only in the log"

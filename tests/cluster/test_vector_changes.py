@@ -1,4 +1,4 @@
-"""Changes the vectors of a live collection while nodes are killed."""
+"""Adds, removes and reconfigures the vector fields of a collection while nodes are killed."""
 
 import concurrent.futures
 import time
@@ -30,7 +30,7 @@ def count_hits(node, name, size):
     return len(send(node, "POST", "/points/query", query)["points"])
 
 
-def test_vector_changes_survive_killed_nodes(cluster):
+def test_vector_field_changes_survive_killed_nodes(cluster):
     node, second, third = cluster.nodes
     dense = {"size": 2, "distance": "Dot"}
     send(node, "PUT", "", {"vectors": {"old": dense}, "shard_number": 3, "replication_factor": 3})

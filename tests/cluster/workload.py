@@ -20,7 +20,7 @@ DIMENSION = 4
 class Workload:
     """Runs clients from `start` until `stop`. Each client is pinned to one of `nodes`.
 
-    A request without a response after `timeout_s` has an unknown outcome. With `metadata`, a
+    A request without a response after `timeout_s` has an unknown outcome. If `metadata` is true, a
     MetadataWorkload also runs and adds to the same history.
     """
 

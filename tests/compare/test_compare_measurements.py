@@ -39,7 +39,7 @@ def test_closed_loop_uses_all_clients_and_records_request_errors():
     assert [s.error or s.response for s in samples] == [0, 1, 2, 3, 4, "rejected", 6, 7]
 
 
-def test_later_successes_do_not_hide_a_request_in_flight():
+def test_completed_samples_stop_at_the_first_request_in_flight():
     release, reached_last = threading.Event(), threading.Event()
     actions = [lambda: release.wait(60), lambda: None, reached_last.set]
     with Load(lambda index: actions[index](), 2, 3) as load:
@@ -92,7 +92,7 @@ def test_single_fast_request_does_not_end_recovery_early():
     assert faults.recovery_s(samples, fault_time=0.05, stable_s=2) == pytest.approx(1.85)
 
 
-def test_a_retry_does_not_erase_a_failure(tmp_path):
+def test_a_rerun_keeps_the_record_of_an_earlier_failure(tmp_path):
     results, cell = Results(tmp_path / "results.json", {}, False), plan.Cell("faults", "vectron")
     results.record([cell], "failed", reason="crashed")
     results.record([cell], "pending")
@@ -130,11 +130,11 @@ def test_matched_recall_uses_nearly_the_smallest_ef(needed):
     assert needed <= search.smallest_ef(lambda ef: ef / needed, 1) <= 1.1 * needed
 
 
-def test_unreachable_recall_has_no_ef():
+def test_smallest_ef_is_none_if_the_target_recall_cannot_be_reached():
     assert search.smallest_ef(lambda ef: 0.9, 0.95) is None
 
 
-def test_ground_truth_is_recomputed_for_a_prefix_of_the_base(tmp_path):
+def test_ground_truth_is_recomputed_for_a_prefix_of_the_base_vectors(tmp_path):
     texmex.write_fvecs(tmp_path / "sift_base.fvecs", [[x, 0] for x in range(30)])
     texmex.write_fvecs(tmp_path / "sift_query.fvecs", [[100, 0]])
     np.array([10, *range(29, 19, -1)], "<i4").tofile(tmp_path / "sift_groundtruth.ivecs")
@@ -167,7 +167,7 @@ def test_full_plan_alternates_systems_and_uses_the_actual_data_set_size():
     groups = plan.plan(
         plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES
     )
-    # Only Vectron needs a second cluster for its faults.
+    # Only Vectron needs a second cluster for the fault experiments.
     (fault_group,) = [group for group in groups if group[0].experiment == "faults"]
     assert fault_group[0].system == "vectron"
     groups.remove(fault_group)
@@ -224,7 +224,7 @@ def test_merge_rejects_other_data_and_unfinished_runs(tmp_path):
         merge(older, make_run(tmp_path, "new", {1: "ok pending"}))
 
 
-def test_manifest_counts():
+def test_resources_in_kubernetes_manifests_are_counted():
     rendered = """---
 # Source: db/charts/etcd/templates/a.yaml
 {kind: StatefulSet, metadata: {}, spec: {replicas: 3, volumeClaimTemplates: [{}, {}]}}

@@ -1,4 +1,7 @@
-"""Runs the comparison harness from the command line against real Vectron processes."""
+"""Runs the comparison harness from the command line against real Vectron processes.
+
+A cell is one experiment on one system with one set of parameters.
+"""
 
 import contextlib
 import copy
@@ -73,7 +76,7 @@ def test_timed_experiments_measure_vectron_and_skip_a_system_without_a_binary(fi
     assert not (out / "server-data.tmp").exists()
 
 
-def test_publish_writes_sizes_and_losses_and_keeps_other_text(finished_run, tmp_path):
+def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp_path):
     vectron_cell = finished_run[1]["cells"]["ingestion-vectron-single-200-8x1000"]
     milvus_cell = copy.deepcopy(vectron_cell) | {"system": "milvus"}
     milvus_cell["result"]["acknowledged_s"] /= 2

@@ -46,7 +46,10 @@ def shirts(create_collection):
 
 @pytest.fixture
 def noise(cluster, create_collection, tmp_path_factory):
-    """Random vectors with a low-recall HNSW graph, just above the full-scan size threshold."""
+    """Creates the collection `noise`, which has random vectors and a low-recall HNSW graph.
+
+    The collection is just large enough that searches use the graph instead of a full scan.
+    """
     dimension, rng = 2048, random.Random(1)
     path = tmp_path_factory.mktemp("noise") / "base.bvecs"
     header = dimension.to_bytes(4, "little")
@@ -65,7 +68,7 @@ def noise(cluster, create_collection, tmp_path_factory):
 @pytest.fixture(scope="module")
 def browser():
     chromium = shutil.which("chromium")
-    assert chromium, "chromium is missing: scripts/install-deps test"
+    assert chromium, "chromium is missing; run scripts/install-deps test"
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=chromium, args=["--disable-gpu"])

@@ -47,7 +47,7 @@ def test_licenses_of_bundled_packages_are_served(cluster):
     with urllib.request.urlopen(url, timeout=30) as response:
         text = response.read().decode()
     assert "<h2>react " in text and "Permission is hereby granted" in text
-    assert "<h2>umap-js " in text, "packages of web workers are bundled too"
+    assert "<h2>umap-js " in text, "packages used by web workers must be listed too"
 
 
 def test_create_a_collection_by_keyboard(page, cluster):
@@ -95,7 +95,7 @@ def test_browse_filter_and_find_similar(page, shirts):
     expect(similar).to_have_text([str(i) for i in range(4, 62, 3)])
 
 
-def test_payloads_are_text_and_large_ids_are_exact(page, create_collection):
+def test_html_in_payloads_is_escaped_and_large_ids_are_exact(page, create_collection):
     script = "<script>window.hacked = 1</script><img src=x onerror='window.hacked = 1'>"
     largest = 2**64 - 1
     points = [
@@ -259,7 +259,8 @@ def test_the_shard_map_shows_a_failover(page, cluster, shirts):
         expect(row).to_contain_text(re.compile("Leader.*degraded"))
         expect(page.get_by_role("log")).to_contain_text(f"Node {victim_id} is down")
         expect(page.get_by_text("2 of 3 nodes up")).to_be_visible()
-        # The dead node's own console keeps its last map, with links to the other nodes.
+        # The page loaded from the dead node keeps showing the last cluster state that it received,
+        # with links to the other nodes.
         expect(victim_page.get_by_role("alert")).to_contain_text("does not respond")
         expect(victim_page.get_by_role("link", name=f":{survivor.http_port}")).to_be_visible()
     finally:

@@ -83,7 +83,7 @@ def test_systemd_unit_is_valid_and_hardened(binary, tmp_path):
     check("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
 
 
-def test_image_files_include_every_library_and_its_license(binary, tmp_path):
+def test_container_image_includes_every_library_and_its_license(binary, tmp_path):
     check(DEPLOY / "stage-rootfs", binary, tmp_path)
     root = tmp_path / "system"
     directories = ":".join({str(path.parent) for path in root.rglob("*.so*")})
@@ -96,11 +96,11 @@ def test_image_files_include_every_library_and_its_license(binary, tmp_path):
     )
     libraries = re.findall(r"=> (\S+)", listing)
     assert libraries and all(path.startswith(str(root)) for path in libraries), listing
-    # These must be linked dynamically, so that system updates deliver their security fixes.
+    # These libraries must be linked dynamically, so that system updates deliver security fixes.
     for name in ("libssl.so", "libcrypto.so", "libnghttp2.so"):
         assert any(name in path for path in libraries), listing
     docs = root / "usr/share/doc"
-    # A shared, a static and a header-only library.
+    # Check one shared, one static and one header-only library.
     for package in ("libc6", "librocksdb-dev", "libcli11-dev"):
         assert "Copyright" in (docs / package / "copyright").read_text()
         assert f"  {package}: " in (docs / "vectron/THIRD-PARTY").read_text()

@@ -6,12 +6,13 @@ import numpy
 import qdrant_edge as edge
 
 DIMENSION = 4
-METRICS = ("Cosine", "Dot", "Euclid", "Manhattan")  # also the names of the dense vectors
+METRICS = ("Cosine", "Dot", "Euclid", "Manhattan")  # also the names of the dense vector fields
 MULTIVECTORS = {"multi" + metric: metric for metric in METRICS}
 SPARSE = ("sparse", "idf")
 VECTORS = (*METRICS, *MULTIVECTORS, *SPARSE)
 SPARSE_DIMENSION = 12
-# The embedded engine has no MMR over sparse vectors, so it reranks by this dense copy of "sparse".
+# The embedded engine does not support MMR (maximal marginal relevance) on sparse vectors. It stores
+# a dense copy of the "sparse" vector field under this name, and MMR queries use that copy.
 DENSE_COPY = "sparse_as_dense"
 
 
@@ -48,7 +49,7 @@ class Vectron:
         self._call("/points/batch", {"operations": [{kind: body}]})
 
     def scroll(self, body):
-        """A list of (id, order value, payload)."""
+        """Returns a list of (id, order value, payload)."""
         return [
             (point["id"], point.get("order_value"), point.get("payload"))
             for point in self._call("/points/scroll", body)["points"]

@@ -1,7 +1,7 @@
 """Random points, filters and queries, determined by a seed.
 
-Value pools are small so that conditions often land exactly on stored values. Inputs that would hit
-an intended difference (test_qdrant_edge.py) are not generated.
+Value pools are small so that the values in conditions often equal stored values. Inputs on which
+Vectron intentionally differs from Qdrant (listed in test_qdrant_edge.py) are not generated.
 """
 
 import datetime
@@ -276,7 +276,8 @@ class Generator(random.Random):
         }
 
     def query(self, kind):
-        # Sparse MMR is compared through DENSE_COPY, which has no IDF weights, so it excludes "idf".
+        # For sparse MMR, Qdrant reranks by a dense copy of the sparse vectors (DENSE_COPY in
+        # engines.py). The copy has no IDF weights, so the "idf" vector field is not used.
         names = {"mmr": (*METRICS, *MULTIVECTORS), "sparse_mmr": ["sparse"], "idf": ["idf"]}
         body = self.nearest(names.get(kind, VECTORS))
 

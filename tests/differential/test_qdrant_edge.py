@@ -18,7 +18,8 @@ SEEDS = [int(seed) for seed in os.environ.get("VECTRON_DIFFERENTIAL_SEEDS", "1 2
 SCROLL_ALL = {"limit": 1000, "with_payload": False}
 MULTILINGUAL = {"type": "text", "tokenizer": "multilingual"}
 
-# The intended differences follow. Both engines' results are asserted, so they cannot go stale.
+# The intended differences from Qdrant. The tests assert the results of both engines, so they fail
+# if a listed difference disappears.
 # name: (index, stored value, predicate, whether Vectron matches). Qdrant returns the opposite.
 VALUE_DIFFERENCES = {
     # Qdrant's result depends on whether the field is indexed. Vectron always returns the result
@@ -239,7 +240,7 @@ def test_idf_ignores_deleted_points_unlike_qdrant(shared_server, tmp_path):
 
 
 def full_ranking(qdrant, body):
-    """Qdrant's hits without a limit. An explicit IDF corpus makes it ignore deleted points."""
+    """Returns all of Qdrant's hits. An explicit IDF corpus makes Qdrant ignore deleted points."""
 
     def with_corpus(query):
         if "prefetch" in query:

@@ -1,6 +1,6 @@
-// Tests everything below the gateway in one process: placement and a worker on the real Raft host,
-// log, store and index. A crash is simulated by destroying these components without stopping them
-// gracefully.
+// Tests everything below the gateway in one process: the placement driver and a worker on the real
+// Raft host, log, store and index. A crash is simulated by destroying these components without
+// stopping them gracefully.
 
 #include <gtest/gtest.h>
 

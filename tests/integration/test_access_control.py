@@ -60,7 +60,7 @@ def test_unauthenticated_grpc_call_is_rejected_before_its_message(secured_server
     assert raised.value.code() == grpc.StatusCode.UNAUTHENTICATED
 
 
-def test_revocation_ends_an_open_stream(secured_server, manager, grpc_api):
+def test_key_revocation_ends_an_open_stream(secured_server, manager, grpc_api):
     create(manager, "streamed")
     v1 = grpc_api.messages
     point = v1.Point(id=v1.PointId(number=2), vector=[0, 1])
@@ -78,7 +78,7 @@ def test_revocation_ends_an_open_stream(secured_server, manager, grpc_api):
         messages.put(None)
 
 
-def test_revocation_applies_to_an_idle_stream(secured_server, manager, grpc_api):
+def test_key_revocation_applies_to_an_idle_stream(secured_server, manager, grpc_api):
     metadata = [("api-key", manager.create_key("idle", {"global": "write"}))]
     messages = queue.Queue()
     with grpc.insecure_channel(secured_server.grpc_address) as channel:
@@ -210,7 +210,7 @@ def test_commands_send_the_key(secured_server, run):
         ["--api-key-file", "secrets"],
     ],
 )
-def test_unusable_key_stops_the_server(run, tmp_path, flags):
+def test_invalid_api_key_option_prevents_startup(run, tmp_path, flags):
     completed = run("serve", "--data-dir", tmp_path / "data", *flags, cwd=tmp_path)
     assert (
         completed.returncode != 0

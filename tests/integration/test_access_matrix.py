@@ -14,8 +14,8 @@ from qdrant_client.grpc import qdrant_pb2
 
 from vectron_tools import ROOT
 
-# Each rule is the set of roles that may use an operation. Roles without "global" have rights on
-# the collection "shoes" only, except for "other_manager", who manages another collection.
+# Each rule is the set of roles that may use an operation. Roles without "global" have permissions
+# on the collection "shoes" only, except for "other_manager", which manages another collection.
 MANAGE_CLUSTER = {"global_manager", "global_manager_jwt"}
 MANAGE = MANAGE_CLUSTER | {"manager"}
 INDEX = MANAGE | {"rw_jwt"}
@@ -163,7 +163,7 @@ GRPC_RULES = {
     "CompactShard": (MANAGE_CLUSTER, SHOES | {"shard_id": 999}),
     "CreateApiKey": (
         MANAGE_CLUSTER,
-        {"name": "example", "rights": {"global": "ACCESS_LEVEL_READ"}},
+        {"name": "example", "permissions": {"global": "ACCESS_LEVEL_READ"}},
     ),
     "ListApiKeys": (MANAGE_CLUSTER, {}),
     "RevokeApiKey": (MANAGE_CLUSTER, {"name": "example"}),
@@ -245,11 +245,11 @@ QDRANT_METHODS = {
 }
 
 # These operations look the collection up in the list of collections. That list omits collections
-# that the caller has no rights on, so the caller gets 404 instead of 403.
-NOT_FOUND_WITHOUT_RIGHTS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
-NOT_FOUND_WITHOUT_RIGHTS |= {"Collections/ListCollectionAliases", "Collections/Update"}
-NOT_FOUND_WITHOUT_RIGHTS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
-NOT_FOUND_WITHOUT_RIGHTS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
+# that the caller has no permissions on, so the caller gets 404 instead of 403.
+NOT_FOUND_WITHOUT_PERMISSIONS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
+NOT_FOUND_WITHOUT_PERMISSIONS |= {"Collections/ListCollectionAliases", "Collections/Update"}
+NOT_FOUND_WITHOUT_PERMISSIONS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
+NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {
@@ -314,10 +314,10 @@ def check_roles(name, allowed, manager, credentials, attempt):
     manager.result(*example_request("PUT ~/id-sets/{name}"))
     for role in sorted(PUBLIC - allowed):
         expected = 403 if role in AUTHENTICATED else 401
-        if role == "other_manager" and name in NOT_FOUND_WITHOUT_RIGHTS:
+        if role == "other_manager" and name in NOT_FOUND_WITHOUT_PERMISSIONS:
             expected = 404
         assert attempt(credentials[role]) == expected, role
-    # Tenants go first, while the points still have their tenant field.
+    # Try the tenant roles first, because writes by other roles may remove the points' tenant field.
     for role in sorted(allowed, key=lambda role: ("tenant" not in role, role)):
         assert attempt(credentials[role]) not in (401, 403, 500), role
 

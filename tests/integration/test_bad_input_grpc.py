@@ -109,7 +109,7 @@ INVALID_POINTS = {
         "LIMIT_EXCEEDED",
         ["point 1", "512"],
     ),
-    "an unknown vector": (
+    "an unknown vector field": (
         lambda v1: point(v1, 7, [1, 2, 3, 4], vectors=[v1.NamedVector(name="other", values=[1])]),
         "INVALID_ARGUMENT",
         ["id 7", "'other'"],
@@ -124,7 +124,7 @@ INVALID_POINTS = {
         "INVALID_ARGUMENT",
         ["payload: a.b: expected a value"],
     ),
-    "a number beyond a double": (
+    "a number too large for a double": (
         lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":[0,1e400]}'),
         "INVALID_ARGUMENT",
         ["payload: a[1]: a number too large"],
@@ -148,7 +148,7 @@ INVALID_POINTS = {
 
 
 @pytest.mark.parametrize("case", INVALID_POINTS)
-def test_invalid_point_is_identified_and_rejects_its_batch(stub, v1, collection, case):
+def test_batch_is_rejected_and_the_error_names_the_invalid_point(stub, v1, collection, case):
     make, reason, expected = INVALID_POINTS[case]
     request = v1.StoreVectorRequest(
         collection=collection, points=[point(v1, 9, [9, 9, 9, 9]), make(v1)]
@@ -211,7 +211,7 @@ INVALID_QUERIES = {
     "NaN": ({"vector": [1, 2, 3, math.nan]}, "INVALID_ARGUMENT", "component 3 is NaN"),
     "infinity": ({"vector": [math.inf, 2, 3, 4]}, "INVALID_ARGUMENT", "component 0 is infinite"),
     "k of 0": ({"k": 0}, "INVALID_ARGUMENT", "k is 0"),
-    "an unknown vector": ({"vector_name": "other"}, "INVALID_ARGUMENT", "'other'"),
+    "an unknown vector field": ({"vector_name": "other"}, "INVALID_ARGUMENT", "'other'"),
     "a NaN threshold": ({"score_threshold": math.nan}, "INVALID_ARGUMENT", "threshold"),
 }
 

@@ -1,4 +1,4 @@
-"""Expensive requests are bounded by their budgets, and harmless ones are not rejected."""
+"""Work and memory budgets bound expensive requests, and do not reject cheap ones."""
 
 import concurrent.futures
 import os
@@ -16,7 +16,7 @@ def has_sanitizer(server):
 
 
 def send_expensive_grpc_requests(server, grpc_api):
-    """Asserts that each request is rejected for exceeding a budget."""
+    """Asserts that each request is rejected for exceeding its work or memory budget."""
     v1 = grpc_api.messages
     name = expensive.COLLECTION.rpartition("/")[2]
     large = v1.VectorInput(id={"number": expensive.LARGE_IDS[-1]})
@@ -178,15 +178,15 @@ def test_large_limits_are_accepted_within_the_budgets(make_server):
     assert call("/count", {}) == {"count": 0}
 
 
-@pytest.mark.parametrize("is_declared", [False, True])
-def test_a_field_index_that_outgrows_memory_falls_back_to_scanning(make_server, is_declared):
+@pytest.mark.parametrize("has_explicit_index", [False, True])
+def test_filter_scans_when_its_index_exceeds_the_memory_limit(make_server, has_explicit_index):
     server = make_server("--memory-limit-bytes", "256MiB").start()
     if has_sanitizer(server):
         pytest.skip("a sanitizer's own memory exceeds the limit")
     server.http(
         "PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 1}
     )
-    if is_declared:
+    if has_explicit_index:
         server.http("PUT", "/collections/c/index", {"field_name": "t", "field_schema": "text"})
     rng = random.Random(1)
     points = [
@@ -217,7 +217,7 @@ def test_requests_that_expand_when_decoded_are_rejected(make_server):
     def batch(query):
         return "query/batch", {"searches": [{"prefetch": {"query": [1]}, "query": query}] * 500}
 
-    # The collection does not exist, so only the decoder can exceed the budget.
+    # The collection does not exist, so only the decoder can exceed the memory budget.
     for route, body in [
         ("payload/delete", {"points": [1], "keys": paths}),
         ("count", {"filter": {"must": [{"is_null": {"key": path}} for path in paths]}}),

@@ -68,7 +68,7 @@ class Ballast:
                     file.write(bytes(64 << 10))
                 except OSError:
                     return
-        raise AssertionError("the disk would not fill up")
+        raise AssertionError("the disk did not fill up within 10 seconds")
 
 
 class Model:
@@ -156,7 +156,7 @@ def small_disk_server(small_disk, make_server):
     return server, model, Ballast(small_disk)
 
 
-def test_upserts_are_rejected_at_a_higher_threshold_than_deletes_and_drops(small_disk_server):
+def test_filling_disk_rejects_upserts_then_deletes_but_allows_drops(small_disk_server):
     server, model, ballast = small_disk_server
     ballast.leave_free(RESERVE - 8 * MIB)
     body = eventually(model.write, 507)
@@ -193,7 +193,7 @@ def test_upserts_are_rejected_at_a_higher_threshold_than_deletes_and_drops(small
     model.check()
 
 
-def test_compaction_frees_space_without_room_for_a_full_copy(small_disk, make_server):
+def test_compaction_frees_space_without_needing_space_for_a_full_copy(small_disk, make_server):
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start()
     count, dimension = 3000, 4096  # 47 MiB in the store, and as much in the index checkpoint
     config = {
@@ -219,7 +219,7 @@ def test_compaction_frees_space_without_room_for_a_full_copy(small_disk, make_se
 
 
 @pytest.mark.parametrize("available_bytes", [RESERVE // 2, RESERVE // 8, 0])
-def test_a_restart_on_a_full_disk_serves_reads(small_disk_server, available_bytes):
+def test_server_restarted_on_a_full_disk_serves_reads(small_disk_server, available_bytes):
     server, model, ballast = small_disk_server
     for stop in (server.kill9, server.stop):
         model.write()
@@ -257,7 +257,7 @@ def test_completely_full_disk_loses_nothing_and_allows_drops(small_disk_server):
 
 
 def test_running_out_of_space_mid_write_loses_nothing(small_disk, make_server):
-    """Without a reserve, the log and the stores run out of space during a write."""
+    """With --disk-reserve-bytes 0, the log and the stores run out of space during a write."""
     server = make_server("--disk-reserve-bytes", "0", data_dir=small_disk / "data").start()
     model = Model(server)
     assert model.create()[0] == 200

@@ -233,7 +233,8 @@ def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, t
         time.sleep(0.1)
     assert "cannot serve" in status and str(table) in status, status
     server.kill9()
-    # Once corruption was found, every startup verifies all of the shard's files until they pass.
+    # After corruption has been found, every startup verifies all of the shard's files, until one
+    # verification succeeds.
     assert_shard_fails(server, str(table), "offset")
     assert server.stop() == 0
     flip_bytes(table, table.stat().st_size // 2)

@@ -1,4 +1,4 @@
-"""Facets, ordering and slices give the same results for any shard count."""
+"""Facets, `order_by` and sliced scrolls give the same results for any shard count."""
 
 import random
 
@@ -98,7 +98,7 @@ def test_order_by(shared_server, paths, body):
         assert len(values) == body.get("limit", 10)
 
 
-def test_slices(shared_server, paths):
+def test_slice_conditions_partition_the_points(shared_server, paths):
     parts = [
         query_all(
             shared_server,

@@ -1,4 +1,4 @@
-"""Runs the footprint benchmark on a data set small enough to finish in seconds."""
+"""Runs the memory and disk footprint benchmark on a small data set, which takes seconds."""
 
 import json
 

@@ -45,7 +45,10 @@ def assert_alive(server):
 
 
 def connect_accepted(server):
-    """Returns an accepted connection. Retries, as a previous one may still hold a slot."""
+    """Returns a connection that the server has accepted.
+
+    Retries, because a recently closed connection may still count toward --connections-max.
+    """
     deadline = time.monotonic() + 10
     while True:
         sock = connect(server)
@@ -184,7 +187,7 @@ def test_grpc_connection_limit_is_enforced_and_slots_are_freed(make_server):
     errors = json.loads(completed.stdout)["errors"]
     assert list(errors) == ["TOO_MANY_CONNECTIONS"], errors
     assert errors["TOO_MANY_CONNECTIONS"]["first_message"] == "too many connections, the limit is 4"
-    # Those clients have disconnected, so their slots are free again.
+    # Those clients have disconnected, so they no longer count toward the limit.
     server.client("bench", "rpc", "--clients", 4, "--count", 100)
     _, metrics = server.http("GET", "/metrics")
     rejected = next(

@@ -107,7 +107,7 @@ def test_corrupt_last_segment_prevents_startup(make_server, two_segments, corrup
     assert count(server) == points
 
 
-@pytest.mark.parametrize("corruption", [*CORRUPTIONS, "half", "all but a byte"])
+@pytest.mark.parametrize("corruption", [*CORRUPTIONS, "half", "last byte removed"])
 def test_any_truncation_is_detected_after_a_clean_shutdown(make_server, two_segments, corruption):
     server, points = server_on_copy(make_server, two_segments)
     server.start()
@@ -115,7 +115,7 @@ def test_any_truncation_is_detected_after_a_clean_shutdown(make_server, two_segm
     last = segments(server.data_dir)[-1]
     intact = last.read_bytes()
     size = len(intact)
-    {**CORRUPTIONS, "half": truncate_to(size // 2), "all but a byte": truncate_to(size - 1)}[
+    {**CORRUPTIONS, "half": truncate_to(size // 2), "last byte removed": truncate_to(size - 1)}[
         corruption
     ](last)
     assert_startup_fails(server, last)

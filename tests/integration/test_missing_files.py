@@ -61,7 +61,7 @@ CASES = {
     "all shards": lambda data: (data / "shards", shard_dir(data)),
     "the raft log": lambda data: (data / "raft",) * 2,
     "the files of the raft log": lambda data: (only((data / "raft").glob("*.log")), data / "raft"),
-    "the format": lambda data: (data / "FORMAT",) * 2,
+    "the FORMAT file": lambda data: (data / "FORMAT",) * 2,
     "the catalog": lambda data: (data / "placement",) * 2,
 }
 
@@ -75,9 +75,9 @@ def test_missing_file_is_reported(server, case, stop):
     server.start()
     getattr(server, stop)()
     path, reported = CASES[case](server.data_dir)
-    moved = path.with_name(path.name + ".aside")
+    moved = path.with_name(path.name + ".moved")
     if path.parent.name == "shards":  # unexpected entries in shards/ are an error too
-        moved = server.data_dir.with_name("aside")
+        moved = server.data_dir.with_name("moved")
     shutil.move(path, moved)
     for _ in range(2):  # the second start must fail in the same way
         if path.is_relative_to(server.data_dir / "shards"):

@@ -11,7 +11,8 @@ def test_write_by_filter_reports_the_pages_that_were_committed(server):
         == 200
     )
     points = [{"id": i, "vector": {}} for i in range(2500)]
-    # This point is in the second page. One more key makes its payload exceed the 1 MiB limit.
+    # A write by filter is applied one page of matching points at a time. This point is in the
+    # second page, and one more key makes its payload exceed the 1 MiB limit.
     points[1500]["payload"] = {"text": "x" * ((1 << 20) - 50)}
     assert server.http("PUT", POINTS, {"points": points})[0] == 200
 

@@ -58,7 +58,7 @@ class Collection:
     def find(self, **predicate):
         """Returns the ids of the points whose `v` matches `predicate`.
 
-        Also checks the equivalent nested filter, which reads payloads instead of columns.
+        Also checks the equivalent nested filter, which reads payloads instead of the payload index.
         """
         condition = {"should": {"key": "v", **predicate}}
         ids = self.scroll(filter=condition)
@@ -179,7 +179,7 @@ def test_unindexed_text_without_spaces_is_split_into_words(shared_server, kind):
     assert points.find(match={kind: "redis"}) == [2]
 
 
-def test_bm25_finds_a_word_missing_from_the_dictionary(shared_server):
+def test_bm25_finds_a_word_missing_from_the_tokenizer_dictionary(shared_server):
     def document(text):
         return {
             "text": text,

@@ -21,7 +21,7 @@ def call(server, method, path, body=None):
 
 
 def search(server, query, **params):
-    """Returns {id: score} for the ten nearest even points."""
+    """Returns {id: score} for the ten nearest points that have even ids."""
     even = {"must": [{"key": "even", "match": {"value": True}}]}
     body = {"query": query, "filter": even, "params": params}
     return {
@@ -30,7 +30,7 @@ def search(server, query, **params):
 
 
 def estimation_error(server):
-    """Returns the mean score error without rescoring, which identifies the quantizer in use."""
+    """Returns the mean score error without rescoring. Its size identifies the quantizer."""
     errors = []
     for query in QUERIES:
         for row, score in search(server, query, quantization={"rescore": False}).items():

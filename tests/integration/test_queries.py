@@ -94,7 +94,7 @@ def grpc_scores(hits):
 
 
 @pytest.mark.parametrize("kind", QUERIES_BY_KIND)
-def test_hits_and_groups_are_the_same_from_any_number_of_shards(rest, kind):
+def test_hits_and_groups_are_the_same_for_any_shard_count(rest, kind):
     def results(shards):
         hits = rest("points/query", QUERIES_BY_KIND[kind], shards)["result"]["points"]
         groups = rest(
@@ -108,7 +108,7 @@ def test_hits_and_groups_are_the_same_from_any_number_of_shards(rest, kind):
     assert results(1) == results(4) == results(16)
 
 
-def test_facets_are_the_same_from_any_number_of_shards(db, v1):
+def test_facets_are_the_same_for_any_shard_count(db, v1):
     for shards in SHARD_COUNTS:
         counts = db.Facet(v1.FacetRequest(collection=f"c{shards}", path="group", limit=6)).counts
         assert [(each.value.integer, each.point_count) for each in counts] == [
@@ -140,7 +140,7 @@ def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetc
 
 
 @pytest.mark.parametrize("query", [*QUERIES_BY_KIND.values(), {"query": {"sample": "random"}}])
-def test_every_shard_explains_every_query(rest, query):
+def test_explain_reports_a_plan_from_every_shard(rest, query):
     for route, options in (("points/query", {}), ("points/query/groups", {"group_by": "group"})):
         explanations = rest(route, query | options | {"explain": True})["explanations"]
         assert len({each["shard"] for each in explanations}) == 4
@@ -307,7 +307,7 @@ def test_overly_complex_filters_are_rejected(rest):
     assert "values and tokens" in error_of(
         "points/count", {"filter": {"should": [{"key": "n", "match": {"text": "a " * 4000}}] * 251}}
     )
-    # A filter shared by a query and its prefetches counts once.
+    # A filter shared by a query and its prefetches counts only once toward the filter size limits.
     same = {"filter": many}
     assert rest(
         "points/query",

@@ -21,7 +21,7 @@ def test_banner_shows_addresses_and_how_to_stop(server):
     assert len([line for line in text.splitlines() if not line[:4].isdigit()]) <= 8, text
 
 
-def test_ports_file_names_process_and_addresses(server):
+def test_ports_file_contains_the_pid_and_addresses(server):
     ports = json.loads((server.data_dir / "ports.json").read_text())
     assert ports["pid"] == server.pid
     assert ports["http"].startswith("127.0.0.1:") and not ports["http"].endswith(":0")
@@ -41,7 +41,7 @@ def test_listens_on_loopback_only(server):
                 fields = line.split()
                 if fields[3] == "0A" and fields[9] in inodes:
                     listening.append(fields[1].partition(":")[0])
-    assert listening, "the server listens on nothing"
+    assert listening, "the server has no listening socket"
     # 127.0.0.1, in IPv4 and IPv4-mapped IPv6 form.
     assert set(listening) <= {"0100007F", "0000000000000000FFFF00000100007F"}, listening
 
@@ -180,7 +180,7 @@ def test_shards_of_another_cluster_are_rejected_and_left_untouched(server, make_
         )
         assert instance.stop() == 0
     shards = server.data_dir / "shards"
-    backup = tmp_path / "aside"
+    backup = tmp_path / "original-shards"
     shutil.move(shards, backup)
     shutil.copytree(other.data_dir / "shards", shards)
     files = sorted(path.name for path in shards.rglob("*"))

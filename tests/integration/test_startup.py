@@ -33,7 +33,8 @@ def health(channel):
 def test_starting_server_listens_immediately_and_reports_starting(server, vectors):
     server.bench("ingest", "--create", "--input", vectors.base, "--quiet")
     server.kill9()
-    # Hold the lock of a shard's store to keep the server in startup, retrying to open it.
+    # Hold the lock of a shard's store. The server keeps trying to open the store, so its startup
+    # does not finish.
     with (
         open(next((server.data_dir / "shards").rglob("LOCK")), "r+b") as lock,
         grpc.insecure_channel(server.grpc_address) as channel,

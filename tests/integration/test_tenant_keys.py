@@ -112,7 +112,7 @@ def test_reads_do_not_depend_on_other_tenants(single_tenant, shared, status, met
     assert without_versions(shared.send(method, path, body)) == expected
 
 
-def test_size_limit_does_not_reveal_the_size_of_other_points(make_server):
+def test_response_size_limit_ignores_points_of_other_tenants(make_server):
     server = make_server("--api-key", API_KEY, "--response-bytes-max", str(1 << 20)).start()
     collection = Collection(Caller(server, API_KEY), OWN_IDS + OTHER_IDS)
     for number in OTHER_IDS:
@@ -152,7 +152,7 @@ def test_writes_leave_other_tenants_unchanged(manager):
     assert collection.stored(OWN_IDS) == []
 
 
-def test_points_cannot_leave_their_tenant(manager):
+def test_tenant_cannot_change_or_remove_the_tenant_field(manager):
     collection = Collection(manager, OWN_IDS)
     one = {"points": [1]}
     for status, method, path, body in [

@@ -1,4 +1,4 @@
-"""A Helm release under test, and a client load that never retries."""
+"""A Helm release under test, and a load generator that never retries a request."""
 
 import base64
 import collections
@@ -20,7 +20,7 @@ CHART = ROOT / "deploy/helm/vectron"
 TIMEOUT_S = 300
 POINTS = "/collections/test/points"
 
-# `tls` is an SSLContext, or None behind the API server's proxy.
+# `tls` is an SSLContext, or None if requests go through the Kubernetes API server's proxy.
 Endpoint = collections.namedtuple("Endpoint", "url api_key tls")
 
 
@@ -55,7 +55,7 @@ class Release:
         return json.loads(self.kubectl("get", *args, "--output=json"))
 
     def upgrade(self, changes):
-        """Installs or upgrades with `changes` on top of the present values."""
+        """Installs or upgrades with `changes` on top of the current values."""
         values = self.values | changes
         run(
             "helm",
@@ -160,7 +160,7 @@ class Client:
 
 
 class Load:
-    """Writes new points and reads them back, on a persistent and on one-shot connections."""
+    """Writes new points and reads them back, with and without HTTP keep-alive."""
 
     def __init__(self, endpoint):
         self.endpoint = endpoint

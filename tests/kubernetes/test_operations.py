@@ -17,7 +17,10 @@ from vectron_tools import ROOT, local_minio
 
 @contextlib.contextmanager
 def installed(name, values, secrets_by_name=None):
-    """Yields a release in a new namespace. Saves its logs as `name`, and deletes it afterwards."""
+    """Yields a Helm release in a new namespace.
+
+    Afterwards, saves the pods' logs to build/kubernetes/`name`.log and deletes the namespace.
+    """
     release = Release(f"vectron-test-{secrets.token_hex(3)}")
     repository, _, tag = os.environ["VECTRON_IMAGE"].rpartition(":")
     release.kubectl("create", "namespace", release.namespace)
@@ -135,7 +138,7 @@ def test_planned_operations(release, load):
         assert all(replaced[pod]["node_id"] != node["node_id"] for pod, node in pods.items())
         release.admin("verify")
 
-    with load.expect_no_errors("scale up onto a decommissioned volume"):
+    with load.expect_no_errors("scale up, reusing the volume of a decommissioned node"):
         release.upgrade({replicas: 4})
         wait_for("rebalancing", lambda: have_replicas(3))
 

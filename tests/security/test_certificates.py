@@ -24,7 +24,7 @@ def gauge(server, name, certificate):
     return float(re.search(pattern, server.http("GET", "/metrics")[1])[1])
 
 
-def test_cert_command_creates_extends_and_renews(run, tmp_path):
+def test_cert_command_creates_adds_and_renews_certificates(run, tmp_path):
     def cert(*args):
         return run("cert", "--dir", tmp_path, *args)
 
@@ -100,13 +100,13 @@ def test_expired_client_facing_certificate_can_be_replaced(make_server, credenti
     assert expiry == pytest.approx(time.time() + 86_400, abs=300)
 
 
-def test_rotation_under_load_fails_no_request(binary, start_cluster, tmp_path):
+def test_no_request_fails_during_certificate_rotation(binary, start_cluster, tmp_path):
     cluster, credentials = start_cluster("cluster", 3)
     nodes = cluster.nodes
     create_collection(nodes[0], shard_number=3, replication_factor=3)
     with expect_no_errors(nodes[:2]):
         credentials.cert.write_text(credentials.cert.read_text()[:300])
-        wait_until("the failure", lambda: all(gauge(n, "reload_failed", "node") for n in nodes))
+        wait_until("a failed reload", lambda: all(gauge(n, "reload_failed", "node") for n in nodes))
         with expect_reload(nodes, "node", "client"):
             credentials.renew()
         rotate_ca(nodes, credentials, Credentials(binary, tmp_path / "next"))

@@ -1,4 +1,4 @@
-"""TLS handshakes must not pile up on a busy node, or a secured cluster never forms."""
+"""TLS handshakes must not pile up on a busy node, or a cluster that uses TLS cannot bootstrap."""
 
 import contextlib
 import os
@@ -36,7 +36,8 @@ def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(
         )
         stack.callback(server.kill9)
         server.spawn()
-        # A probe can time out before its connection is closed, so allow for some overlap.
+        # The node probes the peer repeatedly. It may start a new probe before it has closed the
+        # connection of the previous one, so wait for four connections before checking the first.
         first, *_ = [stack.enter_context(peer.accept()[0]) for _ in range(4)]
         assert is_closed_by_peer(first)
 

@@ -1,4 +1,4 @@
-"""Bad certificates, a client load that never retries, and CA rotation."""
+"""Helpers that issue test certificates, rotate the CA, and generate load without retries."""
 
 import concurrent.futures
 import contextlib
@@ -40,7 +40,10 @@ def replace(path, text):
 
 @contextlib.contextmanager
 def expect_reload(servers, *kinds):
-    """Waits after the block until every server has loaded new certificates of these kinds."""
+    """Waits after the block until every server has reloaded each of the certificate `kinds`.
+
+    The kinds are "node" (for connections between nodes) and "client" (for the client ports).
+    """
     lines = [(server, f"loaded the {kind} certificate") for server in servers for kind in kinds]
     before = [server.log().count(line) for server, line in lines]
     yield

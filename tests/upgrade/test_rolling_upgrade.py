@@ -17,7 +17,7 @@ import pytest
 from vectron_tools import local_cluster
 
 PIN_VERSION = ["--cluster-version-max", "1"]
-GATED_ROUTE = "/collections/aliases?force=true"  # needs cluster version 2
+VERSION_2_ROUTE = "/collections/aliases?force=true"  # requires cluster version 2
 CREATE_ALIAS = {"actions": [{"create_alias": {"collection_name": "docs", "alias_name": "live"}}]}
 EXIT_BAD_DATA = 4
 EXIT_REJECTED = 5
@@ -117,7 +117,7 @@ def old_cluster(old_binary, tmp_path):
 
 
 def install(node, binary, pin_version):
-    """Sets the binary and the flag for the node's next start."""
+    """Sets the binary for the node's next start, and adds or removes --cluster-version-max."""
     node.binary = binary
     if node.args[-len(PIN_VERSION) :] == PIN_VERSION:
         del node.args[-len(PIN_VERSION) :]
@@ -151,7 +151,7 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
         assert versions(first) == (1, [1, newest, newest])
 
         # The cluster is still at version 1, so even an upgraded node rejects a version 2 feature.
-        status, response = first.http("POST", GATED_ROUTE, CREATE_ALIAS)
+        status, response = first.http("POST", VERSION_2_ROUTE, CREATE_ALIAS)
         assert status == 400, response
         assert "requires cluster version 2" in response["status"]["error"]
 
@@ -162,7 +162,7 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
 
         restart(first, binary, pin_version=False)
         assert versions(third) == (newest, [newest] * 3)
-        status, response = first.http("POST", GATED_ROUTE, CREATE_ALIAS)
+        status, response = first.http("POST", VERSION_2_ROUTE, CREATE_ALIAS)
         assert status == 200, response
         load.wait_for_progress()
 

@@ -36,7 +36,7 @@ def max_sim(query, vectors):
 
 
 def scroll(server, collection, condition=None):
-    """Returns all matching points by id, in the form that the model uses."""
+    """Returns all matching points by id, in the same form as `Workload.points`."""
     points = {}
     body = {"limit": 100, "with_payload": True, "with_vector": True, "filter": condition}
     while True:
@@ -77,7 +77,7 @@ def check_catalog(server, model):
 
 
 def with_normalized_vectors(points):
-    """Normalizes the cosine vector "text" of each point, as REST responses do."""
+    """Normalizes each point's vector in the cosine vector field "text", as REST responses do."""
 
     def convert(point):
         if not isinstance(point["vector"], dict) or "text" not in point["vector"]:

@@ -96,7 +96,7 @@ def note(number):
 
 
 class Workload:
-    """Applies each write to a model, and sends it to `server` unless that is None."""
+    """Applies each write to an in-memory model, and sends it to `server` unless that is None."""
 
     def __init__(self, server=None):
         self.server = server
@@ -301,10 +301,10 @@ def wait_until_indexed(server, collection, timeout_s=60):
 
 
 def write_data_directory(binary, data_dir, log_path):
-    # RocksDB records the host name in its files, so the server gets a neutral one.
+    # RocksDB records the host name in its files, so run the server under a generic host name.
     launcher = ["unshare", "--map-root-user", "--uts"]
     launcher += ["sh", "-c", 'hostname fixture && exec "$@"', "sh"]
-    # The size of the ballast files is proportional to the disk reserve.
+    # A small disk reserve keeps the ballast files small, because their size is proportional to it.
     flags = ["--disk-reserve-bytes", str(1 << 20)]
     server = vectron_process.Server(binary, data_dir, log_path, flags, launcher=launcher)
     try:

@@ -51,7 +51,7 @@ export async function request<T>(...args: Parameters<typeof send>) {
   return parseJson(await (await send(...args)).text()) as Envelope<T>;
 }
 
-/** Returns the result of a GET request. The timeout reveals a node that hangs. */
+/** Returns the result of a GET request. The timeout turns a hung node into a visible error. */
 export const get = async <T>(path: string) =>
   (await request<T>("GET", path, undefined, AbortSignal.timeout(15_000))).result;
 

@@ -1,5 +1,5 @@
 // Point ids and payloads can hold 64-bit integers, which plain JSON.parse would round. These
-// functions represent them as bigint, using the source text access of ECMAScript's JSON object.
+// functions represent them as bigint, using ECMAScript's "JSON.parse source text access" feature.
 
 declare global {
   interface JSON {

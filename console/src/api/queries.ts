@@ -6,7 +6,8 @@ import { collectionPath, get, hasStatus, request } from "./client";
 import type { Collection, Point } from "./types";
 
 export const queryClient = new QueryClient({
-  // By default, requests pause while the browser is offline, although a local node is reachable.
+  // By default, TanStack Query pauses requests while the browser is offline. "always" turns that
+  // off, because a node on localhost is still reachable.
   defaultOptions: {
     queries: { networkMode: "always", retry: false, refetchOnWindowFocus: false },
     mutations: { networkMode: "always" },

@@ -72,7 +72,7 @@ export interface Replica {
   failure?: string;
 }
 
-/** A Raft group: a shard, or the placement group, which has no collection and no shard id. */
+/** The Raft group of a shard, or of the placement driver (no `collection` or `shard_id`). */
 export interface RaftGroup {
   collection?: string;
   shard_id?: number;

@@ -1,4 +1,5 @@
-// The API treats a collection's single unnamed vector specially. Here its name is "".
+// Helpers for a collection's vector fields. The API uses a different JSON shape for a collection
+// with a single unnamed vector field. In this module, that field has the name "".
 
 import { isObject } from "./json";
 import { queryPoints } from "./queries";
@@ -27,14 +28,17 @@ export function vectorFields(collection: Collection): VectorField[] {
 export const denseFields = (collection: Collection) =>
   vectorFields(collection).filter(({ kind }) => kind === "dense");
 
-/** Options for a select that chooses a vector. */
-export const vectorOptions = (fields: VectorField[]) =>
+/** Options for a dropdown that chooses a vector field. */
+export const vectorFieldOptions = (fields: VectorField[]) =>
   fields.map(({ name }) => ({ value: name, label: name || "(unnamed)" }));
 
 /** The `using` field of a query. */
 export const using = (name: string) => (name ? { using: name } : {});
 
-/** Returns the points that `body` selects and that have the named vector, with that vector. */
+/**
+ * Runs the query `body` and returns each point with its vector from the vector field `name`. Skips
+ * points that have no vector in that field.
+ */
 export async function pointsWithVector<Vector = number[]>(
   collection: string,
   name: string,

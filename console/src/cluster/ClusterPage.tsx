@@ -6,7 +6,7 @@ import { get } from "../api/client";
 import { pollEvery } from "../api/queries";
 import type { ClusterStatus } from "../api/types";
 import { Panel } from "../components/Panel";
-import { Loaded } from "../components/states";
+import { QueryResult } from "../components/states";
 import { plural } from "../format";
 import { CONDITION_COLORS, conditionOf, describeChanges } from "./health";
 import { NodeMetrics } from "./NodeMetrics";
@@ -41,7 +41,8 @@ function Events({ status }: { status: ClusterStatus }) {
   const [events, setEvents] = useState<{ time: string; text: string }[]>([]);
   const previous = useRef<ClusterStatus>(null);
   useEffect(() => {
-    // While placement is unavailable, the status is only this node's local view, so do not log it.
+    // While the placement driver is unavailable, the status is only this node's local view, so do
+    // not log changes in it.
     if (status.placement_error) return;
     const time = new Date().toLocaleTimeString();
     const changes = describeChanges(previous.current ?? status, status);
@@ -53,7 +54,7 @@ function Events({ status }: { status: ClusterStatus }) {
       <Stack gap={2} role="log" fz="sm">
         {events.length === 0 && (
           <Text inherit c="dimmed">
-            Failovers and moves appear here while this page is open.
+            Failovers and replica moves appear here while this page is open.
           </Text>
         )}
         {events.map(({ time, text }, index) => (
@@ -81,12 +82,12 @@ export function ClusterPage() {
         <Title size="h2">Cluster</Title>
         {query.isSuccess && <Summary status={query.data} />}
       </Group>
-      <Loaded query={query}>
+      <QueryResult query={query}>
         {(status) => (
           <>
             {status.placement_error && (
-              <Alert color="red" title="Placement is unavailable">
-                {status.placement_error}. The map shows only this node's local view.
+              <Alert color="red" title="The placement driver is unavailable">
+                {status.placement_error}. The shard map shows only this node's local view.
               </Alert>
             )}
             <NodeMetrics nodeId={status.node_id} />
@@ -94,7 +95,7 @@ export function ClusterPage() {
             <Events status={status} />
           </>
         )}
-      </Loaded>
+      </QueryResult>
     </Stack>
   );
 }

@@ -7,18 +7,18 @@ import { Line, PALETTE } from "../components/charts";
 import { Stat } from "../components/Panel";
 import { ErrorAlert } from "../components/states";
 import { formatBytes, formatNumber, formatSeconds } from "../format";
-import { latencyQuantile, parseReading, type Reading, requestRate } from "./metrics";
+import { latencyQuantile, parseScrape, type MetricsScrape, requestRate } from "./metrics";
 
 const INTERVAL_MS = 2000;
 const HISTORY_MS = 120_000;
 
 type Series = { x: number; y: number | undefined }[];
 
-async function appendReading() {
+async function appendScrape() {
   const response = await send("GET", "/metrics", undefined, AbortSignal.timeout(15_000));
-  const reading = parseReading(await response.text(), Date.now());
-  const history = queryClient.getQueryData<Reading[]>(["metrics"]) ?? [];
-  return [...history.filter(({ timeMs }) => timeMs > reading.timeMs - HISTORY_MS), reading];
+  const scrape = parseScrape(await response.text(), Date.now());
+  const history = queryClient.getQueryData<MetricsScrape[]>(["metrics"]) ?? [];
+  return [...history.filter(({ timeMs }) => timeMs > scrape.timeMs - HISTORY_MS), scrape];
 }
 
 function Trend(props: {
@@ -62,17 +62,19 @@ function Trend(props: {
 
 /** The load on the node that serves the console. */
 export function NodeMetrics({ nodeId }: { nodeId: number }) {
-  const { data: readings = [], error } = useQuery({
+  const { data: scrapes = [], error } = useQuery({
     queryKey: ["metrics"],
-    queryFn: appendReading,
+    queryFn: appendScrape,
     refetchInterval: pollEvery(INTERVAL_MS),
   });
-  if (error && readings.length === 0) return <ErrorAlert error={error} note="(/metrics)" />;
+  if (error && scrapes.length === 0) return <ErrorAlert error={error} note="(/metrics)" />;
 
   const gauge = (name: string): Series =>
-    readings.map(({ timeMs, gauges }) => ({ x: timeMs, y: gauges.get(name) }));
-  const change = (derive: (before: Reading, after: Reading) => number | undefined): Series =>
-    readings.slice(1).map((after, i) => ({ x: after.timeMs, y: derive(readings[i], after) }));
+    scrapes.map(({ timeMs, gauges }) => ({ x: timeMs, y: gauges.get(name) }));
+  const change = (
+    derive: (before: MetricsScrape, after: MetricsScrape) => number | undefined,
+  ): Series =>
+    scrapes.slice(1).map((after, i) => ({ x: after.timeMs, y: derive(scrapes[i], after) }));
   const median = change((before, after) => latencyQuantile(before, after, 0.5)).at(-1)?.y;
   const memoryLimit = gauge("vectron_memory_limit_bytes").at(-1)?.y;
   return (

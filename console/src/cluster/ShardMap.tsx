@@ -50,7 +50,7 @@ function NodeHeader({ node, isSelf }: { node: ClusterNode; isSelf: boolean }) {
       </Text>
       <Text size="xs" c="dimmed">
         {node.alive
-          ? `${formatBytes(node.index_bytes)} index, ${formatBytes(node.store_bytes)} flushed`
+          ? `${formatBytes(node.index_bytes)} index, ${formatBytes(node.store_bytes)} on disk`
           : "No heartbeat"}
       </Text>
     </Table.Th>

@@ -5,7 +5,7 @@ import { collectionPath, download, get, isUnsupported, send } from "../api/clien
 import type { CollectionProps, Snapshot } from "../api/types";
 import { confirm } from "../components/ActionForm";
 import { Panel } from "../components/Panel";
-import { Empty, ErrorAlert, Loaded } from "../components/states";
+import { Empty, ErrorAlert, QueryResult } from "../components/states";
 import { formatBytes } from "../format";
 
 export function Backups({ name }: CollectionProps) {
@@ -61,7 +61,7 @@ export function Backups({ name }: CollectionProps) {
       }
     >
       <ErrorAlert error={create.error ?? save.error} />
-      <Loaded query={list}>
+      <QueryResult query={list}>
         {(backups) =>
           backups.length > 0 ? (
             <Table data={{ head: ["Name", "Created (UTC)", "Size", ""], body: backups.map(row) }} />
@@ -69,7 +69,7 @@ export function Backups({ name }: CollectionProps) {
             <Empty title="No backups yet">A backup is a snapshot of the whole collection.</Empty>
           )
         }
-      </Loaded>
+      </QueryResult>
     </Panel>
   );
 }

@@ -3,7 +3,7 @@ import { Link, useLocation } from "wouter";
 
 import { collectionPath } from "../api/client";
 import { useCollection } from "../api/queries";
-import { Loaded } from "../components/states";
+import { QueryResult } from "../components/states";
 import { Backups } from "./Backups";
 import { Overview } from "./Overview";
 import { Points } from "./Points";
@@ -39,9 +39,9 @@ export function CollectionPage({ name, tab }: { name: string; tab?: string }) {
           ))}
         </Tabs.List>
         <Tabs.Panel value={current.id}>
-          <Loaded query={query}>
+          <QueryResult query={query}>
             {(collection) => <current.Content name={name} collection={collection} />}
-          </Loaded>
+          </QueryResult>
         </Tabs.Panel>
       </Tabs>
     </Stack>

@@ -6,14 +6,14 @@ import { Link } from "wouter";
 import { collectionPath } from "../api/client";
 import { useCollection, useCollectionNames } from "../api/queries";
 import { vectorFields } from "../api/vectors";
-import { Empty, Loaded } from "../components/states";
+import { Empty, QueryResult } from "../components/states";
 import { formatCount } from "../format";
 import { CreateCollection } from "./CreateCollection";
-import { describeVector, StatusBadge } from "./summary";
+import { describeVectorField, StatusBadge } from "./summary";
 
 // Pages are small because each visible row polls its collection.
 const PAGE_SIZE = 15;
-const COLUMNS = ["Name", "Status", "Points", "Vectors", "Shards", "Replicas"];
+const COLUMNS = ["Name", "Status", "Points", "Vector fields", "Shards", "Replicas"];
 
 function CollectionRow({ name }: { name: string }) {
   const { data, error } = useCollection(name);
@@ -30,7 +30,7 @@ function CollectionRow({ name }: { name: string }) {
             <StatusBadge collection={data} />
           </Table.Td>
           <Table.Td>{formatCount(data.points_count)}</Table.Td>
-          <Table.Td>{vectorFields(data).map(describeVector).join("; ") || "None"}</Table.Td>
+          <Table.Td>{vectorFields(data).map(describeVectorField).join("; ") || "None"}</Table.Td>
           <Table.Td>{data.config.params.shard_number}</Table.Td>
           <Table.Td>{data.config.params.replication_factor}</Table.Td>
         </>
@@ -87,7 +87,9 @@ export function CollectionsPage() {
         <Button onClick={create}>New collection</Button>
       </Group>
       <Paper p="md">
-        <Loaded query={useCollectionNames()}>{(names) => <CollectionTable names={names} />}</Loaded>
+        <QueryResult query={useCollectionNames()}>
+          {(names) => <CollectionTable names={names} />}
+        </QueryResult>
       </Paper>
     </Stack>
   );

@@ -8,7 +8,7 @@ import { formatCount, plural } from "../format";
 
 function IndexingProgress({ collection }: { collection: Collection }) {
   const { status, points_count, indexed_vectors_count, unindexed_payloads_count } = collection;
-  // An upper bound, because a point need not have every vector.
+  // An upper bound, because a point need not have a vector in every vector field.
   const total = points_count * vectorFields(collection).length;
   const percent =
     status === "green" ? 100 : Math.min(99, Math.floor((100 * indexed_vectors_count) / total) || 0);
@@ -50,7 +50,7 @@ export function Overview({ collection }: CollectionProps) {
       </SimpleGrid>
       <SimpleGrid cols={{ base: 1, md: 2 }}>
         <Stack>
-          <Panel title="Vectors">
+          <Panel title="Vector fields">
             <Table data={{ head: ["Name", "Kind", "Dimension", "Distance"], body: vectors }} />
           </Panel>
           <Panel title="Payload indexes">

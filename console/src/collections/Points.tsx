@@ -6,10 +6,10 @@ import { collectionPath, request } from "../api/client";
 import { parseObject, toJson } from "../api/json";
 import { queryPoints } from "../api/queries";
 import type { CollectionProps, Point, PointId } from "../api/types";
-import { pointsWithVector, using, vectorFields, vectorOptions } from "../api/vectors";
+import { pointsWithVector, using, vectorFields, vectorFieldOptions } from "../api/vectors";
 import { Panel } from "../components/Panel";
 import { PointTable } from "../components/PointTable";
-import { Empty, Loaded } from "../components/states";
+import { Empty, QueryResult } from "../components/states";
 
 const PAGE_SIZE = 20;
 
@@ -63,7 +63,7 @@ function AllPoints({ name, filter, onFindSimilar }: ListProps) {
   );
   return (
     <Panel title={`Page ${offsets.length + 1}`} actions={actions}>
-      <Loaded query={query}>
+      <QueryResult query={query}>
         {({ result: { points } }) =>
           points.length > 0 ? (
             <PointTable points={points} onFindSimilar={onFindSimilar} />
@@ -75,7 +75,7 @@ function AllPoints({ name, filter, onFindSimilar }: ListProps) {
             </Empty>
           )
         }
-      </Loaded>
+      </QueryResult>
     </Panel>
   );
 }
@@ -86,11 +86,12 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
   const [field, setField] = useState(fields[0].name);
   const query = useQuery({
     queryKey: ["similar", name, filter, toJson(id), field],
-    // Searches by vector, because a query by id does not accept every id that gRPC can write.
+    // Fetches the point's vector and searches with it. A query by id would not work for every
+    // point, because it rejects some ids that the gRPC API accepts.
     queryFn: async ({ signal }) => {
       const isSource = [{ has_id: [id] }];
       const [source] = await pointsWithVector(name, field, { filter: { must: isSource } }, signal);
-      if (!source) throw new Error(`Point ${id} does not have this vector.`);
+      if (!source) throw new Error(`Point ${id} has no vector in this vector field.`);
       const body = {
         query: source.vector,
         ...using(field),
@@ -107,7 +108,7 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
         <NativeSelect
           size="xs"
           aria-label="Vector"
-          data={vectorOptions(fields)}
+          data={vectorFieldOptions(fields)}
           value={field}
           onChange={(event) => setField(event.target.value)}
         />
@@ -119,7 +120,7 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
   );
   return (
     <Panel title={`Similar to point ${id}`} actions={actions}>
-      <Loaded query={query}>
+      <QueryResult query={query}>
         {(points) =>
           points.length > 0 ? (
             <PointTable points={points} onFindSimilar={props.onFindSimilar} />
@@ -127,7 +128,7 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
             <Empty title="No similar points" />
           )
         }
-      </Loaded>
+      </QueryResult>
     </Panel>
   );
 }
@@ -158,7 +159,7 @@ export function Points(props: CollectionProps) {
         </Group>
       </form>
       {source && <SimilarPoints {...list} id={source.id} onClose={() => setSource(undefined)} />}
-      {/* Stays mounted, so that it keeps its page. */}
+      {/* AllPoints is hidden instead of unmounted, so that it remembers the current page. */}
       <div hidden={source !== undefined}>
         <AllPoints key={filter} {...list} />
       </div>

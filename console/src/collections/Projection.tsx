@@ -3,11 +3,16 @@ import { useQuery } from "@tanstack/react-query";
 import { useMemo, useState } from "react";
 
 import type { CollectionProps, Point } from "../api/types";
-import { denseFields, pointsWithVector, type VectorField, vectorOptions } from "../api/vectors";
+import {
+  denseFields,
+  pointsWithVector,
+  type VectorField,
+  vectorFieldOptions,
+} from "../api/vectors";
 import { Scatter } from "../components/charts";
 import { Panel } from "../components/Panel";
 import { showPoint } from "../components/PointTable";
-import { Empty, Loaded } from "../components/states";
+import { Empty, QueryResult } from "../components/states";
 import { plural } from "../format";
 import { colorGroups, defaultField, payloadColumns } from "./coloring";
 
@@ -118,7 +123,7 @@ export function Projection({ name, collection }: CollectionProps) {
         <NativeSelect
           size="xs"
           aria-label="Vector"
-          data={vectorOptions(fields)}
+          data={vectorFieldOptions(fields)}
           value={field.name}
           onChange={(event) => setFieldName(event.target.value)}
         />
@@ -137,17 +142,17 @@ export function Projection({ name, collection }: CollectionProps) {
   );
   return (
     <Panel title="A random sample in two dimensions" actions={actions}>
-      <Loaded query={query}>
+      <QueryResult query={query}>
         {(points) =>
           points.length > 0 ? (
             <Plot points={points} />
           ) : (
             <Empty title="Too few points">
-              A projection needs at least {POINTS_MIN} points that have this vector.
+              A projection needs at least {POINTS_MIN} points with a vector in this field.
             </Empty>
           )
         }
-      </Loaded>
+      </QueryResult>
     </Panel>
   );
 }

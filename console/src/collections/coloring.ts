@@ -16,7 +16,7 @@ export interface ColorGroup {
   members: number[];
 }
 
-/** Each field's values, by path such as "author.name" and then by the position of the point. */
+/** Maps a payload field's path, such as "author.name", to its values, keyed by point position. */
 export type Columns = Map<string, Map<number, unknown>>;
 
 export function payloadColumns(points: Point[]): Columns {
@@ -35,7 +35,7 @@ export function payloadColumns(points: Point[]): Columns {
   return columns;
 }
 
-/** The positions of the points with each value, most frequent value first. */
+/** Groups point positions by field value. The most frequent value comes first. */
 function categories(column: Map<number, unknown>) {
   const members = new Map<string, number[]>();
   for (const [position, value] of column) {
@@ -46,7 +46,10 @@ function categories(column: Map<number, unknown>) {
   return [...members].sort((a, b) => b[1].length - a[1].length);
 }
 
-/** Picks the field whose colors have the highest entropy. Unique and constant fields score low. */
+/**
+ * Picks the field to color by: the one whose most frequent values have the highest entropy. A field
+ * scores low if all its values are equal or all are different.
+ */
 export function defaultField(columns: Columns) {
   const scores = [...columns].map(([field, column]) => {
     const counts = categories(column)

@@ -13,7 +13,7 @@ export const StatusBadge = ({ collection }: { collection: Collection }) => (
   <Badge {...STATUSES[collection.status]} />
 );
 
-export function describeVector({ name, kind, size, distance }: VectorField) {
+export function describeVectorField({ name, kind, size, distance }: VectorField) {
   const parts = [size && `${size} × ${distance}`, kind !== "dense" && kind].filter(Boolean);
   return `${name && `${name}: `}${parts.join(", ")}`;
 }

@@ -18,7 +18,7 @@ export function Panel(props: { title: string; actions?: ReactNode; children: Rea
   );
 }
 
-/** A card with one figure. */
+/** A card that shows one statistic. */
 export function Stat(props: { label: string; value: string; note?: string; children?: ReactNode }) {
   return (
     <Paper role="group" aria-label={props.label} p="md" miw={0}>

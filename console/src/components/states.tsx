@@ -27,7 +27,10 @@ export const Empty = ({ title, children }: { title: string; children?: ReactNode
 );
 
 /** Renders a query's data. If a refresh fails, the last data stays visible below the error. */
-export function Loaded<T>(props: { query: UseQueryResult<T>; children: (data: T) => ReactNode }) {
+export function QueryResult<T>(props: {
+  query: UseQueryResult<T>;
+  children: (data: T) => ReactNode;
+}) {
   const { data, error, dataUpdatedAt } = props.query;
   if (data === undefined) return error ? <ErrorAlert error={error} /> : <Loading />;
   const time = new Date(dataUpdatedAt).toLocaleTimeString();

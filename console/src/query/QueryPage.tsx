@@ -4,7 +4,7 @@ import { Link, Redirect, useLocation } from "wouter";
 
 import { useCollection, useCollectionNames } from "../api/queries";
 import type { CollectionProps } from "../api/types";
-import { Empty, Loaded } from "../components/states";
+import { Empty, QueryResult } from "../components/states";
 import { loadExamples } from "./examples";
 import { QueryForm } from "./QueryForm";
 
@@ -16,17 +16,17 @@ function WithExamples({ name, collection }: CollectionProps) {
     queryFn: () => loadExamples(name, collection),
   });
   return (
-    <Loaded query={query}>
+    <QueryResult query={query}>
       {(examples) => <QueryForm name={name} collection={collection} examples={examples} />}
-    </Loaded>
+    </QueryResult>
   );
 }
 
 function WithCollection({ name }: { name: string }) {
   return (
-    <Loaded query={useCollection(name)}>
+    <QueryResult query={useCollection(name)}>
       {(collection) => <WithExamples name={name} collection={collection} />}
-    </Loaded>
+    </QueryResult>
   );
 }
 
@@ -49,7 +49,7 @@ export function QueryPage({ name }: { name?: string }) {
       {name ? (
         <WithCollection key={name} name={name} />
       ) : (
-        <Loaded query={names}>
+        <QueryResult query={names}>
           {([first]) =>
             first ? (
               <Redirect to={pathOf(first)} replace />
@@ -62,7 +62,7 @@ export function QueryPage({ name }: { name?: string }) {
               </Empty>
             )
           }
-        </Loaded>
+        </QueryResult>
       )}
     </Stack>
   );

@@ -87,7 +87,8 @@ export function RecallPanel({ name, collection, body }: CollectionProps & { body
           {measure.isPending
             ? `${step}…`
             : "Compares approximate with exact search for a sample of your points, using the " +
-              "vector, filter and limit of the query above. Exact searches read every matching point."}
+              "vector field, filter and limit of the query above. Exact searches read every " +
+              "matching point."}
         </Text>
       )}
     </Panel>

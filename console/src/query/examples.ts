@@ -21,7 +21,7 @@ function filterFor(point: Point, collection: Collection) {
   return entry && { must: [{ key: entry[0], match: { value: entry[1] } }] };
 }
 
-/** Returns query bodies by title. They use the collection's own data, so they run unchanged. */
+/** Returns example queries, keyed by title. They use the collection's data and need no editing. */
 export async function loadExamples(name: string, collection: Collection) {
   const field = vectorFields(collection).at(0);
   const first = { limit: 3, with_payload: true };

@@ -21,13 +21,13 @@ export interface RecallReport {
   exactSeconds: number;
   /** True if every shard scanned its points, so that `ef` had no effect. */
   isScan: boolean;
-  /** By increasing `ef`. Ends at the first perfect recall. */
+  /** In order of increasing `ef`, up to the first `ef` that reaches a recall of 100%. */
   measurements: Measurement[];
 }
 
 const median = (values: number[]) => [...values].sort((a, b) => a - b)[values.length >> 1];
 
-/** Counts true neighbors. A hit that ties with the last one is as good as that one. */
+/** Counts the hits that are in `truth`, or have the same score as the last point in `truth`. */
 function countCorrect(hits: Point[], truth: Point[]) {
   const ids = new Set(truth.map(({ id }) => id));
   return hits.filter(({ id, score }) => ids.has(id) || score === truth.at(-1)?.score).length;
@@ -42,7 +42,7 @@ export async function measureRecall(
   onProgress: (step: string) => void,
 ): Promise<RecallReport> {
   const field = denseFields(collection).find((each) => each.name === (body.using ?? ""));
-  if (!field) throw new Error('Recall applies to dense vectors. Choose one with "using".');
+  if (!field) throw new Error('Recall needs a dense vector field. Choose one with "using".');
   const { filter } = body;
   const k = Number(body.limit ?? 10);
   const sample = { query: { sample: "random" }, filter, limit: QUERY_COUNT };
@@ -60,14 +60,14 @@ export async function measureRecall(
     return searches;
   }
 
-  onProgress("Searching exactly");
+  onProgress("Running exact searches");
   const exact = await searchAll({ exact: true });
   const neighborCount = sum(exact.map(({ hits }) => hits.length));
   if (neighborCount === 0) throw new Error("Too few points match to measure recall.");
 
   const measurements: Measurement[] = [];
   let isScan = true;
-  // The beam is never narrower than the number of hits, so smaller values would change nothing.
+  // The server raises `ef` to at least k, so smaller values would give the same results.
   for (const ef of new Set(EF_VALUES.map((value) => Math.max(value, k)))) {
     onProgress(`Searching with hnsw_ef ${ef}`);
     const searches = await searchAll({ hnsw_ef: ef });

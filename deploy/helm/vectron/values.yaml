@@ -1,7 +1,7 @@
 # See docs/operations/deployment.md in the Vectron repository.
 
 # combined: one StatefulSet whose pods have all roles.
-# separate: placement nodes, workers and stateless gateways, each scaled independently.
+# separate: placement driver nodes, workers and stateless gateways, each scaled independently.
 # The topology cannot be changed after installation.
 topology: combined
 
@@ -49,7 +49,8 @@ gateway:
     limits: {memory: 1Gi}
 
 # See docs/operations/security.md. The chart generates each Secret that is not named here, and keeps
-# it across upgrades. With `helm template` or Argo CD, which cannot keep them, name all three.
+# it across upgrades. `helm template` and Argo CD would regenerate the Secrets each time, so set all
+# three `existingSecret` values when you use them.
 security:
   enabled: true  # false turns off TLS and authentication on every port
   apiKey:

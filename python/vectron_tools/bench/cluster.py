@@ -15,7 +15,7 @@ SHARDS = 16
 POINTS = 20_000
 # Points per write. A write this large touches most shards, so the slowest shard sets its latency.
 WRITE_POINTS = 64
-SETTLE_SECONDS = 3
+FAULT_SECONDS = 3
 
 
 class Bench:
@@ -32,7 +32,7 @@ class Bench:
 
     def run(self):
         with self.temporary_cluster("failures") as cluster:
-            self.fill(cluster)
+            self.load_collection(cluster)
             self.measure_faults(cluster)
             cluster.down()
         self.measure_idle_shards()
@@ -40,7 +40,7 @@ class Bench:
 
     # Failures ---------------------------------------------------------------
 
-    def fill(self, cluster):
+    def load_collection(self, cluster):
         status, response = cluster.nodes[0].http(
             "PUT",
             f"/collections/{COLLECTION}",
@@ -83,13 +83,16 @@ class Bench:
         )
 
     def measure_fault(self, cluster, name, inject, heal):
-        """Measures latency under load from `inject(cluster)`, which fails a node, to `heal`."""
+        """Measures request latency under load during a fault.
+
+        `inject(cluster)` starts the fault and returns the affected node. `heal(node)` ends it.
+        """
         cluster.wait_healthy()
         load = self.make_load(cluster).start()
         time.sleep(1)
         begin = time.monotonic()
         node = inject(cluster)
-        time.sleep(SETTLE_SECONDS)
+        time.sleep(FAULT_SECONDS)
         heal(node)
         end = time.monotonic()
         time.sleep(0.5)

@@ -1,6 +1,6 @@
 """Compares a Parquet import by vectron-data with `vectron bench ingest` of the same vectors.
 
-Each measurement uses a new server. The order of the two alternates between rounds.
+Each measurement uses a new server. The two commands run in alternating order from round to round.
 """
 
 import argparse

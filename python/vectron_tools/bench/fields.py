@@ -16,7 +16,7 @@ FIELDS = {
     "price": "float",
     "seen": "datetime",
 }
-LATE_FIELD = "owner"  # indexed later, while searches are running
+LATE_FIELD = "owner"  # Its payload index is created after the upload, while searches are running.
 BATCH = 1000
 FILTER = {
     "must": [
@@ -109,8 +109,8 @@ class PayloadIndexBench:
             )
 
         def point(row):
-            bare = {"id": row, "vector": self.base.row(row)}
-            return bare | {"payload": payload(row)} if with_fields else bare
+            record = {"id": row, "vector": self.base.row(row)}
+            return record | {"payload": payload(row)} if with_fields else record
 
         begin = time.monotonic()
         store_points(server, COLLECTION, self.count, BATCH, point)
@@ -194,13 +194,13 @@ def table_rows(result):
     points = f"{result['points']:,} points"
     return [
         (
-            f"{points} with 5 indexed fields: acknowledged, server CPU",
+            f"{points} with 5 indexed fields: server CPU until acknowledged",
             f"{acked:.2f}x ({times('acked_cpu_s')}; wall {times('acked_s')})",
             "1.3x",
             acked <= 1.3,
         ),
         (
-            "with indexed fields: until the vectors are indexed",
+            "with indexed fields: server CPU until the vectors are indexed",
             f"{indexed:.2f}x ({times('indexed_cpu_s')}; wall {times('indexed_s')})",
             "1.2x",
             indexed <= 1.2,

@@ -115,7 +115,7 @@ class Bench:
     # BM25 and hybrid search ---------------------------------------------------
 
     def measure_bm25(self, client):
-        """Measures dense, BM25 and hybrid searches, interleaved."""
+        """Measures dense ("meaning"), BM25 ("words") and hybrid ("both") searches, interleaved."""
         requests = {"meaning": [], "words": [], "both": []}
         for query in self.texts.queries:
             dense = {"query": query["vector"], "using": "meaning", "limit": K}

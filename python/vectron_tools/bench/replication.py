@@ -50,7 +50,7 @@ def cpu_seconds(cluster):
 
 
 def wait_idle(cluster):
-    """Waits for background work. A green collection may still have followers that are indexing."""
+    """Waits until the cluster is idle. Followers may still be indexing when the status is green."""
     interval = 0.2
     deadline = time.monotonic() + IDLE_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
@@ -107,7 +107,7 @@ class Bench:
         }
 
     def run_layout(self, layout):
-        """Returns the rounds of each workload, as one list per binary."""
+        """Returns, for each workload and each binary, the measurements of all rounds."""
         with contextlib.ExitStack() as stack:
             clusters = []
             for number, binary in enumerate(self.arguments.binary):
@@ -115,7 +115,7 @@ class Bench:
                 directory = self.directory / f"{layout}-{number}"
                 cluster = local_cluster.temporary(binary, directory, print_status, layout.nodes)
                 clusters.append(stack.enter_context(cluster))
-                self.fill(clusters[-1], layout)
+                self.load_collection(clusters[-1], layout)
             result = {}
             for name, requests in self.workloads.items():
                 result[name] = [[] for _ in clusters]
@@ -126,7 +126,7 @@ class Bench:
                 print_status(f"{layout}: {name}: {describe(result[name])}")
             return result
 
-    def fill(self, cluster, layout):
+    def load_collection(self, cluster, layout):
         replicas = min(layout.nodes, REPLICAS_MAX)
         settings = {
             "vectors": {"size": self.data.base.dimension, "distance": "Cosine"},

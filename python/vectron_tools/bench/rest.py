@@ -12,7 +12,7 @@ from vectron_tools.bench.reporting import BenchFailed
 
 # Delay before reading the server's CPU clock. The kernel updates a thread's CPU time when the
 # thread sleeps, which is shortly after it has sent the response.
-SETTLE_SECONDS = 0.0003
+CPU_CLOCK_DELAY_SECONDS = 0.0003
 TIMEOUT_SECONDS = 600
 
 
@@ -41,7 +41,7 @@ class Connection:
         """Returns the server CPU time of one POST request, in microseconds."""
         begin = time.clock_gettime_ns(self._clock)
         self._send("POST", path, encoded)
-        time.sleep(SETTLE_SECONDS)
+        time.sleep(CPU_CLOCK_DELAY_SECONDS)
         return (time.clock_gettime_ns(self._clock) - begin) / 1000
 
     def wait_green(self, collection):

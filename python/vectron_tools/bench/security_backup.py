@@ -122,7 +122,7 @@ class Benchmark:
             return server.http("PUT", f"{COLLECTION}/points", {"points": [point]})[0] == 200
 
         def back_up():
-            # Deleting the only backup in the target makes the next one a full backup too.
+            # Backups are incremental. Each one is deleted, so that the next is a full backup again.
             begin = time.monotonic()
             call(server, "POST", "/backups?target=scratch", {"name": "full"})
             seconds = time.monotonic() - begin

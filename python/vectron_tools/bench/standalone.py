@@ -24,10 +24,11 @@ M = 16
 EF_CONSTRUCTION = 200
 TARGET_RECALL = 0.95
 EF_MAX = 100_000
-# Target for the server's extra CPU time per search over an RPC that only searches an index.
+# Target for how much more CPU time a search takes in the server than in a minimal gRPC service that
+# only searches an index.
 SEARCH_OVERHEAD_US = 15
-# Target for server CPU time per search, relative to in-process hnswlib at the same recall. A ratio,
-# because absolute times depend on the machine.
+# Target for server CPU time per search, relative to in-process hnswlib at the same recall. It is a
+# ratio because absolute times depend on the machine.
 HNSWLIB_CPU_RATIO_MAX = 0.7
 COST_ROUNDS = 15
 COST_SECONDS = 2
@@ -159,7 +160,7 @@ class Bench:
     # Building --------------------------------------------------------------
 
     def start_hnswlib(self):
-        """Starts the baseline, which stays alive so that its searches can be interleaved."""
+        """Starts hnswlib, which keeps running so that its searches can alternate with Vectron's."""
         print_status("hnswlib: building the same index in memory, 2 threads")
         return InProcessIndex(self.arguments, "hnswlib", self.data)
 
@@ -313,8 +314,8 @@ class Bench:
         samples = result["rounds"]
         for key in samples[0]:
             result[key] = statistics.median(sample[key] for sample in samples)
-        # The "overhead" keys are the server's CPU time above a baseline, in microseconds. Derive
-        # them per round, because the medians of the parts need not add up.
+        # The "overhead" keys are the server's CPU time above a baseline, in microseconds. Compute
+        # them per round, because a difference of medians is not the median of the differences.
         for name, derive in (
             (
                 "overhead",
@@ -627,7 +628,7 @@ def table_rows(result):
             )
             for suffix, label in (
                 ("", "  vs. in-process search + empty RPC"),
-                ("_paced", "  vs. both, paced like the server"),
+                ("_paced", "  vs. the same, with pauses between requests"),
             )
         ),
         row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes per vector byte"),

@@ -23,7 +23,7 @@ class TextDataset:
         reader = texmex.VectorReader(data.queries)
         if (len(self.payloads), len(self.queries)) != (self.base.count, reader.count):
             raise BenchFailed(
-                f"{directory}: the numbers of payloads and queries must match the vectors"
+                f"{directory}: expected one payload per base vector and one query per query vector"
             )
         for row, query in enumerate(self.queries):
             query["vector"] = reader.row(row)

@@ -2,9 +2,9 @@
 
 A cell is one experiment on one system with one set of parameters.
 
-`plan` lists the cells to measure and `runner` measures them. For each cell a target (`targets`)
-deploys the system, and an experiment (`experiments`) sends load (`load`) through the system's
-driver (`drivers`). `results` stores the outcome and `report` presents it.
+`plan` lists the cells to measure and `runner` measures them. For each cell, `targets` deploys the
+system, and `experiments` uses `load` to send requests through the system's client in `drivers`.
+`results` stores the outcome and `report` presents it.
 """
 
 SYSTEMS = ("vectron", "milvus", "weaviate", "qdrant")

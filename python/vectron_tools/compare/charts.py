@@ -52,6 +52,7 @@ class Chart:
         return self.path
 
     def values_for(self, cell):
+        """Returns the Helm values for `cell`: one experiment on one system and topology."""
         values = (
             self.cluster | self.benchmark
             if cell.topology == "cluster"

@@ -20,7 +20,7 @@ class Sample:
     finished: float
     response: object = None
     error: str | None = None
-    send_lag_s: float = 0.0  # how late an idle client woke up to send it
+    send_lag_s: float = 0.0  # how late an idle client woke up to send the request
 
     @property
     def latency_s(self):
@@ -54,7 +54,7 @@ class Load:
         self._threads = [threading.Thread(target=self._client, daemon=True) for _ in range(clients)]
 
     def __enter__(self):
-        gc.freeze()  # Scanning long-lived objects would pause every client.
+        gc.freeze()  # A garbage collection of long-lived objects would pause every client.
         for thread in self._threads:
             thread.start()
         return self
@@ -89,7 +89,7 @@ class Load:
 
     def _begin(self):
         if self._start is None:
-            self._start = time.monotonic() + 0.05  # lets every client reach its first wait
+            self._start = time.monotonic() + 0.05  # gives every client thread time to get ready
 
     def _client(self):
         self._ready.wait()

@@ -1,4 +1,8 @@
-"""Measures the cells of a plan. A cell that fails does not affect the others."""
+"""Runs the benchmark cases ("cells") of a plan.
+
+A cell is one experiment on one system with one set of parameters. A cell that fails does not affect
+the others.
+"""
 
 import contextlib
 import errno
@@ -127,7 +131,8 @@ class Runner:
             return {"result": operations.measure(self._charts[cell.system])}
         if self._driver is None:
             self._deploy(cell)
-            # Loading the collection is the ingestion experiment, always first in its group.
+            # Every new deployment is loaded by running the ingestion experiment. An ingestion cell
+            # is always first in its group, so it always takes this branch.
             result = ingestion.measure(self._deployment, self._driver, self._data, cell)
         if cell.experiment == "search":
             result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)

@@ -14,7 +14,8 @@ _SAMPLE_INTERVAL_S = 0.5
 def generator_limited(generator_cores, machine_cores, core_count):
     """Returns whether the load generator was the bottleneck, given the average busy cores.
 
-    Python runs on one core at most. On a saturated machine it also takes CPU from the servers.
+    The generator is a Python process, so it can use at most one core. On a saturated machine it
+    also limits the result by taking CPU time from the servers.
     """
     saturated = machine_cores > 0.8 * core_count
     return generator_cores > 0.8 or (saturated and generator_cores > 0.25 * core_count)
@@ -29,8 +30,9 @@ class Usage:
     """Context manager that measures CPU and memory use and stores it as a dict in `result`.
 
     `pids` are the servers' processes. If there are none, the servers are remote and their
-    figures are None. A process that exits counts up to its last sample. `memory` samples the
-    proportional set sizes, which is too slow for a latency measurement.
+    figures are None. If a process exits, its CPU time up to the last sample is counted.
+    `memory=True` also samples each process's proportional set size (PSS), which is too slow to do
+    while measuring latency.
     """
 
     def __init__(self, pids, memory=False):

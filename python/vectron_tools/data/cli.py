@@ -180,7 +180,7 @@ def _grpc_address(args):
     if args.grpc:
         return args.grpc
     url = urllib.parse.urlsplit(args.url)
-    # With other ports, 6334 may belong to a different server on the same host.
+    # If REST is not on its default port, port 6334 may belong to another server on the same host.
     if url.port != 6333:
         raise TransferError(f"{args.url} does not use port 6333, so --grpc HOST:PORT is required")
     return url.netloc.removesuffix("6333") + "6334"
@@ -212,9 +212,9 @@ def _load(args, jobs):
 
 
 def _vector_columns(values):
-    """Parses the --vector values into a dict from vector name to column.
+    """Parses the --vector values into a dict from vector field name to column.
 
-    Without NAME=, the vector is named after its column, or is unnamed if it is the only vector.
+    Without NAME=, the vector field is named after its column, or is unnamed if it is the only one.
     """
     columns = {}
     for value in values:

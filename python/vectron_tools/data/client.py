@@ -84,7 +84,7 @@ class RestClient:
         )
 
     def call(self, method, path, body=None, result_type=object):
-        """Returns the response's `result` as a msgspec type, or raises RequestFailed."""
+        """Returns the response's `result` decoded as `result_type`, or raises RequestFailed."""
         data = self._retrier.run(lambda: self._attempt(method, path, body))
         try:
             result = msgspec.json.decode(data, type=dict[str, msgspec.Raw])["result"]
@@ -142,7 +142,8 @@ def _declare_vectors_as_bytes(file):
 class GrpcClient:
     """Calls Vectron's gRPC API, with message types obtained from the server by reflection.
 
-    Thread-safe. Each thread has its own connection and its own write session.
+    Thread-safe. Each thread has its own connection and its own write session, which is a random id
+    plus a sequence number that the server uses to deduplicate retried writes.
     """
 
     def __init__(self, address, endpoint, retrier):
@@ -198,6 +199,8 @@ class GrpcClient:
         except RequestFailed as error:
             if error.reason != "OUTCOME_FORGOTTEN":
                 raise
+        # The server no longer knows whether it applied the write. The write is idempotent, so it is
+        # safe to send it again with a new sequence number.
         return self._call_in_session(method, request)
 
     def _call_in_session(self, method, request):

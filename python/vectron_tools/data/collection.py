@@ -28,7 +28,7 @@ class Settings(msgspec.Struct):
 
     @property
     def vector_configs(self):
-        """The vector configurations. Empty for a collection that stores only payloads."""
+        """The vector field configurations. Empty for a collection that stores only payloads."""
         return self.config.get("vectors", [])
 
 
@@ -192,7 +192,7 @@ class Collection:
             yield from map(_decode_id, page.ids)
 
     def write_id_set(self, name, ids):
-        """Replaces the set with the ids of an iterator."""
+        """Replaces the contents of the id set `name` with the ids from the iterator `ids`."""
         change = "replace"
         while (page := list(itertools.islice(ids, _ID_SET_PAGE_SIZE))) or change == "replace":
             fields = {"name": name, change: {"ids": list(map(_encode_id, page))}}

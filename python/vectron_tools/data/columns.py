@@ -11,11 +11,11 @@ PAYLOAD_COLUMN = "payload"
 @dataclasses.dataclass(frozen=True)
 class ColumnMapping:
     id: str | None = None  # None: the column "id", or row numbers if there is none
-    vectors: dict[str, str] = dataclasses.field(default_factory=dict)  # the column by vector name
+    vectors: dict[str, str] = dataclasses.field(default_factory=dict)  # vector field name -> column
     excluded: tuple[str, ...] = ()
 
     def resolve(self, path, columns, default_vectors):
-        """Returns the mapping for a file with `columns`, or raises if a named one is missing."""
+        """Returns the mapping for a file with `columns`, or raises if a mapped column is missing."""
         for column in (self.id, *self.vectors.values(), *self.excluded):
             if column is not None and column not in columns:
                 raise TransferError(

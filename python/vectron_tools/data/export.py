@@ -1,7 +1,8 @@
 """Writes and reads export directories.
 
-A directory has numbered parts with the points in id order, one file per id set, and a manifest.
-The manifest is saved after each part and is marked complete last, so it is also the checkpoint.
+A directory has numbered parts with the points in id order, one file per id set (a named set of
+point ids that filters can refer to), and a manifest. The manifest is saved after each part and is
+marked complete at the very end, so it also serves as the checkpoint.
 """
 
 import hashlib
@@ -27,7 +28,7 @@ class File(msgspec.Struct):
 class Part(msgspec.Struct, omit_defaults=True):
     row_count: int
     points: File
-    matrices: dict[str, File] = {}  # .npy files by dense vector name; "npy" format only
+    matrices: dict[str, File] = {}  # .npy files by dense vector field name; "npy" format only
 
 
 class Manifest(msgspec.Struct):

@@ -67,7 +67,7 @@ class JsonlFile:
             try:
                 return list(_decode_members(line))
             except points.ROW_ERRORS:
-                continue  # `rows` reports it.
+                continue  # `rows` reports the invalid line later.
         return []
 
     def _parse(self, line, point_id):

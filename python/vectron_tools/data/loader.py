@@ -13,7 +13,7 @@ from vectron_tools.data.errors import RequestFailed, TransferError, print_status
 from vectron_tools.data.points import BadRow, Point
 
 _CHECKPOINT_INTERVAL_S = 1
-# The server validates a request before it writes any point, so after these errors none is written.
+# The server validates a request before writing it, so these errors mean that no point was written.
 _INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
 
 
@@ -74,7 +74,8 @@ class Loader:
                 collection.write_id_set(name, ids)
             if self._options.verify:
                 self._verify()
-            # Strict mode could reject the requests above, and aliases must not expose partial data.
+            # Strict mode and aliases are set last: strict mode's limits could reject the requests
+            # above, and an alias must not expose a partly loaded collection.
             if settings:
                 collection.set_strict_mode(settings.strict_mode)
             for alias in self._source.aliases:

@@ -27,14 +27,15 @@ def _read_vectors(path, start):
     step = max(1, _CHUNK_BYTES // (dimension * FLOAT.itemsize))
     for first in range(start, row_count, step):
         # Mapping the file again for each chunk keeps the resident memory bounded.
-        with np.errstate(over="ignore"):  # The server rejects the resulting infinity.
+        # A value too large for float32 becomes infinity, which the server rejects.
+        with np.errstate(over="ignore"):
             chunk = np.array(_open_matrix(path)[first : first + step], FLOAT, order="C")
         for row, is_absent in zip(chunk, np.isnan(chunk).all(axis=1).tolist()):
             yield None if is_absent else row.tobytes()
 
 
 class NumpyFile:
-    """Reads points from `matrices`, which maps vector names to .npy paths.
+    """Reads points from `matrices`, which maps vector field names to .npy paths.
 
     Row i of the optional `companion` file has the id, payload and other vectors of point i.
     """
@@ -71,7 +72,7 @@ class NumpyFile:
 
 
 def write(file, rows, name, dimension):
-    """Writes the dense vector `name` of each point, or a row of NaN if the point has none."""
+    """Writes each point's vector in the dense vector field `name`, or NaNs if it has none."""
     absent = np.full(dimension, np.nan, FLOAT).tobytes()
     data = b"".join(point.vectors.get(name, absent) for point in rows)
     np.save(file, np.frombuffer(data, FLOAT).reshape(-1, dimension))

@@ -11,7 +11,7 @@ from vectron_tools.data.columns import PAYLOAD_COLUMN
 from vectron_tools.data.errors import TransferError
 from vectron_tools.data.points import FLOAT, BadRow, Point
 
-# Schema metadata key in exported files. Its value is a JSON map from vector name to column.
+# Schema metadata key in exported files. Its value is a JSON map from vector field name to column.
 _VECTORS_KEY = b"vectron.vectors"
 # A column has one type, so exported files have integer ids in "id" and string ids in this column.
 _TEXT_ID_COLUMN = "id_text"
@@ -103,7 +103,7 @@ def _payload_text(value):
 
 
 class ParquetFile:
-    """Reads a few megabytes at a time, whatever the size of the row groups.
+    """Reads a Parquet file a few megabytes at a time, whatever the size of the row groups.
 
     `partition` adds Hive partition columns. Each has the same value (a string or None) in all rows.
     """
@@ -121,8 +121,8 @@ class ParquetFile:
         if exported is not None:
             default_vectors = msgspec.json.decode(exported, type=dict[str, str])
         else:
-            default_vectors = {} if mapping.vectors else self._guess_vector(schema, mapping)
-        # Resolving twice also checks that the default columns exist.
+            default_vectors = {} if mapping.vectors else self._guess_vector_column(schema, mapping)
+        # The first call fills in the default columns. The second checks that they exist.
         mapping = mapping.resolve(path, schema.names, default_vectors)
         self._mapping = mapping.resolve(path, schema.names, {})
         self._payload_columns = self._mapping.payload_columns(schema.names)
@@ -155,7 +155,7 @@ class ParquetFile:
         except pa.ArrowException as error:
             raise TransferError(f"{self.path} is not a readable Parquet file: {error}") from None
 
-    def _guess_vector(self, schema, mapping):
+    def _guess_vector_column(self, schema, mapping):
         kinds = {f.name: _storage_type(f.type) for f in schema if f.name not in mapping.excluded}
         lists = {name: arrow_type for name, arrow_type in kinds.items() if _is_list(arrow_type)}
         if "vector" in lists and _vector_reader(lists["vector"]):

@@ -31,7 +31,7 @@ class MultiVector(NamedTuple):
 
 class Point(NamedTuple):
     id: int | str
-    vectors: dict[str, bytes | SparseVector | MultiVector]  # "" is the unnamed vector
+    vectors: dict[str, bytes | SparseVector | MultiVector]  # by field name; "" is the unnamed field
     payload: str  # a JSON object, or "" for none
 
     def size_bytes(self):
@@ -78,7 +78,8 @@ def _pack_float32(numbers):
     doubles = np.array(msgspec.convert(numbers, list[float]))
     affected = np.abs(doubles) == _DOUBLE_ROUNDED_DECIMAL
     doubles[affected] = np.copysign(_DOUBLE_ROUNDED_FLOAT, doubles[affected])
-    with np.errstate(over="ignore"):  # The server rejects the resulting infinity.
+    # A value too large for float32 becomes infinity, which the server rejects.
+    with np.errstate(over="ignore"):
         return doubles.astype(FLOAT).tobytes()
 
 
@@ -89,7 +90,7 @@ def round_vector(vector, datatype):
     if type(vector) is not bytes:
         return vector._replace(values=round_vector(vector.values, datatype))
     values = np.frombuffer(vector, FLOAT)
-    with np.errstate(over="ignore", invalid="ignore"):  # The server rejects such values.
+    with np.errstate(over="ignore", invalid="ignore"):  # The server rejects NaN and infinity.
         if datatype == "DATATYPE_FLOAT16":
             rounded = values.astype(np.float16)
         else:
@@ -131,7 +132,10 @@ def parse_vector(value):
 
 
 def parse_vectors(value, name=""):
-    """Returns vectors by name, given null, a single vector (named `name`) or a map of vectors."""
+    """Returns a dict from vector field name to vector.
+
+    `value` is null, a single vector for the field `name`, or a map from field name to vector.
+    """
     by_name = isinstance(value, dict) and not is_sparse(value) and not name
     vectors = value if by_name else {name: value}
     return {key: parse_vector(each) for key, each in vectors.items() if each is not None}

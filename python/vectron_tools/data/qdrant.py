@@ -29,7 +29,7 @@ class _Page(msgspec.Struct):
 
 
 # For each kind of quantization: the option that sets the bits per dimension, and its default.
-_WIDTH_OPTIONS = {
+_BIT_WIDTH_OPTIONS = {
     "binary": ("encoding", "one_bit"),
     "product": ("compression", "x4"),
     "turbo": ("bits", "bits4"),
@@ -55,7 +55,7 @@ def _parse_record(record):
 
 
 def _dense_config(name, params, defaults, warn):
-    """Converts one dense vector's Qdrant settings. `defaults` is the collection-level config."""
+    """Converts a dense vector field's Qdrant settings. `defaults` is the collection's config."""
     label = f"the vector '{name}'" if name else "the vector"
     hnsw = (defaults.get("hnsw_config") or {}) | without_nulls(params.get("hnsw_config") or {})
     config = {"name": name, "dimension": params["size"], "metric": METRICS[params["distance"]]}
@@ -74,12 +74,13 @@ def _dense_config(name, params, defaults, warn):
     quantization = params.get("quantization_config") or defaults.get("quantization_config")
     if isinstance(quantization, dict) and "scalar" not in quantization:
         kind, options = next(iter(quantization.items()))
-        option, default = _WIDTH_OPTIONS.get(kind, (None, None))
+        option, default = _BIT_WIDTH_OPTIONS.get(kind, (None, None))
         bits = _BITS.get(options.get(option) or default, 8)
         if bits < 8:
             config["quantization"] = f"QUANTIZATION_RABITQ{bits}"
         warn(f"{label} has {kind} quantization. Vectron uses its own {bits}-bit codes.")
-    if not quantization and defaults.get("quantization") == "Disabled":  # Vectron is the source.
+    # Only a Vectron server, read through its Qdrant-compatible API, reports this setting.
+    if not quantization and defaults.get("quantization") == "Disabled":
         config["quantization"] = "QUANTIZATION_NONE"
     datatype = params.get("datatype")
     if datatype in ("float16", "uint8"):

@@ -1,4 +1,4 @@
-"""The interface of everything that can be loaded into a collection, and the source for files."""
+"""The `Source` interface for rows to load into a collection, and its implementation for files."""
 
 import abc
 import collections
@@ -22,7 +22,7 @@ METRICS = {
 }
 _BATCH_BYTES = 4 << 20
 _SAMPLE_ROWS = 1000
-# A directory's .json files are not included, because they usually describe the data.
+# A directory's .json files are not included, because they usually hold metadata, not rows.
 _DIRECTORY_SUFFIXES = (".parquet", ".pq", ".jsonl", ".ndjson", ".npy")
 
 
@@ -145,7 +145,7 @@ class FileSource(Source):
         ]
 
     def settings(self):
-        """Infers each vector's kind and dimension from the majority of the first rows."""
+        """Infers each vector field's kind and dimension: the most common in the first rows."""
         shapes, problems = collections.defaultdict(collections.Counter), []
         for batch in self.batches(_SAMPLE_ROWS):
             for index, row in enumerate(batch.rows):

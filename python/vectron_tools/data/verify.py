@@ -57,8 +57,9 @@ def verify_points(source, collection, batch_size, skipped_positions=()):
     configs = collection.settings().vector_configs
     datatypes = {config.get("name", ""): config.get("datatype") for config in configs}
     compared_count, has_differences = 0, False
-    # A row that differs is correct if a later row replaced it, so differences are kept until the
-    # end. An unnamed SQLite database spills them to a temporary file.
+    # A difference is not an error if a later row with the same id overwrote the point, so
+    # differences are reported only at the end. Until then they are kept in an unnamed SQLite
+    # database, which spills to a temporary file.
     with (
         contextlib.closing(sqlite3.connect("")) as differences,
         progress(f"verifying {collection.name}", source.row_count) as bar,

@@ -37,7 +37,11 @@ def _compile(path):
 
 
 class _Page:
-    """Comments are keyed by location: the field numbers and indexes that lead to a definition."""
+    """Renders one file descriptor.
+
+    `comments` is keyed by protobuf's source location: the path of field numbers and indexes that
+    leads from the file to a definition.
+    """
 
     def __init__(self, file, comments):
         self.file = file

@@ -1,4 +1,4 @@
-"""Renders the pages whose source is the vectron binary: its help texts and its metrics."""
+"""Generates reference pages from the vectron binary's help texts and metrics."""
 
 import contextlib
 import pathlib

@@ -16,7 +16,7 @@
 
 namespace vectron::api {
 
-// Returns the caller's session, which wraps the gateway and enforces the caller's rights.
+// Returns the caller's session, which wraps the gateway and enforces the caller's permissions.
 template <typename Call>
 auth::Session* SessionOf(Call* call) {
   return static_cast<auth::Session*>(call->context().get());
@@ -29,7 +29,8 @@ class ClientService : public net::Service {
   ClientService(std::string name, const GrpcServiceOptions& options)
       : net::Service(std::move(name)), options_(options) {}
 
-  // `method` runs in the request's DecodeScope, and must arrange for the call to be finished.
+  // Registers a unary method. `method` must finish the call, either at once or later. It runs in a
+  // gateway::DecodeScope, so what it decodes counts against the request's memory limit.
   template <typename Request, typename Response>
   void AddClientMethod(std::string_view name,
                        std::function<void(net::UnaryCall<Request, Response>*)> method) {

@@ -159,21 +159,21 @@ StatusOr<cluster::ClusterChange> ToClusterChange(const v1::ChangeClusterRequest&
 }
 
 StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const v1::CreateApiKeyRequest& request) {
-  const v1::ApiKeyRights& in = request.rights();
-  Rights rights;
-  VECTRON_ASSIGN_OR_RETURN(rights.global, ToAccess(in.global()));
+  const v1::ApiKeyPermissions& in = request.permissions();
+  Permissions permissions;
+  VECTRON_ASSIGN_OR_RETURN(permissions.global, ToAccess(in.global()));
   for (const auto& [collection, level] : in.collections()) {
-    VECTRON_ASSIGN_OR_RETURN(rights.collections[collection], ToAccess(level));
+    VECTRON_ASSIGN_OR_RETURN(permissions.collections[collection], ToAccess(level));
   }
   if (in.has_tenant_text()) {
-    rights.tenant = TenantBinding{in.tenant_field(), in.tenant_text()};
+    permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_text()};
   } else if (in.has_tenant_integer()) {
-    rights.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
+    permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
   } else if (!in.tenant_field().empty()) {
     return InvalidArgument("the tenant field needs a tenant value");
   }
-  return gateway::ApiKeyRequest{request.name(), std::move(rights), request.expires_in_seconds(),
-                                request.requests_per_minute_max()};
+  return gateway::ApiKeyRequest{request.name(), std::move(permissions),
+                                request.expires_in_seconds(), request.requests_per_minute_max()};
 }
 
 void FillApiKey(const ApiKey& key, v1::ApiKeyInfo* out) {
@@ -181,18 +181,18 @@ void FillApiKey(const ApiKey& key, v1::ApiKeyInfo* out) {
   out->set_created_at_ms(key.created_at_ms);
   out->set_expires_at_ms(key.expires_at_ms);
   out->set_requests_per_minute_max(key.requests_per_minute_max);
-  v1::ApiKeyRights* rights = out->mutable_rights();
-  rights->set_global(static_cast<v1::AccessLevel>(key.rights.global));
-  for (const auto& [collection, access] : key.rights.collections) {
-    (*rights->mutable_collections())[collection] = static_cast<v1::AccessLevel>(access);
+  v1::ApiKeyPermissions* permissions = out->mutable_permissions();
+  permissions->set_global(static_cast<v1::AccessLevel>(key.permissions.global));
+  for (const auto& [collection, access] : key.permissions.collections) {
+    (*permissions->mutable_collections())[collection] = static_cast<v1::AccessLevel>(access);
   }
-  if (!key.rights.tenant.has_value()) return;
-  const TenantBinding& tenant = *key.rights.tenant;
-  rights->set_tenant_field(tenant.field);
+  if (!key.permissions.tenant.has_value()) return;
+  const TenantBinding& tenant = *key.permissions.tenant;
+  permissions->set_tenant_field(tenant.field);
   if (const auto* text = std::get_if<std::string>(&tenant.value)) {
-    rights->set_tenant_text(*text);
+    permissions->set_tenant_text(*text);
   } else {
-    rights->set_tenant_integer(std::get<int64_t>(tenant.value));
+    permissions->set_tenant_integer(std::get<int64_t>(tenant.value));
   }
 }
 

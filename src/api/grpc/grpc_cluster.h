@@ -21,7 +21,7 @@ void FillCompactReport(const gateway::CompactReport& report,
 StatusOr<cluster::ClusterChange> ToClusterChange(
     const ::vectron::v1::ChangeClusterRequest& request);
 
-// Returns INVALID_ARGUMENT for an unknown access level or an incomplete tenant binding.
+// Returns INVALID_ARGUMENT for an unknown access level or a tenant field without a tenant value.
 StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const ::vectron::v1::CreateApiKeyRequest& request);
 // Omits the hash of the secret.
 void FillApiKey(const ApiKey& key, ::vectron::v1::ApiKeyInfo* out);

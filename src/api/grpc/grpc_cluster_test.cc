@@ -103,7 +103,7 @@ TEST(GrpcClusterTest, ConvertsEveryKindOfChange) {
   EXPECT_EQ(ReasonOf(ToClusterChange({}).status()), Reason::kInvalidArgument);
 }
 
-TEST(GrpcClusterTest, VerifyReportIsNotEqualIfReplicaFailsOrDiffers) {
+TEST(GrpcClusterTest, VerifyReportsMismatchIfReplicaFailsOrDiffers) {
   gateway::VerifyReport report{LogIndex(7), {}};
   const cluster::ContentHash content{3, 1, 2};
   report.replicas.push_back({{ReplicaId(11), NodeId(1)}, content});

@@ -61,7 +61,7 @@ v1::Metric FromMetric(Metric metric) {
   return v1::METRIC_UNSPECIFIED;
 }
 
-// The two enums have the same numbers.
+// v1::Quantization and Quantization use the same numeric values.
 StatusOr<Quantization> ToQuantization(v1::Quantization quantization) {
   if (quantization == v1::QUANTIZATION_UNSPECIFIED) return VectorConfig().quantization;
   for (const Quantization known : kQuantizations) {
@@ -362,18 +362,19 @@ StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& messag
 Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
                              cluster::CollectionSettings* settings) {
   if (static_cast<size_t>(std::max(request.add_vectors_size(), request.remove_vectors_size())) >
-      kVectorNamesMax) {
+      kVectorFieldsMax) {
     return InvalidArgument(
-        fmt::format("cannot add or remove more than {} vectors", kVectorNamesMax));
+        fmt::format("cannot add or remove more than {} vector fields", kVectorFieldsMax));
   }
   const auto& removed = request.remove_vectors();
-  for (const std::string& name : removed) RemoveVector(name, &settings->config);
+  for (const std::string& name : removed) RemoveVectorField(name, &settings->config);
   for (const v1::VectorConfig& message : request.add_vectors()) {
     if (std::find(removed.begin(), removed.end(), message.name()) != removed.end()) {
-      return InvalidArgument(fmt::format("vector '{}' is both added and removed", message.name()));
+      return InvalidArgument(
+          fmt::format("vector field '{}' is both added and removed", message.name()));
     }
     VECTRON_ASSIGN_OR_RETURN(VectorConfig added, ToVectorConfig(message));
-    VECTRON_RETURN_IF_ERROR(AddVector(std::move(added), &settings->config));
+    VECTRON_RETURN_IF_ERROR(AddVectorField(std::move(added), &settings->config));
   }
   for (const v1::ChangeCollectionRequest::Vector& change : request.vectors()) {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(settings->config, change.name()).status());
@@ -435,7 +436,7 @@ void FillPointId(const PointId& id, v1::PointId* out) {
   }
 }
 
-void FillToken(const SessionToken& token, v1::SessionToken* out) {
+void FillSessionToken(const SessionToken& token, v1::SessionToken* out) {
   for (const auto& [shard, index] : token.seen) {
     v1::SessionToken::Shard* seen = out->add_shards();
     seen->set_shard_id(shard.value());
@@ -511,8 +512,8 @@ bool HasMixedOutcomes(const gateway::WriteReport& report) {
 
 v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
                                 const std::vector<PointId>& ids) {
-  // At two bits per point and after base64 encoding, the outcomes must fit into 8 KiB shared with
-  // other trailers.
+  // The outcomes are sent in a gRPC trailer, and all trailers together are limited to 8 KiB. This
+  // many outcomes fit, at two bits per point and after base64 encoding.
   constexpr size_t kPackedOutcomesMax = 16'384;
   absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
   outcomes.reserve(ids.size());

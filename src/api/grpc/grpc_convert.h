@@ -54,12 +54,13 @@ StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);
 StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request);
-// Applies the request's changes to `settings`. Returns INVALID_ARGUMENT for an unknown vector name.
+// Applies the request's changes to `settings`. Returns INVALID_ARGUMENT if the request names an
+// unknown vector field.
 Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
                              cluster::CollectionSettings* settings);
 
 void FillPointId(const PointId& id, v1::PointId* out);
-void FillToken(const SessionToken& token, v1::SessionToken* out);
+void FillSessionToken(const SessionToken& token, v1::SessionToken* out);
 void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out);
 void FillRecord(Record record, v1::Record* out);
 void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);

@@ -390,7 +390,7 @@ void FillFacets(const gateway::AggregationReport& report, v1::FacetResponse* out
     FillFieldValue(value, message->mutable_value());
     message->set_point_count(count);
   }
-  FillToken(report.token, out->mutable_token());
+  FillSessionToken(report.token, out->mutable_token());
 }
 
 void FillSearchResponse(gateway::SearchReport report, v1::SearchResponse* out) {
@@ -401,7 +401,7 @@ void FillSearchResponse(gateway::SearchReport report, v1::SearchResponse* out) {
   for (const ShardId shard : report.missing_shards) out->add_missing_shards(shard.value());
   for (const auto& explanation : report.explanations)
     FillExplanation(explanation, out->add_explanations());
-  FillToken(report.token, out->mutable_token());
+  FillSessionToken(report.token, out->mutable_token());
 }
 
 void FillMatrix(gateway::Matrix matrix, v1::DistanceMatrixResponse* out) {
@@ -411,13 +411,13 @@ void FillMatrix(gateway::Matrix matrix, v1::DistanceMatrixResponse* out) {
     for (ScoredRecord& hit : matrix.nearest[i])
       FillScoredRecord(std::move(hit), row->add_nearest());
   }
-  FillToken(matrix.token, out->mutable_token());
+  FillSessionToken(matrix.token, out->mutable_token());
 }
 
-void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& looked_up,
+void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& lookup_result,
                 v1::QueryGroupsResponse* out) {
   std::map<std::optional<PointId>, const Record*> records;
-  for (const Record& record : looked_up.records) records.emplace(record.id, &record);
+  for (const Record& record : lookup_result.records) records.emplace(record.id, &record);
   for (gateway::GroupsReport::Group& group : report.groups) {
     v1::QueryGroupsResponse::Group* message = out->add_groups();
     FillFieldValue(group.value, message->mutable_value());
@@ -427,8 +427,8 @@ void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& look
   }
   for (const auto& explanation : report.explanations)
     FillExplanation(explanation, out->add_explanations());
-  gateway::MergeSessionToken(looked_up.token, &report.token);
-  FillToken(report.token, out->mutable_token());
+  gateway::MergeSessionToken(lookup_result.token, &report.token);
+  FillSessionToken(report.token, out->mutable_token());
 }
 
 }  // namespace vectron::api

@@ -21,8 +21,9 @@ StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& reque
 void FillFacets(const gateway::AggregationReport& report, ::vectron::v1::FacetResponse* out);
 void FillSearchResponse(gateway::SearchReport report, ::vectron::v1::SearchResponse* out);
 void FillMatrix(gateway::Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
-// `looked_up` has the points from the request's lookup collection whose ids are group values.
-void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& looked_up,
+// A request may name a second collection, in which each group's group_by value is looked up as a
+// point id. `lookup_result` holds the points that were found there.
+void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& lookup_result,
                 ::vectron::v1::QueryGroupsResponse* out);
 
 }  // namespace vectron::api

@@ -59,7 +59,7 @@ TEST(GrpcFilterTest, RejectsMalformedConditions) {
   EXPECT_EQ(FilterErrorOf("must { field { path: 'a' } }"), "the condition on 'a' has no predicate");
   EXPECT_EQ(FilterErrorOf("must { field { path: 'a' none_of { boolean: true } } }"),
             "a boolean is allowed only as the sole value of any_of");
-  // Dropping a non-finite bound would match more points.
+  // A non-finite bound must be rejected. If it were ignored, the filter would match more points.
   EXPECT_EQ(FilterErrorOf("must { field { path: 'a' range { gte: nan lt: 5 } } }"),
             "the condition on 'a' has a non-finite bound: nan");
   EXPECT_EQ(FilterErrorOf("must { field { path: 'a' range { gt: inf } } }"),

@@ -55,7 +55,8 @@ using ListApiKeysCall = Call<v1::ListApiKeysRequest, v1::ListApiKeysResponse>;
 using RevokeApiKeyCall = Call<v1::RevokeApiKeyRequest, v1::RevokeApiKeyResponse>;
 
 // Each unary method converts the request, calls the gateway and converts the result. The gateway
-// may run the callback synchronously, before the method returns. A call stays valid until Finish.
+// may run the callback synchronously, before the method returns. The `call` pointer stays valid
+// until call->Finish() is called.
 class GrpcService final : public ClientService {
  public:
   explicit GrpcService(const GrpcServiceOptions& options)
@@ -126,7 +127,7 @@ class GrpcService final : public ClientService {
                                out->add_changed_counts(done.changed_count);
                              if (!report.status.ok())
                                FillError(report.status, out->mutable_error());
-                             FillToken(report.token, out->mutable_token());
+                             FillSessionToken(report.token, out->mutable_token());
                            }));
   }
 
@@ -134,24 +135,24 @@ class GrpcService final : public ClientService {
     gateway::RequestOptions options = ReadOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
-    SessionOf(call)->Aggregate(call->request().collection(), {IdSetAggregation{}},
-                               std::move(options),
-                               MakeCallback<gateway::AggregationReport>(
-                                   call, [call](const gateway::AggregationReport& report) {
-                                     for (const auto& [name, count] : report.result.counts) {
-                                       auto* set = call->response()->add_id_sets();
-                                       set->set_name(std::get<std::string>(name));
-                                       set->set_count(count);
-                                     }
-                                     FillToken(report.token, call->response()->mutable_token());
-                                   }));
+    SessionOf(call)->Aggregate(
+        call->request().collection(), {IdSetAggregation{}}, std::move(options),
+        MakeCallback<gateway::AggregationReport>(
+            call, [call](const gateway::AggregationReport& report) {
+              for (const auto& [name, count] : report.result.counts) {
+                auto* set = call->response()->add_id_sets();
+                set->set_name(std::get<std::string>(name));
+                set->set_count(count);
+              }
+              FillSessionToken(report.token, call->response()->mutable_token());
+            }));
   }
 
   void ScrollIdSet(ScrollIdSetCall* call) {
     const v1::ScrollIdSetRequest& request = call->request();
     gateway::RequestOptions options = ReadOptionsOf(*call);
     Status status = ParseReadOptions(request.read(), &options);
-    // An empty name would turn this into a scroll over points.
+    // Reject an empty name: a ScrollQuery without `id_set` would list all points of the collection.
     if (status.ok()) status = ValidateIdSetName(request.name());
     if (!status.ok()) return FinishWithError(call, status);
     ScrollQuery query{.limit = request.limit(), .id_set = request.name()};
@@ -166,7 +167,7 @@ class GrpcService final : public ClientService {
           v1::ScrollIdSetResponse* response = call->response();
           for (const Record& record : report.records) FillPointId(record.id, response->add_ids());
           if (report.next.has_value()) FillPointId(*report.next, response->mutable_next());
-          FillToken(report.token, response->mutable_token());
+          FillSessionToken(report.token, response->mutable_token());
         }));
   }
 
@@ -236,9 +237,9 @@ class GrpcService final : public ClientService {
         [call, projection, lookup](StatusOr<gateway::GroupsWithLookup> result) {
           Status projected = result.status();
           if (projected.ok()) projected = ApplyProjection(*projection, &result->report);
-          if (projected.ok()) projected = ApplyProjection(*lookup, &result->looked_up);
+          if (projected.ok()) projected = ApplyProjection(*lookup, &result->lookup_result);
           if (!projected.ok()) return FinishWithError(call, projected);
-          FillGroups(std::move(result->report), result->looked_up, call->response());
+          FillGroups(std::move(result->report), result->lookup_result, call->response());
           call->Finish(grpc::Status::OK);
         });
   }
@@ -283,7 +284,7 @@ class GrpcService final : public ClientService {
         WithProjection<gateway::RecordsReport>(
             call, *projection, [call](gateway::RecordsReport report) {
               FillRecords(std::move(report.records), call->response()->mutable_points());
-              FillToken(report.token, call->response()->mutable_token());
+              FillSessionToken(report.token, call->response()->mutable_token());
               call->Finish(grpc::Status::OK);
             }));
   }
@@ -318,7 +319,7 @@ class GrpcService final : public ClientService {
               if (report.next.has_value()) {
                 FillPointId(*report.next, response->mutable_next());
               }
-              FillToken(report.token, response->mutable_token());
+              FillSessionToken(report.token, response->mutable_token());
               call->Finish(grpc::Status::OK);
             }));
   }
@@ -333,7 +334,7 @@ class GrpcService final : public ClientService {
         call->request().collection(), *std::move(filter), std::move(options),
         MakeCallback<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
           call->response()->set_count(report.count);
-          FillToken(report.token, call->response()->mutable_token());
+          FillSessionToken(report.token, call->response()->mutable_token());
         }));
   }
 
@@ -427,8 +428,8 @@ class GrpcService final : public ClientService {
   void ChangeCluster(ChangeClusterCall* call) {
     StatusOr<cluster::ClusterChange> change = ToClusterChange(call->request());
     if (!change.ok()) return FinishWithError(call, change.status());
-    // Time out shortly before the client does, so that it receives the server's more informative
-    // error.
+    // Time out shortly before the client does, so that the client receives the server's error,
+    // which is more informative than a client-side timeout.
     const TimePoint now = options_.clock->Now();
     Deadline deadline = call->DeadlineFromNow(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
@@ -537,7 +538,8 @@ class GrpcService final : public ClientService {
         });
   }
 
-  // Returns the ids in request order. Requires that ToWrite has accepted the request.
+  // Returns the point ids that a write request lists, in order. The request must already have been
+  // validated by ToWrite.
   template <typename Request>
   static std::vector<PointId> WrittenIds(const Request& request) {
     if constexpr (requires { request.points(); }) return IdsOf(request.points());
@@ -550,7 +552,7 @@ class GrpcService final : public ClientService {
   static Callback<gateway::WriteReport> MakeWriteCallback(CallType* call) {
     return [call](StatusOr<gateway::WriteReport> report) {
       if (!report.ok()) return FinishWithError(call, report.status());
-      FillToken(report->token, call->response()->mutable_token());
+      FillSessionToken(report->token, call->response()->mutable_token());
       call->response()->set_changed_count(report->changed_count);
       if (report->status.ok()) return call->Finish(grpc::Status::OK);
       const std::vector<PointId> ids =

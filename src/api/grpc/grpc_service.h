@@ -19,7 +19,8 @@ struct GrpcServiceOptions {
   Limits limits;
   // The maximum number of concurrent writes per StoreVectors stream.
   size_t stream_writes_max = 8;
-  Budget::Options decode_budget = {};  // Per request. See DecodeScope.
+  // Limits on the memory and CPU work used to decode one request. See gateway::DecodeScope.
+  Budget::Options decode_budget = {};
 };
 
 // Creates the vectron.v1.Vectron service (proto/vectron/v1/vectron.proto), which translates between

@@ -45,7 +45,7 @@ class GrpcServiceTest : public ::testing::Test {
         {.listen = "127.0.0.1:0", .message_bytes_max = limits.request_bytes_max}, {service_.get()});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
-    channel_ = net::MakeChannel(server_->address(), {.own_connection = true});
+    channel_ = net::MakeChannel(server_->address(), {.dedicated_connection = true});
     stub_ = v1::Vectron::NewStub(channel_);
   }
 
@@ -230,7 +230,7 @@ TEST_F(GrpcServiceTest, ScrollsPageByPage) {
   EXPECT_EQ(expected, 25u);
 }
 
-TEST_F(GrpcServiceTest, UuidNotationsIdentifySamePoint) {
+TEST_F(GrpcServiceTest, DifferentUuidFormatsIdentifySamePoint) {
   const std::string canonical = "aaaaaaaa-0000-4000-8000-00000000000f";
   const std::vector<std::string> notations = {"AAAAAAAA-0000-4000-8000-00000000000F",
                                               "aaaaaaaa000040008000-00000000000f",  // Not a UUID.
@@ -378,7 +378,8 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request = MakeStoreRequest(0, 3);
   request.mutable_points(0)->add_vectors()->set_name("other");
-  EXPECT_THAT(std::string(StoreStatus(request).message()), HasSubstr("has no vector 'other'"));
+  EXPECT_THAT(std::string(StoreStatus(request).message()),
+              HasSubstr("has no vector field 'other'"));
   request = MakeStoreRequest(0, 3);
   request.set_collection("nowhere");
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kCollectionNotFound);
@@ -502,7 +503,7 @@ TEST_F(GrpcServiceTest, RejectsUnparsableMessage) {
   EXPECT_TRUE(SearchStatus(Query({1, 1}, 1)).ok());
 }
 
-TEST_F(GrpcServiceTest, ReportsMixedOutcomesPerPoint) {
+TEST_F(GrpcServiceTest, PartiallyFailedWriteReportsOutcomePerPoint) {
   Create(2);
   const cluster::CollectionInfo info = cluster_.Info("c");
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
@@ -523,7 +524,7 @@ TEST_F(GrpcServiceTest, ReportsMixedOutcomesPerPoint) {
   }
 }
 
-TEST_F(GrpcServiceTest, LargestMixedOutcomeFitsInTrailers) {
+TEST_F(GrpcServiceTest, PerPointOutcomesOfLargestWriteFitInTrailers) {
   Create(2);
   cluster_.Inject(cluster_.Info("c").shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   v1::WriteResponse response;
@@ -640,7 +641,8 @@ TEST_F(GrpcServiceTest, StreamAppliesBackpressure) {
     }
     EXPECT_TRUE(stream->WritesDone());
   });
-  // Allow time for more than eight writes to arrive if the server kept reading.
+  // The server must stop reading after stream_writes_max (8) writes. Wait for these, and then a
+  // little longer to check that no further write arrives.
   Mutex mutex;
   CondVar never_notified;
   {

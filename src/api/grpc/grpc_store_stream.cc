@@ -26,7 +26,7 @@ struct Batch {
   v1::StoreVectorsResponse response;
   size_t request_bytes = 0;
   std::shared_ptr<MemoryCharge> memory;  // Accounts for the decoded request's memory.
-  Status parse_status;                   // An error if parsing exceeded the decode budget.
+  Status parse_status;                   // An error if parsing exceeded the request's limits.
 };
 
 // Handles a StoreVectors stream by reading, writing and acknowledging messages concurrently.
@@ -133,8 +133,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     return ToUpsertPoints(batch.request);
   }
 
-  // Each message counts as a request, so credential expiry and rate limits also apply to open
-  // streams.
+  // Each message is authenticated as a separate request, so that credential expiry and rate limits
+  // also apply to streams that are already open.
   void Authenticate(std::unique_ptr<Batch> batch) {
     const StatusOr<std::shared_ptr<auth::Session>> session =
         options_.access->Authenticate(RequestHeadOf(head()));
@@ -187,7 +187,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
       }
     }
     response.set_changed_count(report->changed_count);
-    FillToken(report->token, response.mutable_token());
+    FillSessionToken(report->token, response.mutable_token());
   }
 
   void MaybeRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {

@@ -28,17 +28,17 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
   Select& selected = projection.select_;
   selected = SelectPaths(projection.include_);
   // If there are include paths, the exclude paths refer to the payload that remains after
-  // inclusion, so the shards cannot apply them. Apply() does.
+  // inclusion, so the shards cannot apply them. In that case, only Apply() removes them.
   if (projection.include_.empty()) selected.payload_exclude = projection.exclude_;
   selected.payload = select.payload();
   selected.vectors = select.vectors();
   // The list of vector names is searched for every vector of every record, so it must be short.
-  // Truncating it is safe: with more than kVectorNamesMax distinct names, one is unknown and
-  // validation fails.
+  // Truncating it is safe: a collection has at most kVectorFieldsMax vector fields, so the
+  // truncated list still contains an unknown name and fails validation.
   std::vector<std::string>& names = selected.vector_names;
   for (const std::string& name : select.vector_names()) {
     if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
-    if (names.size() > kVectorNamesMax) break;
+    if (names.size() > kVectorFieldsMax) break;
   }
   return projection;
 }

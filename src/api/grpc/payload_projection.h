@@ -7,8 +7,9 @@
 
 namespace vectron::api {
 
-// A validated Select message. select() specifies what the shards read, and Apply reduces the
-// returned payloads to exactly the requested paths. A value type.
+// A validated v1::Select message, which lists the parts of each point that the client wants.
+// select() tells the shards what to read. Apply() then reduces the payloads that the shards return
+// to exactly the requested paths. Copyable.
 class PayloadProjection {
  public:
   // Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.

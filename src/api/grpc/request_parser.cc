@@ -15,8 +15,8 @@ namespace {
 using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedInputStream;
 
-// An input stream that charges each block it returns to this thread's work budget, and ends early
-// if the budget is exhausted.
+// An input stream that counts each block it returns against the current request's CPU work limit
+// (see ChargeWork in base/budget.h). The stream ends early if the limit is exceeded.
 class BudgetedInputStream final : public google::protobuf::io::ZeroCopyInputStream {
  public:
   explicit BudgetedInputStream(std::string_view bytes)

@@ -17,12 +17,12 @@ namespace vectron::api {
 // malformed bytes, and those of ChargeDecoded.
 Status ParseRequest(std::string_view bytes, google::protobuf::Message* request);
 
-// ParseRequest for a message that arrived compressed. The server has counted only the bytes that it
-// received, so the decompressed `bytes` are charged too.
+// Like ParseRequest, but for a message that arrived compressed. The server has accounted only for
+// the compressed size, so this also charges the decompressed `bytes` to the memory budget.
 Status ParseDecompressedRequest(std::string_view bytes, google::protobuf::Message* request);
 
-// Returns the top-level string field `number` of a message without parsing the rest, or "" if it is
-// absent or the request was cancelled or ran out of budget.
+// Returns the top-level string field `number` of a message without parsing the rest, or "" if the
+// field is absent, the request was cancelled, or the request exceeded its CPU work limit.
 std::string FindStringField(std::string_view bytes, int number);
 
 }  // namespace vectron::api

@@ -19,7 +19,7 @@ Reason ParseWithinOneMebibyte(const std::string& bytes, google::protobuf::Messag
   return ReasonOf(ParseRequest(bytes, request));
 }
 
-TEST(RequestParserTest, VectorsAndPayloadsAreNotCharged) {
+TEST(RequestParserTest, VectorsAndPayloadsDoNotCountAgainstMemoryLimit) {
   v1::StoreVectorRequest sent;
   for (uint64_t id = 0; id < 100; ++id) {
     v1::Point* const point = sent.add_points();
@@ -36,7 +36,7 @@ TEST(RequestParserTest, VectorsAndPayloadsAreNotCharged) {
             Reason::kInvalidArgument);
 }
 
-TEST(RequestParserTest, RejectsOversizedExpansionBeforeParsing) {
+TEST(RequestParserTest, RejectsMessageWhoseParsedSizeWouldExceedMemoryLimit) {
   v1::QueryPointsRequest sent;
   v1::QueryTree* const query = sent.add_queries();
   for (int i = 0; i < 20'000; ++i) query->add_prefetch();

@@ -12,7 +12,7 @@
 #include "gateway/settings_change.h"
 #include "qdrant/collections.pb.h"
 
-// The service qdrant.Collections.
+// Implements the gRPC service qdrant.Collections.
 
 namespace vectron::api::qdrant_grpc {
 namespace {

@@ -179,7 +179,7 @@ StatusOr<NamedVector> ToVector(const google::protobuf::RepeatedField<float>& val
                                        indices->size(), values.size()));
   }
   vector.indices.assign(indices->begin(), indices->end());
-  // NaN has no order, so it must not reach the sort.
+  // Reject non-finite values before sorting, because NaN would break the sort's comparisons.
   if (!std::all_of(values.begin(), values.end(), [](float x) { return std::isfinite(x); })) {
     return InvalidArgument("a sparse vector has a value that is not finite");
   }

@@ -12,8 +12,9 @@
 #include "model/text/bm25.h"
 #include "qdrant/points.pb.h"
 
-// Converters for the fields that several requests share. They follow the rules of
-// api/rest/qdrant_json. Errors are INVALID_ARGUMENT, UNSUPPORTED and those of ChargeDecoded.
+// Converters for the protobuf fields that several Qdrant gRPC requests share. They apply the same
+// defaults and validation as the REST parsers in api/rest/qdrant_json. Errors: INVALID_ARGUMENT,
+// UNSUPPORTED, and those of gateway::ChargeDecoded, which enforces the request's memory limit.
 
 namespace vectron::api::qdrant_grpc {
 

@@ -7,8 +7,8 @@
 
 namespace vectron::api::qdrant_grpc {
 
-// Convert and validate a filter. The result is empty if it has no conditions. Errors: those of
-// gateway::DecodeFilter.
+// Convert and validate a filter or a single condition. A filter without conditions becomes an empty
+// FilterRef. Errors: those of gateway::DecodeFilter.
 StatusOr<FilterRef> ToFilter(const pb::Filter& filter);
 StatusOr<FilterRef> ToCondition(const pb::Condition& condition);
 

@@ -11,7 +11,8 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-// Converts the expression of one formula. Single use.
+// Converts the expression of one formula. Use a new instance for each formula, because it counts
+// the terms to enforce their limit.
 class ExpressionConverter {
  public:
   Status Convert(const pb::Expression& in, size_t depth, gateway::Expression* out) {

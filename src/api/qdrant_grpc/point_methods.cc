@@ -18,7 +18,7 @@
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
 
-// The service qdrant.Points.
+// Implements the gRPC service qdrant.Points.
 
 namespace vectron::api::qdrant_grpc {
 namespace {
@@ -34,7 +34,7 @@ template <typename Request, StatusOr<gateway::WriteRequest> (*kConvert)(const Re
 Status Write(WriteRpc<Request> rpc, const RequestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest write, kConvert(rpc.request()));
   const auto fill = [](const gateway::WriteReport& report, pb::PointsOperationResponse* out) {
-    FillCompleted(rest::OperationIdOf(report), out->mutable_result());
+    FillUpdateResult(rest::OperationIdOf(report), out->mutable_result());
     return report.status;
   };
   gateway::RunWrite(rpc.session(), rpc.request().collection_name(), std::move(write), options,
@@ -48,7 +48,7 @@ Status UpdateBatch(Rpc<pb::UpdateBatchPoints, pb::UpdateBatchResponse> rpc,
                            ToWrites(rpc.request(), rpc.context().grpc.limits));
   const auto fill = [](const gateway::BatchReport& report, pb::UpdateBatchResponse* out) {
     for (const gateway::WriteReport& done : report.done) {
-      FillCompleted(rest::OperationIdOf(done), out->add_result());
+      FillUpdateResult(rest::OperationIdOf(done), out->add_result());
     }
     return report.status;
   };
@@ -59,8 +59,9 @@ Status UpdateBatch(Rpc<pb::UpdateBatchPoints, pb::UpdateBatchResponse> rpc,
 
 // Payload indexes -------------------------------------------------------------------------------
 
+// Reports the cluster map version that contains a schema change as the change's operation id.
 Status FillMapVersion(uint64_t version, pb::PointsOperationResponse* out) {
-  FillCompleted(version, out->mutable_result());
+  FillUpdateResult(version, out->mutable_result());
   return OkStatus();
 }
 
@@ -103,6 +104,7 @@ Status DeleteFieldIndex(WriteRpc<pb::DeleteFieldIndexCollection> rpc,
   return OkStatus();
 }
 
+// Adds a vector field to the collection. Qdrant's API calls a vector field a "vector name".
 Status CreateVectorName(WriteRpc<pb::CreateVectorNameRequest> rpc, const RequestOptions& options) {
   const pb::CreateVectorNameRequest& request = rpc.request();
   std::string body;
@@ -117,8 +119,8 @@ Status CreateVectorName(WriteRpc<pb::CreateVectorNameRequest> rpc, const Request
   const auto add = [name = request.vector_name(),
                     body](cluster::CollectionSettings* settings) -> Status {
     VECTRON_ASSIGN_OR_RETURN(VectorConfig vector,
-                             rest::ParseCreateVector(name, body, settings->config));
-    return AddVector(std::move(vector), &settings->config);
+                             rest::ParseCreateVectorField(name, body, settings->config));
+    return AddVectorField(std::move(vector), &settings->config);
   };
   gateway::ChangeSettings(rpc.session(), request.collection_name(), add, options.deadline,
                           rpc.Respond<uint64_t>(&FillMapVersion));
@@ -126,10 +128,10 @@ Status CreateVectorName(WriteRpc<pb::CreateVectorNameRequest> rpc, const Request
 }
 
 Status DeleteVectorName(WriteRpc<pb::DeleteVectorNameRequest> rpc, const RequestOptions& options) {
-  // An omitted name must not remove the default vector.
+  // Reject an omitted name, which would otherwise remove the default (unnamed) vector field.
   if (rpc.request().vector_name().empty()) return InvalidArgument("'vector_name' is missing");
   const auto remove = [name = rpc.request().vector_name()](cluster::CollectionSettings* settings) {
-    RemoveVector(name, &settings->config);
+    RemoveVectorField(name, &settings->config);
     return OkStatus();
   };
   gateway::ChangeSettings(rpc.session(), rpc.request().collection_name(), remove, options.deadline,
@@ -217,7 +219,7 @@ Status Facet(Rpc<pb::FacetCounts, pb::FacetResponse> rpc, const RequestOptions& 
 
 // Queries ---------------------------------------------------------------------------------------
 
-// Runs `queries` and fills the response. `next_hit_list`(Response*) is called once per query and
+// Runs `queries` and fills the response. `next_hit_list(response)` is called once per query and
 // returns the repeated field that receives that query's hits.
 template <typename Request, typename Response, typename NextHitList>
 Status RunQueries(Rpc<Request, Response> rpc, const RequestOptions& options,
@@ -271,7 +273,7 @@ Status QueryBatch(Rpc<Request, Response> rpc, const RequestOptions& options) {
 
 template <typename Request, typename Response>
 Status QueryGroups(Rpc<Request, Response> rpc, const RequestOptions& options) {
-  VECTRON_ASSIGN_OR_RETURN(rest::ParsedGroups groups, ToGroups(rpc.request()));
+  VECTRON_ASSIGN_OR_RETURN(rest::ParsedGroupQuery groups, ToGroups(rpc.request()));
   gateway::GroupQuery query = std::move(groups.query);
   std::optional<Select> lookup;
   if (groups.lookup) lookup = rest::MakeSelect(groups.lookup->payload, groups.lookup->vectors);

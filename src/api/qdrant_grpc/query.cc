@@ -61,7 +61,8 @@ Status ConvertPairs(const Repeated<Message>& in, std::vector<gateway::ContextPai
 
 // Query kinds ---------------------------------------------------------------------------------
 
-// JSON cannot carry NaN or infinity, so the code behind the REST API does not expect them.
+// Rejects NaN and infinity. The query code is shared with the REST API and does not expect these
+// values, because JSON cannot represent them.
 Status ConvertFiniteFloat(std::string_view name, float in, float* out) {
   *out = in;
   return std::isfinite(in) ? OkStatus() : InvalidArgument(fmt::format("{} is not finite", name));
@@ -187,11 +188,12 @@ Status ConvertLookup(const pb::LookupLocation& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   if (in.collection_name().empty()) return InvalidArgument("lookup_from has no collection_name");
   tree->lookup_from = {in.collection_name(), in.vector_name()};
-  rest::SetLookupDefault(tree);
+  rest::SetDefaultLookupVectorField(tree);
   return OkStatus();
 }
 
-// In the deprecated messages, `limit` has no field presence and is required.
+// In the deprecated request messages, `limit` is required and has no has_limit() accessor, so it is
+// treated as always set.
 template <typename Message>
 bool HasLimit(const Message& in) {
   if constexpr (requires { in.has_limit(); }) return in.has_limit();
@@ -276,8 +278,8 @@ StatusOr<rest::ParsedQuery> ToParsedQuery(const Message& in) {
 }
 
 template <typename Message>
-StatusOr<rest::ParsedGroups> ToParsedGroups(const Message& in, bool has_group_size) {
-  rest::ParsedGroups groups;
+StatusOr<rest::ParsedGroupQuery> ToParsedGroups(const Message& in, bool has_group_size) {
+  rest::ParsedGroupQuery groups;
   VECTRON_RETURN_IF_ERROR(ConvertTree(in, &groups.query.query));
   VECTRON_RETURN_IF_ERROR(ConvertSelectors(in, &groups));
   VECTRON_ASSIGN_OR_RETURN(groups.query.group_by, ToPath("group_by", in.group_by()));
@@ -289,7 +291,7 @@ StatusOr<rest::ParsedGroups> ToParsedGroups(const Message& in, bool has_group_si
   const std::string& collection = in.with_lookup().collection();
   if (collection.empty()) return InvalidArgument("with_lookup has no collection");
   groups.query.lookup_collection = collection;
-  groups.lookup = rest::ParsedGroups::Lookup{.collection = collection};
+  groups.lookup = rest::ParsedGroupQuery::Lookup{.collection = collection};
   VECTRON_RETURN_IF_ERROR(ConvertSelectors(in.with_lookup(), &*groups.lookup));
   return groups;
 }
@@ -309,13 +311,13 @@ StatusOr<rest::ParsedQuery> ToQuery(const pb::DiscoverPoints& request) {
   return ToParsedQuery(request);
 }
 
-StatusOr<rest::ParsedGroups> ToGroups(const pb::QueryPointGroups& request) {
+StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::QueryPointGroups& request) {
   return ToParsedGroups(request, request.has_group_size());
 }
-StatusOr<rest::ParsedGroups> ToGroups(const pb::SearchPointGroups& request) {
+StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::SearchPointGroups& request) {
   return ToParsedGroups(request, /*has_group_size=*/true);
 }
-StatusOr<rest::ParsedGroups> ToGroups(const pb::RecommendPointGroups& request) {
+StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::RecommendPointGroups& request) {
   return ToParsedGroups(request, /*has_group_size=*/true);
 }
 

@@ -13,7 +13,8 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-// Fills the deprecated flat form as well, because older clients read nothing else.
+// Also fills the deprecated fields `data`, `indices` and `vectors_count`, because older clients
+// read only those.
 void FillVector(const NamedVector& vector, pb::VectorOutput* out) {
   const float* const begin = vector.values.data();
   const float* const end = begin + vector.values.size();
@@ -52,10 +53,10 @@ void FillOrderValue(const OrderValue& value, pb::OrderValue* out) {
 
 // Converts records to messages, applying one query's payload and vector selectors. Keeps references
 // to its arguments.
-class RecordFiller {
+class RecordConverter {
  public:
-  RecordFiller(const rest::PayloadSelector& payload, const rest::VectorSelector& vectors,
-               const gateway::ReportMemory& memory)
+  RecordConverter(const rest::PayloadSelector& payload, const rest::VectorSelector& vectors,
+                  const gateway::ReportMemory& memory)
       : payload_(payload), vectors_(vectors), memory_(memory) {}
 
   // `Message` is pb::RetrievedPoint or pb::ScoredPoint.
@@ -66,7 +67,8 @@ class RecordFiller {
     if (vectors_.enabled) {
       VECTRON_RETURN_IF_ERROR(ChargeMultivectors(record));
       FillVectors(record.vectors, vectors_, out->mutable_vectors());
-      // Vectors are encoded twice (see FillVector), but the report is charged for only one copy.
+      // The response holds two copies of each vector (see FillVector). The request's memory usage
+      // already includes one copy, so add the second.
       if (memory_ != nullptr) {
         VECTRON_RETURN_IF_ERROR(memory_->Add(out->vectors().ByteSizeLong() / 2));
       }
@@ -87,7 +89,7 @@ class RecordFiller {
   }
 
  private:
-  // Adds the per-message overhead of multivectors to the report's memory usage. Each vector of a
+  // Adds the per-message overhead of multivectors to the request's memory usage. Each vector of a
   // multivector becomes a message, which can be far larger than its components.
   Status ChargeMultivectors(const Record& record) const {
     constexpr size_t kMessageBytes = 80;
@@ -139,16 +141,16 @@ void FillPointId(const PointId& id, pb::PointId* out) {
   id.is_number() ? out->set_num(id.number()) : out->set_uuid(id.text());
 }
 
-void FillCompleted(uint64_t operation_id, pb::UpdateResult* out) {
+void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out) {
   out->set_operation_id(operation_id);
   out->set_status(pb::Completed);
 }
 
 Status FillRecords(const gateway::RecordsReport& report, const rest::PayloadSelector& payload,
                    const rest::VectorSelector& vectors, Repeated<pb::RetrievedPoint>* out) {
-  const RecordFiller filler(payload, vectors, report.memory);
+  const RecordConverter converter(payload, vectors, report.memory);
   for (const Record& record : report.records) {
-    VECTRON_RETURN_IF_ERROR(filler.Fill(record, out->Add()));
+    VECTRON_RETURN_IF_ERROR(converter.Fill(record, out->Add()));
   }
   return OkStatus();
 }
@@ -156,24 +158,24 @@ Status FillRecords(const gateway::RecordsReport& report, const rest::PayloadSele
 Status FillHits(const gateway::SearchReport& report, size_t index, const rest::ParsedQuery& query,
                 Repeated<pb::ScoredPoint>* out) {
   if (index >= report.results.size()) return OkStatus();
-  return RecordFiller(query.payload, query.vectors, report.memory)
+  return RecordConverter(query.payload, query.vectors, report.memory)
       .FillAll(report.results[index], out);
 }
 
-Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroups& request,
+Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroupQuery& request,
                   pb::GroupsResult* out) {
   absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : result.looked_up.records) records.emplace(record.id, &record);
-  const RecordFiller filler(request.payload, request.vectors, result.report.memory);
+  for (const Record& record : result.lookup_result.records) records.emplace(record.id, &record);
+  const RecordConverter converter(request.payload, request.vectors, result.report.memory);
   for (const gateway::GroupsReport::Group& group : result.report.groups) {
     pb::PointGroup* const message = out->add_groups();
     FillGroupId(group.value, message->mutable_id());
-    VECTRON_RETURN_IF_ERROR(filler.FillAll(group.hits, message->mutable_hits()));
+    VECTRON_RETURN_IF_ERROR(converter.FillAll(group.hits, message->mutable_hits()));
     const std::optional<PointId> id = gateway::PointIdOf(group.value);
     const auto found = id.has_value() ? records.find(*id) : records.end();
     if (found == records.end()) continue;
-    const RecordFiller lookup(request.lookup->payload, request.lookup->vectors,
-                              result.looked_up.memory);
+    const RecordConverter lookup(request.lookup->payload, request.lookup->vectors,
+                                 result.lookup_result.memory);
     VECTRON_RETURN_IF_ERROR(lookup.Fill(*found->second, message->mutable_lookup()));
   }
   return OkStatus();

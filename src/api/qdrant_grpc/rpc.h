@@ -24,7 +24,8 @@ struct Context : ServiceOptions {
       ThreadPool::Options{.name = "grpc-backup", .thread_count = 1, .queue_count_max = 64});
 };
 
-// A handle to one call, which callbacks copy. It must not be used once the call is finished.
+// A copyable handle to one gRPC call, which callbacks capture by value. It must not be used once
+// the call is finished.
 template <typename Request, typename Response>
 class Rpc {
  public:
@@ -41,8 +42,8 @@ class Rpc {
   bool is_cancelled() const { return call_->cancelled().load(); }
 
   // Builds the request options from the fields that the REST API takes as URL parameters. `wait`,
-  // `ordering` and the consistency level have no effect, because writes and reads are always at
-  // least as strong as requested.
+  // `ordering` and the consistency level have no effect, because writes and reads always have
+  // consistency guarantees that are at least as strong as those requested.
   StatusOr<gateway::RequestOptions> Options() const {
     const Deadline client_deadline = call_->DeadlineFromNow(*context_->grpc.clock);
     gateway::RequestOptions options{.deadline = client_deadline,
@@ -71,9 +72,9 @@ class Rpc {
     call_->Finish(net::ToGrpcStatus(status));
   }
 
-  // Returns a callback that finishes the call, with the error or with the result of
-  // `fill`(const T&, Response*). If the result has a budget, the work done by `fill` counts against
-  // it.
+  // Returns a callback that finishes the call. If the callback receives an error, it sends that
+  // error. Otherwise it calls `fill(const T&, Response*)` and finishes with the returned status. If
+  // the T refers to the request's Budget, the work done by `fill` counts against its work limit.
   template <typename T, typename Fill>
   Callback<T> Respond(Fill fill) const {
     return [rpc = *this, fill = std::move(fill)](const StatusOr<T>& result) {
@@ -106,7 +107,8 @@ class QdrantService final : public ClientService {
   QdrantService(std::string name, std::shared_ptr<const Context> context)
       : ClientService(std::move(name), context->grpc), context_(std::move(context)) {}
 
-  // `handler` either returns an error, which finishes the call, or arranges for it to be finished.
+  // If `handler` returns an error, the call is finished with that error. If it returns OK, it is
+  // responsible for finishing the call, possibly asynchronously.
   template <typename Request, typename Response>
   void Add(std::string_view name,
            Status (*handler)(Rpc<Request, Response>, const gateway::RequestOptions&)) {

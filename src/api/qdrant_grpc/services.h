@@ -19,8 +19,8 @@ struct ServiceOptions {
 };
 
 // Creates the services of Qdrant's gRPC API, which behave like the REST API (docs/adr/0065). Serve
-// them like the result of MakeGrpcService. Methods for unsupported features are not registered, so
-// the server returns UNIMPLEMENTED for them.
+// them with a net::GrpcServer that is configured as described at MakeGrpcService. Methods for
+// unsupported features are not registered, so the server returns UNIMPLEMENTED for them.
 std::vector<std::unique_ptr<net::Service>> MakeServices(const ServiceOptions& options);
 
 }  // namespace vectron::api::qdrant_grpc

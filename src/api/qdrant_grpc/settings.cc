@@ -21,7 +21,7 @@ using google::protobuf::Reflection;
 
 // Differences between the protobuf and JSON formats ---------------------------------------------
 
-// Returns the name of the JSON member, or "" if there is none.
+// Returns the JSON key that corresponds to `field`, or "" if the field does not appear in JSON.
 std::string_view MemberName(const FieldDescriptor& field) {
   const std::string& name = field.name();
   if (name == "vectors_config") return "vectors";
@@ -63,6 +63,7 @@ std::string EnumText(const EnumValueDescriptor& value) {
   return text;
 }
 
+// Returns true for the enum values that mean "not set". They are written as JSON null.
 bool IsUnsetValue(const EnumValueDescriptor& value) {
   return value.name().find("Unknown") != std::string::npos ||
          (value.name() == "Default" && value.type()->name() == "Datatype");
@@ -161,7 +162,7 @@ const pb::Value& MemberOf(const pb::Value& object, std::string_view name) {
   return found == members.end() ? pb::Value::default_instance() : found->second;
 }
 
-void FillList(const pb::Value& value, const FieldDescriptor& field, Message* out) {
+void FillRepeatedField(const pb::Value& value, const FieldDescriptor& field, Message* out) {
   const Reflection& reflection = *out->GetReflection();
   for (const auto& member : value.struct_value().fields()) {
     if (!field.is_map()) break;
@@ -199,10 +200,11 @@ void FillNumber(const pb::Value& value, const FieldDescriptor& field, Message* o
 void FillField(const pb::Value& value, const FieldDescriptor& field, Message* out) {
   const Reflection& reflection = *out->GetReflection();
   if (value.has_null_value() || value.kind_case() == pb::Value::KIND_NOT_SET) return;
-  if (field.is_repeated()) return FillList(value, field, out);
+  if (field.is_repeated()) return FillRepeatedField(value, field, out);
   switch (field.cpp_type()) {
     case FieldDescriptor::CPPTYPE_MESSAGE:
-      // An empty message, such as KeywordPrefixParams, stands for true.
+      // Some JSON booleans are empty messages in protobuf, such as KeywordPrefixParams. The message
+      // is present for true and absent for false.
       if (value.has_bool_value() && !value.bool_value()) return;
       return FillMessage(value, reflection.MutableMessage(out, &field));
     case FieldDescriptor::CPPTYPE_ENUM:
@@ -238,7 +240,8 @@ void FillMessage(const pb::Value& value, Message* out) {
   for (int i = 0; i < type.field_count(); ++i) {
     const FieldDescriptor& field = *type.field(i);
     if (IsWrapper(type)) {
-      FillField(value, field, out);  // Only the field of the right type takes the value.
+      // Try every field. Only the one whose type matches the JSON value gets set.
+      FillField(value, field, out);
     } else if (!IsTaggedUnion(type)) {
       FillField(MemberOf(value, MemberName(field)), field, out);
     } else if (TagOf(field) == MemberOf(value, "type").string_value()) {
@@ -266,8 +269,8 @@ Status WriteSettings(const Message& message, JsonWriter* json) {
     json->Value("Disabled");
     return OkStatus();
   }
-  // In the JSON of an update, the unnamed vector is nested under the key "". In the JSON that
-  // creates a collection, it is not nested.
+  // In the JSON that updates a collection, the settings of the unnamed vector field are nested
+  // under the key "". In the JSON that creates a collection, they are not nested.
   const bool is_unnamed_update = type.name() == "VectorsConfigDiff" && first_name == "params";
   if (first != nullptr && IsWrapper(type) && !is_unnamed_update) {
     return WriteField(message, *first, json);

@@ -6,10 +6,11 @@
 #include "api/qdrant_grpc/value.h"
 #include "base/error.h"
 
-// Translates collection and payload index settings between Qdrant's messages and its REST format,
-// so that only api/rest/qdrant_json interprets them. The two formats have the same field names
-// and structure apart from a few rules, so this uses reflection, and a new REST setting needs no
-// code here. Too slow for the data path.
+// Translates collection and payload index settings between Qdrant's protobuf messages and its REST
+// JSON, so that the code that interprets the settings exists only once, in api/rest/qdrant_json.
+// With a few exceptions, the two formats have the same field names and structure. The translation
+// therefore uses protobuf reflection, and a new REST setting needs no code here. Reflection is too
+// slow for requests that read or write points.
 
 namespace vectron::api::qdrant_grpc {
 

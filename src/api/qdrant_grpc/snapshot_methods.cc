@@ -9,8 +9,9 @@
 #include "backup/snapshots.h"
 #include "qdrant/snapshots_service.pb.h"
 
-// The service qdrant.Snapshots. Like the REST routes, it requires manage access to the cluster,
-// because a backup target holds the data of any collection.
+// Implements the gRPC service qdrant.Snapshots. Like the REST routes, it requires the cluster-wide
+// "manage" permission, because a backup target (the storage location for backups and snapshots)
+// can hold the data of any collection.
 
 namespace vectron::api::qdrant_grpc {
 namespace {
@@ -23,8 +24,8 @@ void FillSnapshot(const backup::SnapshotInfo& info, pb::SnapshotDescription* out
       google::protobuf::util::TimeUtil::SecondsToTimestamp(info.created_at_ms / 1000);
 }
 
-// Runs `task` on a thread that may block on the backup target. The task must finish the call,
-// unless it returns an error.
+// Runs `task` on a thread that is allowed to do blocking I/O. If the task returns an error, the
+// call is finished with that error. A task that returns OK must finish the call itself.
 template <typename AnyRpc>
 void RunBlocking(AnyRpc rpc, std::function<Status()> task) {
   const bool is_queued = rpc.context().blocking_pool->TrySubmit([rpc, task = std::move(task)] {
@@ -36,9 +37,9 @@ void RunBlocking(AnyRpc rpc, std::function<Status()> task) {
     rpc.Finish(MakeError(Reason::kOverloaded, "too many backup requests are waiting"));
 }
 
-// Like RunBlocking, but checks for manage access and passes the request's collection name to
-// `task`. An alias is resolved first. An unknown name is passed on unchanged, because snapshots
-// outlive their collection.
+// Like RunBlocking, but checks for the "manage" permission and passes the request's collection name
+// to `task`. An alias is resolved first. An unknown name is passed on unchanged, because a dropped
+// collection can still have snapshots.
 template <typename AnyRpc>
 Status RunForCollection(AnyRpc rpc, Deadline deadline,
                         std::function<Status(const std::string& collection)> task) {
@@ -55,8 +56,9 @@ Status RunForCollection(AnyRpc rpc, Deadline deadline,
   return OkStatus();
 }
 
-// Queues a job with `start`(callback) and records it in the audit log. Calls `on_success`(JobInfo)
-// if the job succeeds, and otherwise finishes the call or returns the error.
+// Queues a job by calling `start(callback)` and records it in the audit log. Returns an error if
+// the job cannot be queued. Once the job ends, calls `on_success(JobInfo)` if it succeeded, and
+// otherwise finishes the call with the job's error.
 template <typename AnyRpc, typename Start, typename OnSuccess>
 Status RunJob(AnyRpc rpc, const Start& start, OnSuccess on_success) {
   // The job may finish the call, and so release the session, before `start` returns.

@@ -14,8 +14,8 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-// Charges the decode budget for the bytes that JSON escaping adds to `text`. An escaped control
-// character takes six bytes instead of one.
+// Counts the bytes that JSON escaping adds to `text` against the request's memory limit. An escaped
+// control character takes six bytes instead of one.
 Status ChargeEscapes(std::string_view text) {
   const auto is_control = [](char c) { return static_cast<unsigned char>(c) < 0x20; };
   return gateway::ChargeDecoded(5 * std::count_if(text.begin(), text.end(), is_control));
@@ -30,7 +30,7 @@ Status WriteDouble(double value, JsonWriter* json) {
   return OkStatus();
 }
 
-// Builds Value messages from JSON text. Single use.
+// Builds Value messages from JSON text. Each instance parses one text.
 class ValueParser {
  public:
   explicit ValueParser(std::string_view text) : text_(text), scanner_(text, kDepthMax) {}
@@ -48,7 +48,8 @@ class ValueParser {
   size_t value_count() const { return value_count_; }
 
  private:
-  // The maximum depth of a payload, plus the levels that enclose collection metadata.
+  // The maximum depth of a payload, plus a margin for collection metadata, which is parsed as part
+  // of the larger JSON object that describes the collection.
   static constexpr size_t kDepthMax = kPayloadDepthMax + 32;
 
   template <typename ReadItem>

@@ -17,7 +17,8 @@ namespace pb = ::qdrant;
 using ValueMap = google::protobuf::Map<std::string, pb::Value>;
 
 // Writes `value` as JSON. A double is written with a fraction or an exponent, so that it is read
-// back as a double. Errors: INVALID_ARGUMENT for NaN and infinity, and those of ChargeDecoded.
+// back as a double. Errors: INVALID_ARGUMENT for NaN and infinity, and those of
+// gateway::ChargeDecoded, which enforces the request's memory limit.
 Status WriteValue(const pb::Value& value, JsonWriter* json);
 Status WriteValues(const ValueMap& members, JsonWriter* json);
 StatusOr<std::string> ToJsonObject(const ValueMap& members);

@@ -64,13 +64,14 @@ StatusOr<WriteRequest> WithSelection(Op op, const pb::PointsSelector& selector) 
   }
   if (!selector.has_filter()) return InvalidArgument("either 'points' or 'filter' is required");
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(selector.filter()));
-  // In a WriteRequest, an empty filter means "select by id", so use MatchAll instead.
+  // A client's empty filter matches all points, but in a WriteRequest an empty filter means "select
+  // by id". Therefore replace an empty filter with MatchAll.
   return WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
 }
 
 // `Op` is DeletePoints or ClearPayload.
 template <typename Op, typename Message>
-StatusOr<WriteRequest> ToRemoval(const Message& in) {
+StatusOr<WriteRequest> ToDeleteOrClear(const Message& in) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   return WithSelection(Op{}, in.points());
 }
@@ -89,8 +90,8 @@ template <typename Message>
 StatusOr<WriteRequest> ToDeleteVectors(const Message& in) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   const Repeated<std::string>& names = in.vectors().names();
-  if (names.empty() || static_cast<size_t>(names.size()) > kVectorNamesMax) {
-    return InvalidArgument(fmt::format("'vectors' must have from 1 to {} names", kVectorNamesMax));
+  if (names.empty() || static_cast<size_t>(names.size()) > kVectorFieldsMax) {
+    return InvalidArgument(fmt::format("'vectors' must have from 1 to {} names", kVectorFieldsMax));
   }
   return WithSelection(DeleteVectors{.names = std::vector(names.begin(), names.end())},
                        in.points_selector());
@@ -131,7 +132,7 @@ StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
     case Operation::kUpsert:
       return ToUpsert(in.upsert());
     case Operation::kDeletePoints:
-      return ToRemoval<DeletePoints>(in.delete_points());
+      return ToDeleteOrClear<DeletePoints>(in.delete_points());
     case Operation::kDeleteDeprecated:
       return WithSelection(DeletePoints{}, in.delete_deprecated());
     case Operation::kUpdateVectors:
@@ -145,7 +146,7 @@ StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
     case Operation::kDeletePayload:
       return ToDeletePayload(in.delete_payload());
     case Operation::kClearPayload:
-      return ToRemoval<ClearPayload>(in.clear_payload());
+      return ToDeleteOrClear<ClearPayload>(in.clear_payload());
     case Operation::kClearPayloadDeprecated:
       return WithSelection(ClearPayload{}, in.clear_payload_deprecated());
     case Operation::OPERATION_NOT_SET:
@@ -159,7 +160,7 @@ StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
 StatusOr<WriteRequest> ToWrite(const pb::UpsertPoints& request) { return ToUpsert(request); }
 
 StatusOr<WriteRequest> ToWrite(const pb::DeletePoints& request) {
-  return ToRemoval<DeletePoints>(request);
+  return ToDeleteOrClear<DeletePoints>(request);
 }
 
 StatusOr<WriteRequest> ToWrite(const pb::UpdatePointVectors& request) {
@@ -179,7 +180,7 @@ StatusOr<WriteRequest> ToWrite(const pb::DeletePayloadPoints& request) {
 }
 
 StatusOr<WriteRequest> ToWrite(const pb::ClearPayloadPoints& request) {
-  return ToRemoval<ClearPayload>(request);
+  return ToDeleteOrClear<ClearPayload>(request);
 }
 
 StatusOr<WriteRequest> ToOverwrite(const pb::SetPayloadPoints& request) {

@@ -79,7 +79,7 @@ void AddAdminRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
   add("GET", "/cluster/status", RouteBody::kNone, GetClusterStatus);
   // Draining uses PUT to prevent cross-site request forgery: any web page can make a browser send a
-  // POST that has no body.
+  // POST that has no body, whereas a cross-origin PUT must first pass a CORS preflight.
   constexpr char kDrainPath[] = "/cluster/nodes/{node_id}/drain";
   add("PUT", kDrainPath, RouteBody::kNone, ChangeNodeState<cluster::DrainNode>);
   add("DELETE", kDrainPath, RouteBody::kNone, ChangeNodeState<cluster::UndrainNode>);

@@ -15,8 +15,8 @@
 #include "model/api_key.h"
 #include "model/payload/json_writer.h"
 
-// Routes for named API keys. JSON null is rejected in every permission field, because a client that
-// failed to fill in a tenant must not receive a key for all tenants.
+// Routes for named API keys. In the permission fields, JSON null is rejected rather than treated as
+// absent. Otherwise, a client that sent "tenant": null by mistake would get a key for all tenants.
 
 namespace vectron::api::rest {
 namespace {
@@ -30,12 +30,12 @@ Status ReadAccessLevel(JsonReader* json, Access* access) {
   return OkStatus();
 }
 
-Status ReadCollectionRights(JsonReader* json, Rights* rights) {
+Status ReadCollectionPermissions(JsonReader* json, Permissions* permissions) {
   return json->ReadObject([&](std::string_view collection) -> Status {
-    if (rights->collections.size() == kApiKeyCollectionsMax) {
+    if (permissions->collections.size() == kApiKeyCollectionsMax) {
       return json->Error("an API key names too many collections");
     }
-    return ReadAccessLevel(json, &rights->collections[std::string(collection)]);
+    return ReadAccessLevel(json, &permissions->collections[std::string(collection)]);
   });
 }
 
@@ -58,11 +58,11 @@ Status ReadTenantBinding(JsonReader* json, TenantBinding* tenant) {
 StatusOr<gateway::ApiKeyRequest> ParseApiKeyRequest(std::string name, std::string_view body) {
   constexpr uint32_t kMax = std::numeric_limits<uint32_t>::max();
   gateway::ApiKeyRequest request{std::move(name)};
-  Rights& rights = request.rights;
+  Permissions& permissions = request.permissions;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "global") return ReadAccessLevel(json, &rights.global);
-    if (key == "collections") return ReadCollectionRights(json, &rights);
-    if (key == "tenant") return ReadTenantBinding(json, &rights.tenant.emplace());
+    if (key == "global") return ReadAccessLevel(json, &permissions.global);
+    if (key == "collections") return ReadCollectionPermissions(json, &permissions);
+    if (key == "tenant") return ReadTenantBinding(json, &permissions.tenant.emplace());
     if (key == "expires_in_seconds") return ReadUint32(json, 1, kMax, &request.expires_in_seconds);
     if (key != "requests_per_minute_max") return json->UnknownField(key);
     return ReadUint32(json, 1, kMax, &request.requests_per_minute_max);
@@ -72,12 +72,12 @@ StatusOr<gateway::ApiKeyRequest> ParseApiKeyRequest(std::string name, std::strin
 
 void WriteApiKey(const ApiKey& key, JsonWriter* json) {
   json->Begin('{').Key("name").Value(key.name);
-  json->Key("global").Value(AccessName(key.rights.global)).Key("collections").Begin('{');
-  for (const auto& [collection, access] : key.rights.collections) {
+  json->Key("global").Value(AccessName(key.permissions.global)).Key("collections").Begin('{');
+  for (const auto& [collection, access] : key.permissions.collections) {
     json->Key(collection).Value(AccessName(access));
   }
   json->End('}');
-  if (const std::optional<TenantBinding>& tenant = key.rights.tenant) {
+  if (const std::optional<TenantBinding>& tenant = key.permissions.tenant) {
     json->Key("tenant").Begin('{').Key("field").Value(tenant->field).Key("value");
     std::visit([json](const auto& value) { json->Value(value); }, tenant->value);
     json->End('}');

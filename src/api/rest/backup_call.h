@@ -23,9 +23,9 @@ struct BackupParams {
 
 using BackupHandler = void (*)(const RestContext&, const CallPtr&, const BackupParams&);
 
-// Adds a route that takes the query parameters in `allowed`. It requires manage access to the
-// cluster, because a backup target can hold the data of any collection. `context` must outlive the
-// router.
+// Adds a route that takes the query parameters in `allowed`. The route requires the cluster-wide
+// "manage" permission, because a backup target (the storage location for backups) can hold the data
+// of any collection. `context` must outlive the router.
 void AddBackupRoute(const RestContext& context, Router* router, std::string_view method,
                     std::string_view pattern, RouteBody body,
                     std::initializer_list<std::string> allowed, BackupHandler handler);

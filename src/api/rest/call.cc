@@ -8,7 +8,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// Set on the threads of the codec executor, which run nothing else.
+// True on the threads of codec_executor_, the pool that decodes and encodes large bodies. These
+// threads run no other tasks, so the flag is never reset.
 thread_local bool is_codec_thread = false;
 
 }  // namespace
@@ -19,8 +20,8 @@ double Call::SecondsSinceReceived() const {
 
 void Call::Run(const MemoryCharge* report_memory, FairExecutor::Task step) {
   constexpr size_t kInlineBytesMax = 64 << 10;
-  // The work already used is an estimate of the encoding cost: a payload projection that was
-  // expensive in the shard is expensive here, too.
+  // The CPU work that the request has used so far serves as an estimate of the encoding cost: a
+  // payload projection that was expensive in the shard is expensive here, too.
   constexpr uint64_t kInlineWorkMax = 2'000'000;
   // A null budget is unlimited.
   const Budget* budget = report_memory == nullptr ? nullptr : report_memory->budget();
@@ -30,9 +31,9 @@ void Call::Run(const MemoryCharge* report_memory, FairExecutor::Task step) {
   const bool is_large_request =
       request().body.size() > kInlineBytesMax || request().decompressed_bytes_max > 0;
   if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
-  // The allocator keeps a freed report in the arena of the search thread, where the encoded
-  // response cannot reuse it. Without trimming the heap, a burst of large responses would double
-  // the resident memory.
+  // The report (the gateway's result) was allocated on a search thread. When it is freed, its
+  // memory stays in that thread's malloc arena and cannot be reused for encoded responses. Without
+  // trimming the heap, a burst of large responses would double the resident memory.
   constexpr size_t kHeapTrimThresholdBytes = 16 << 20;
   if (report_memory != nullptr && report_memory->bytes() > kHeapTrimThresholdBytes) {
     step = [encode = std::move(step)]() mutable {
@@ -74,8 +75,8 @@ void Call::Send(HttpResponse response) {
     GzipResponse(&response);
     exchange->Respond(std::move(response));
   };
-  // A large report is encoded on a codec thread. In that case, compress immediately: if the
-  // response were queued again, it would hold memory that no limit accounts for.
+  // If the response was encoded on a codec thread, compress it immediately. If it were queued
+  // again, it would hold memory that no limit accounts for while it waits.
   is_codec_thread ? compress() : RunOnCodecThread(std::move(compress));
 }
 

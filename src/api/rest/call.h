@@ -38,8 +38,8 @@ class Call {
 
   const HttpRequest& request() const { return exchange_->request(); }
   HttpExchange& exchange() const { return *exchange_; }
-  // The caller's session, which wraps the gateway and enforces the caller's rights. Not available
-  // to public routes.
+  // The caller's session, which wraps the gateway and enforces the caller's permissions. Not
+  // available to public (unauthenticated) routes.
   auth::Session* session() const {
     VECTRON_CHECK(request().session != nullptr);
     return request().session.get();
@@ -54,7 +54,7 @@ class Call {
   // server has stopped.
   void Run(const MemoryCharge* report_memory, FairExecutor::Task step);
 
-  // `result` is JSON text. See MakeOkResponse for `extra`.
+  // `result` is JSON text. `extra` optionally holds further top-level members of the response.
   void SendOk(std::string result, std::string_view extra = {});
   // `result` is JSON text with further information about the error.
   void SendError(const Status& status, std::string_view result = "null");
@@ -106,14 +106,14 @@ Callback<T> OnResult(CallPtr call, Next next) {
     const CallPtr running = std::move(call);
     running->Run(memory.get(),
                  [running, memory, next = std::move(next), result = std::move(result)]() mutable {
-                   // Lets the encoders fail when the request's budget is exceeded.
+                   // Makes encoding stop if the request exceeds its work or memory limit.
                    const BudgetScope scope(memory == nullptr ? nullptr : memory->budget());
                    RunCatchingExceptions(running, [&] { next(std::move(result)); });
                  });
   };
 }
 
-// Like OnResult, but sends an error as the response and calls `next`(T) only on success.
+// Like OnResult, but sends an error as the response and calls `next(T)` only on success.
 template <typename T, typename Next>
 Callback<T> OnSuccess(CallPtr call, Next next) {
   return OnResult<T>(call, [call, next = std::move(next)](StatusOr<T> result) mutable {

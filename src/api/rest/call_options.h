@@ -35,8 +35,8 @@ Deadline DeadlineOf(const Call& call, Duration default_timeout);
 // Returns true if the query string contains `name`=true.
 bool HasFlag(const Call& call, std::string_view name);
 
-// Converts a session token to and from the Vectron-Session header format, a list of shard:index
-// pairs such as "17:42,18:3".
+// Converts a session token to and from the Vectron-Session header format, a list of
+// <shard id>:<Raft log index> pairs such as "17:42,18:3".
 std::string FormatSessionToken(const SessionToken& token);
 StatusOr<SessionToken> ParseSessionToken(std::string_view text);
 

@@ -27,12 +27,12 @@ class ClusterRoutesTest : public RestFixture {
       node.info.addresses.internal = fmt::format("10.0.0.{}:6335", id);
       node.alive = true;
     }
-    Status::Group& placement = status.groups.emplace_back();
-    placement.group = kPlacementGroup;
-    placement.leader = NodeId(2);
-    placement.term = Term(7);
-    placement.replicas = {ReplicaOnNode(1), ReplicaOnNode(2), ReplicaOnNode(3)};
-    placement.replicas[1].applied = LogIndex(41);
+    Status::Group& group = status.groups.emplace_back();
+    group.group = kPlacementGroup;  // The Raft group of the placement driver.
+    group.leader = NodeId(2);
+    group.term = Term(7);
+    group.replicas = {ReplicaOnNode(1), ReplicaOnNode(2), ReplicaOnNode(3)};
+    group.replicas[1].applied = LogIndex(41);
     return status;
   }
 
@@ -53,7 +53,8 @@ TEST_F(ClusterRoutesTest, StandaloneNodeReportsClusterDisabled) {
 TEST_F(ClusterRoutesTest, ReportsPeersAndRaftState) {
   Status status = Cluster();
   status.nodes[2].info.state = cluster::NodeState::kRemoved;
-  status.nodes.emplace_back().info.node = NodeId(4);  // Another node has taken over its address.
+  // Node 4 has no address, which happens when another node has taken the address over.
+  status.nodes.emplace_back().info.node = NodeId(4);
   gateway_.SetClusterStatus(status);
   const std::string result = Result("GET", "/cluster");
   EXPECT_THAT(result,

@@ -88,33 +88,36 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
   call->session()->DropCollection(call->param(0), options.deadline, std::move(done));
 }
 
-// Creating and deleting a payload index use the same response format as writes.
-Callback<uint64_t> MakeCompletedCallback(const CallPtr& call) {
+// Returns the callback for requests that create or delete a payload index or a vector field. They
+// use the response format of point writes, with the cluster map version as the operation id.
+Callback<uint64_t> MakeSchemaChangeCallback(const CallPtr& call) {
   return OnSuccess<uint64_t>(call,
                              [call](uint64_t map_version) { SendCompleted(call, map_version); });
 }
 
+// Adds a vector field to the collection. Qdrant's API calls a vector field a "vector name".
 void CreateVectorName(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   const auto add = [name = std::string(call->param(1)), body = std::string(call->request().body)](
                        cluster::CollectionSettings* settings) -> Status {
-    VECTRON_ASSIGN_OR_RETURN(VectorConfig vector, ParseCreateVector(name, body, settings->config));
-    return AddVector(std::move(vector), &settings->config);
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig vector,
+                             ParseCreateVectorField(name, body, settings->config));
+    return AddVectorField(std::move(vector), &settings->config);
   };
   gateway::ChangeSettings(call->session(), call->param(0), add, options.deadline,
-                          MakeCompletedCallback(call));
+                          MakeSchemaChangeCallback(call));
 }
 
 void DeleteVectorName(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   const auto remove = [name = std::string(call->param(1))](cluster::CollectionSettings* settings) {
-    RemoveVector(name, &settings->config);
+    RemoveVectorField(name, &settings->config);
     return OkStatus();
   };
   gateway::ChangeSettings(call->session(), call->param(0), remove, options.deadline,
-                          MakeCompletedCallback(call));
+                          MakeSchemaChangeCallback(call));
 }
 
 void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
@@ -126,7 +129,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   gateway::CreatePayloadIndex(
       call->session(), {call->param(0), std::move(request.field), std::move(request.index)},
       HasFlag(*call, "wait") ? IndexWait::kUntilBuilt : IndexWait::kUntilCreated, options.deadline,
-      MakeCompletedCallback(call));
+      MakeSchemaChangeCallback(call));
 }
 
 void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
@@ -134,7 +137,7 @@ void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   call->session()->ChangeCluster(
       cluster::SetPayloadIndex{call->param(0), call->param(1), std::nullopt}, options.deadline,
-      MakeCompletedCallback(call));
+      MakeSchemaChangeCallback(call));
 }
 
 void CollectionExists(const RestContext& context, const CallPtr& call) {

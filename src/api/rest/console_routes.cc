@@ -34,7 +34,8 @@ const char* ConsoleMediaType(std::string_view name) {
 void SendConsoleFile(std::span<const ConsoleFile> files, std::string_view name, Call* call) {
   for (const ConsoleFile& file : files) {
     if (file.name != name) continue;
-    // The bundler puts a content hash in every name except those of HTML files.
+    // The bundler puts a content hash in the name of every file except HTML files, so those other
+    // files can be cached indefinitely.
     const char* cache_control =
         name.ends_with(".html") ? "no-cache" : "max-age=31536000, immutable";
     return call->Send({.content_type = ConsoleMediaType(name),

@@ -20,12 +20,12 @@
 namespace vectron::api::rest {
 namespace {
 
-void SendGroups(const CallPtr& call, const ParsedGroups& request,
+void SendGroups(const CallPtr& call, const ParsedGroupQuery& request,
                 const gateway::GroupsWithLookup& response) {
   absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : response.looked_up.records) records.emplace(record.id, &record);
+  for (const Record& record : response.lookup_result.records) records.emplace(record.id, &record);
   SessionToken session = response.report.token;
-  gateway::MergeSessionToken(response.looked_up.token, &session);
+  gateway::MergeSessionToken(response.lookup_result.token, &session);
   AddSessionHeader(call, session);
   std::string out;
   JsonWriter json(&out);
@@ -57,10 +57,11 @@ void SendGroups(const CallPtr& call, const ParsedGroups& request,
   call->SendOk(std::move(out), extra);
 }
 
-void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups> parsed) {
+void RunGroupQuery(const RestContext& context, const CallPtr& call,
+                   StatusOr<ParsedGroupQuery> parsed) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, ParsedGroups request, std::move(parsed));
+  VECTRON_ASSIGN_OR_SEND(call, ParsedGroupQuery request, std::move(parsed));
   gateway::GroupQuery query = std::move(request.query);
   std::optional<Select> lookup;
   if (request.lookup.has_value()) {
@@ -79,10 +80,10 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups>
 }  // namespace
 
 void AddGroupRoutes(const RestContext& context, Router* router) {
-  using Parse = StatusOr<ParsedGroups> (*)(std::string_view);
+  using Parse = StatusOr<ParsedGroupQuery> (*)(std::string_view);
   const auto add = [&](const char* pattern, Parse parse) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
-      Run(context, call, parse(call->request().body));
+      RunGroupQuery(context, call, parse(call->request().body));
     });
   };
   add("/collections/{collection_name}/points/query/groups", ParseQueryGroups);

@@ -22,8 +22,8 @@ class BackupService;
 
 namespace vectron::api::rest {
 
-// Backs /readyz. Returns warnings, one per line, if the node is ready, and an error otherwise. Must
-// not block.
+// The readiness check for /readyz. Returns warnings, one per line, if the node is ready, and an
+// error otherwise. Must not block.
 using ReadinessSource = std::function<StatusOr<std::string>()>;
 
 struct RestOptions {
@@ -31,8 +31,9 @@ struct RestOptions {
   Limits limits;  // Its request_bytes_max and connections_max override the limits in `http`.
   std::chrono::milliseconds default_timeout{60'000};  // For requests without a timeout.
   ReadinessSource readiness = [] { return std::string(); };
-  Budget::Options decode_budget = {};        // Per request; see DecodeScope.
-  backup::BackupService* backups = nullptr;  // Must outlive the server.
+  // Memory and work limits for decoding one request. See DecodeScope.
+  Budget::Options decode_budget = {};
+  backup::BackupService* backups = nullptr;                             // Must outlive the server.
   std::span<const ConsoleFile> console_files = EmbeddedConsoleFiles();  // Must outlive the server.
 };
 
@@ -45,7 +46,7 @@ struct RestContext {
   Duration default_timeout;
   ReadinessSource readiness = nullptr;
   backup::BackupService* backups = nullptr;
-  // Pools for handlers that block on a backup target. Uploads and downloads have their own pool so
+  // Pools for handlers that block on backup storage. Uploads and downloads use `transfer_pool` so
   // that they do not delay short requests.
   ThreadPool* backup_pool = nullptr;
   ThreadPool* transfer_pool = nullptr;

@@ -221,7 +221,7 @@ TEST_F(RestApiTest, PointsRoundTrip) {
   EXPECT_EQ(Result("GET", "/collections/c/points/550E8400E29B41D4A716446655440000"),
             fmt::format(R"({{"id":"{}","payload":{{}},"vector":[9,0]}})", kUuid));
   EXPECT_EQ(Error("GET", "/collections/c/points/7"), "404 Not found: No point with id 7 found");
-  // In a URL, too, 32 digits are parsed as a UUID.
+  // In a URL, exactly 32 digits are parsed as a UUID, and any other number of digits as an integer.
   EXPECT_THAT(Result("GET", "/collections/c/points/0002"), StartsWith(R"({"id":2,)"));
   EXPECT_EQ(Error("GET", "/collections/c/points/00000000000000000000000000000002"),
             "404 Not found: No point with id 00000000-0000-0000-0000-000000000002 found");
@@ -289,7 +289,7 @@ TEST_F(RestApiTest, SelectsNamedVectorsByName) {
   EXPECT_THAT(Error("POST", "/collections/c/points/query", R"({"query":[1]})"), StartsWith("400 "));
 }
 
-TEST_F(RestApiTest, SearchesNearestFirst) {
+TEST_F(RestApiTest, SearchReturnsNearestPointsFirst) {
   CreateTestCollection();
   UpsertFourPoints();
   EXPECT_EQ(Result("POST", "/collections/c/points/query",
@@ -411,7 +411,7 @@ TEST_F(RestApiTest, ScrollsThroughAllPoints) {
   EXPECT_THAT(Error("POST", "/collections/c/points/scroll", R"({"limit":0})"), StartsWith("422 "));
 }
 
-TEST_F(RestApiTest, ScrollsThroughGrpcOnlyStringIds) {
+TEST_F(RestApiTest, ScrollsThroughStringIdsThatOnlyGrpcCanCreate) {
   CreateTestCollection();
   UpsertPoints op;
   const std::vector<std::string> ids = {"7", "AAAAAAAA-0000-4000-8000-000000000000", "doc-\"1\"",

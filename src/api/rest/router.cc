@@ -19,9 +19,9 @@ namespace {
 
 bool IsParam(std::string_view segment) { return segment.starts_with('{'); }
 
-// A missing content type is treated as JSON, unless the request has an Origin header. Browsers send
-// requests without a content type from any site without a CORS preflight, which would allow
-// cross-site request forgery.
+// A missing content type is treated as JSON, unless the request has an Origin header. Browsers let
+// any site send a request that has no content type, with no CORS preflight, so accepting such a
+// request would allow cross-site request forgery.
 Status CheckContentType(const HttpRequest& request) {
   if (request.content_type.empty() && request.origin.empty()) return OkStatus();
   if (IsJsonContentType(request.content_type)) return OkStatus();

@@ -72,7 +72,8 @@ class Router {
   std::vector<std::unique_ptr<Entry>> entries_;
   std::vector<std::string> streamed_suffixes_;       // The last segment of each kStreamed route.
   std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
-  // Parses large requests and encodes large responses. The connection limit bounds its queues.
+  // Runs the tasks that parse large requests and encode large responses. Each connection has only
+  // one request in flight, so the connection limit bounds the number of queued tasks.
   const std::shared_ptr<FairExecutor> codec_;
 };
 

@@ -131,7 +131,7 @@ TEST_F(SettingsRoutesTest, PatchChangesIndexSettings) {
   EXPECT_THAT(Info(), HasSubstr(R"("on_disk":true)"));
 }
 
-TEST_F(SettingsRoutesTest, AddsAndRemovesVectors) {
+TEST_F(SettingsRoutesTest, AddsAndRemovesVectorFields) {
   const std::string path = "/collections/c/vectors/b";
   const std::string body = R"({"dense":{"size":3,"distance":"Dot"}})";
   EXPECT_THAT(Result("PUT", path, body), HasSubstr("completed"));

@@ -81,7 +81,7 @@ Status CheckSnapshotChecksum(const std::string& expected, const std::string& act
       fmt::format("the checksum does not match: the snapshot's SHA-256 is {}", actual));
 }
 
-// The archive in a request: the field "snapshot" of a form, or else the whole body.
+// Streams the uploaded archive: the "snapshot" field of a multipart form, or else the whole body.
 class UploadedArchive final : public backup::ByteSource {
  public:
   explicit UploadedArchive(HttpExchange* exchange) : exchange_(exchange) {
@@ -227,8 +227,8 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
 }
 
 // The request's `location` is never opened, so a client cannot use it to access another host or a
-// local file. Its last segment is used as the name of a snapshot in the default target, so a
-// download URL also works.
+// local file. Its last path segment is used as the name of a snapshot in the default backup target,
+// so a download URL also works.
 void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
                          const BackupParams& params) {
   VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshotRequest recover,
@@ -240,8 +240,8 @@ void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
     if (ReasonOf(manifest.status()) == Reason::kBackupNotFound ||
         !backup::ValidateBackupName(ref.name).ok()) {
       return MakeError(Reason::kBackupNotFound,
-                       "'location' names no snapshot in this node's default target; Vectron does "
-                       "not open URLs or files, so upload the snapshot instead");
+                       "'location' is not a snapshot in this node's default backup target; "
+                       "Vectron does not open URLs or files, so upload the snapshot instead");
     }
     VECTRON_RETURN_IF_ERROR(manifest.status());
     if (!recover.checksum.empty()) {

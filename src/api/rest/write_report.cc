@@ -51,7 +51,8 @@ void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json) {
 void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
   AddSessionHeader(call, report.token);
   if (!report.status.ok()) {
-    // For a write without explicit ids, empty lists would wrongly suggest that nothing was done.
+    // A write without explicit ids, such as a delete by filter, has no ids to report. Omit the
+    // lists, because empty ones would wrongly suggest that no point was changed.
     if (report.not_done.empty() && report.unknown.empty()) return call->SendError(report.status);
     std::string out;
     JsonWriter json(&out);

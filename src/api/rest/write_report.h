@@ -17,13 +17,14 @@ void SendCompleted(const CallPtr& call, uint64_t operation_id);
 void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json);
 
 // Sends the response to a write. On success, the result is the output of WriteCompleted. On
-// failure, the error comes with the id lists "done", "not_done" and "unknown".
+// failure, the error response lists the ids that were written ("done"), that were not written
+// ("not_done"), and whose outcome is unknown ("unknown").
 void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report);
 
 // Adds the header Vectron-Session, unless the token is empty.
 void AddSessionHeader(const CallPtr& call, const SessionToken& token);
 
-// Appends the member "explanations", unless there are none.
+// Appends the JSON member "explanations" (each shard's query plan and timings), unless it is empty.
 void WriteExplanations(const std::vector<gateway::SearchReport::Explanation>& explanations,
                        JsonWriter* json);
 

@@ -286,7 +286,8 @@ void AddCreateKey(Commands* commands) {
       commands->Add("create", "Create a named API key and print its secret",
                     [](const Arguments& parsed) { return CreateKey(parsed.options, parsed.key); });
   ApiKeyOptions& key = arguments->key;
-  // An unset shell variable must not produce a key without a tenant.
+  // Reject an empty --tenant-field (for example, from an unset shell variable), because it would
+  // create a key that is not restricted to a tenant.
   const CLI::Validator is_not_empty(
       [](const std::string& text) -> std::string {
         return text.empty() ? "the value is empty" : "";

@@ -34,23 +34,23 @@ StatusOr<Response> CallKeyMethod(const AdminOptions& options,
 
 std::string_view LevelName(v1::AccessLevel level) { return AccessName(static_cast<Access>(level)); }
 
-std::map<std::string, v1::AccessLevel> SortedGrants(const v1::ApiKeyRights& rights) {
-  return {rights.collections().begin(), rights.collections().end()};
+std::map<std::string, v1::AccessLevel> SortedGrants(const v1::ApiKeyPermissions& permissions) {
+  return {permissions.collections().begin(), permissions.collections().end()};
 }
 
-// Has the same members as the REST API's ApiKey.
+// Writes the same JSON members as the REST API's ApiKey object.
 void WriteKeyFields(const v1::ApiKeyInfo& key, JsonWriter* json) {
-  const v1::ApiKeyRights& rights = key.rights();
+  const v1::ApiKeyPermissions& permissions = key.permissions();
   json->Field("name", key.name());
-  json->Field("global", LevelName(rights.global()));
+  json->Field("global", LevelName(permissions.global()));
   json->BeginObject("collections");
-  for (const auto& [name, level] : SortedGrants(rights)) json->Field(name, LevelName(level));
+  for (const auto& [name, level] : SortedGrants(permissions)) json->Field(name, LevelName(level));
   json->End();
-  if (!rights.tenant_field().empty()) {
+  if (!permissions.tenant_field().empty()) {
     json->BeginObject("tenant");
-    json->Field("field", rights.tenant_field());
-    rights.has_tenant_text() ? json->Field("value", rights.tenant_text())
-                             : json->Field("value", int64_t{rights.tenant_integer()});
+    json->Field("field", permissions.tenant_field());
+    permissions.has_tenant_text() ? json->Field("value", permissions.tenant_text())
+                                  : json->Field("value", int64_t{permissions.tenant_integer()});
     json->End();
   }
   json->Field("created_at_ms", int64_t{key.created_at_ms()});
@@ -60,22 +60,22 @@ void WriteKeyFields(const v1::ApiKeyInfo& key, JsonWriter* json) {
   }
 }
 
-std::string GrantsText(const v1::ApiKeyRights& rights) {
+std::string GrantsText(const v1::ApiKeyPermissions& permissions) {
   std::vector<std::string> grants;
-  if (rights.global() != v1::ACCESS_LEVEL_UNSPECIFIED) {
-    grants.push_back(fmt::format("*: {}", LevelName(rights.global())));
+  if (permissions.global() != v1::ACCESS_LEVEL_UNSPECIFIED) {
+    grants.push_back(fmt::format("*: {}", LevelName(permissions.global())));
   }
-  for (const auto& [name, level] : SortedGrants(rights)) {
+  for (const auto& [name, level] : SortedGrants(permissions)) {
     grants.push_back(fmt::format("{}: {}", name, LevelName(level)));
   }
   return fmt::format("{}", fmt::join(grants, ", "));
 }
 
-std::string TenantText(const v1::ApiKeyRights& rights) {
-  if (rights.tenant_field().empty()) return "-";
-  return rights.has_tenant_text()
-             ? fmt::format("{} = \"{}\"", rights.tenant_field(), rights.tenant_text())
-             : fmt::format("{} = {}", rights.tenant_field(), rights.tenant_integer());
+std::string TenantText(const v1::ApiKeyPermissions& permissions) {
+  if (permissions.tenant_field().empty()) return "-";
+  return permissions.has_tenant_text()
+             ? fmt::format("{} = \"{}\"", permissions.tenant_field(), permissions.tenant_text())
+             : fmt::format("{} = {}", permissions.tenant_field(), permissions.tenant_integer());
 }
 
 std::string ExpiryText(int64_t expires_at_ms) {
@@ -92,16 +92,16 @@ Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
   request.set_name(key.name);
   request.set_expires_in_seconds(key.expires_in_seconds);
   request.set_requests_per_minute_max(key.requests_per_minute_max);
-  v1::ApiKeyRights* rights = request.mutable_rights();
-  rights->set_global(
+  v1::ApiKeyPermissions* permissions = request.mutable_permissions();
+  permissions->set_global(
       static_cast<v1::AccessLevel>(AccessFromName(key.global).value_or(Access::kNone)));
-  auto& grants = *rights->mutable_collections();
+  auto& grants = *permissions->mutable_collections();
   for (const std::string& name : key.read) grants[name] = v1::ACCESS_LEVEL_READ;
   for (const std::string& name : key.write) grants[name] = v1::ACCESS_LEVEL_WRITE;
   for (const std::string& name : key.manage) grants[name] = v1::ACCESS_LEVEL_MANAGE;
-  rights->set_tenant_field(key.tenant_field);
-  if (!key.tenant_value.empty()) rights->set_tenant_text(key.tenant_value);
-  if (key.tenant_integer.has_value()) rights->set_tenant_integer(*key.tenant_integer);
+  permissions->set_tenant_field(key.tenant_field);
+  if (!key.tenant_value.empty()) permissions->set_tenant_text(key.tenant_value);
+  if (key.tenant_integer.has_value()) permissions->set_tenant_integer(*key.tenant_integer);
   VECTRON_ASSIGN_OR_RETURN(const v1::CreateApiKeyResponse response,
                            CallKeyMethod(options, &v1::Vectron::Stub::CreateApiKey, request));
   if (!options.json) {
@@ -137,7 +137,7 @@ Status ListKeys(const AdminOptions& options) {
   Table table({"NAME", "ACCESS", "TENANT", "REQUESTS/MIN", "EXPIRES"});
   for (const v1::ApiKeyInfo& key : response.keys()) {
     const uint32_t rate = key.requests_per_minute_max();
-    table.Add({key.name(), GrantsText(key.rights()), TenantText(key.rights()),
+    table.Add({key.name(), GrantsText(key.permissions()), TenantText(key.permissions()),
                rate == 0 ? "-" : std::to_string(rate), ExpiryText(key.expires_at_ms())});
   }
   fmt::print("{}", table.Render());

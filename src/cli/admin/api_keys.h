@@ -14,7 +14,7 @@ namespace vectron::cli {
 
 struct ApiKeyOptions {
   std::string name;
-  std::string global = "none";  // An AccessName.
+  std::string global = "none";  // Access to all collections: "none", "read", "write" or "manage".
   // Names of the collections to which the key gets read, write and manage access.
   std::vector<std::string> read;
   std::vector<std::string> write;

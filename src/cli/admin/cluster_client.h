@@ -26,7 +26,7 @@ struct CollectionRow {
   v1::Stats stats;
 };
 
-// These functions wait up to `options.timeout()` to connect, and as long again for each response.
+// `options.timeout()` applies separately to connecting and to each request.
 StatusOr<v1::ClusterStatusResponse> FetchStatus(const AdminOptions& options, Client* client);
 StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& options, Client* client);
 StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client);

@@ -172,7 +172,7 @@ std::string PlacementText(const v1::GroupStatus& group) {
   }
   std::string text = fmt::format("\nplacement group (cluster metadata): {}\n", members);
   if (!group.blocked_reason().empty())
-    text += fmt::format("placement: {}\n", group.blocked_reason());
+    text += fmt::format("placement group: {}\n", group.blocked_reason());
   return text;
 }
 

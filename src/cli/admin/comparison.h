@@ -25,6 +25,7 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
 
 std::string ComparisonText(const std::vector<ComparedShard>& shards);
 std::string ComparisonJson(const std::vector<ComparedShard>& shards);
+// Returns OK if the replicas of every shard are equal, and otherwise the error described above.
 Status ComparisonResult(const std::vector<ComparedShard>& shards);
 
 }  // namespace vectron::cli

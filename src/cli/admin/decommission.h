@@ -20,13 +20,14 @@ struct DecommissionOptions {
   bool drain_only = false;
 };
 
-// The ids of the selected nodes that are still in the cluster. INVALID_ARGUMENT for an unknown node
-// or StatefulSet, or if the remaining live nodes cannot host every replica.
+// Returns the ids of the selected nodes that are still in the cluster. Fails with INVALID_ARGUMENT
+// for an unknown node or StatefulSet, or if the remaining live nodes cannot host every replica.
 StatusOr<std::set<uint64_t>> PlanDecommission(const DecommissionOptions& options,
                                               const v1::ClusterStatusResponse& status);
 
-// Drains the selected nodes, waits until they are empty and removes them. Pods of a StatefulSet are
-// removed only once they have stopped, because Kubernetes would restart them. Safe to repeat.
+// Drains the selected nodes, waits until they are empty and removes them from the cluster. A node
+// selected by StatefulSet is removed only after its pod has stopped: a removed node exits, and
+// Kubernetes would keep restarting it. Safe to repeat.
 Status Decommission(const AdminOptions& admin, const DecommissionOptions& options);
 
 }  // namespace vectron::cli

@@ -62,7 +62,7 @@ std::string ConditionName(Condition condition) {
 }
 
 std::string NameOf(const v1::GroupStatus& group) {
-  if (group.collection().empty()) return "placement";
+  if (group.collection().empty()) return "the placement group";
   return fmt::format("shard {} of '{}'", group.shard_id(), group.collection());
 }
 

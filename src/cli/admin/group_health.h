@@ -6,7 +6,7 @@
 
 namespace vectron::cli {
 
-// Ordered from worst to best.
+// The health of a Raft group (a shard or the placement group), ordered from worst to best.
 enum class Condition {
   kNoLeader,  // cannot accept writes
   kDegraded,  // a replica has failed or is unreachable

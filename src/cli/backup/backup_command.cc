@@ -256,7 +256,7 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
                    "collection to back up; may be repeated; the default is all")
       ->allow_extra_args(false);
   create->add_option("--label", arguments.label,
-                     "a label; --keep applies to backups with the same one");
+                     "label of the backup; --keep counts only backups with the same label");
   create->add_option("--keep", arguments.keep_count,
                      "on success, delete all but this many backups with the same --label");
   commands.AddForTarget("list", "List the complete backups in a target", ListBackups);
@@ -265,13 +265,16 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
   CLI::App* restore = commands.AddJob("restore", "Restore collections", RestoreBackup);
   restore->add_option("--collection", arguments.collection, "restore only this collection");
   restore->add_option("--as", arguments.new_name, "a new name for the collection");
-  restore->add_option("--shards", arguments.shard_count, "a new shard count; this reindexes")
+  restore
+      ->add_option("--shards", arguments.shard_count,
+                   "a new shard count; changing it rebuilds the indexes")
       ->check(CLI::PositiveNumber);
   restore->add_option("--replication-factor", arguments.replication_factor, "replicas per shard")
       ->check(CLI::PositiveNumber);
   restore->add_flag("--replace", arguments.replace, "replace an existing collection atomically");
 
-  commands.AddJob("delete", "Delete a backup and the files that only it uses", DeleteBackup);
+  commands.AddJob("delete", "Delete a backup, keeping files shared with other backups",
+                  DeleteBackup);
   commands.Add("jobs", "Show the node's current and recent backup jobs", ListBackupJobs);
   commands.Add("cancel", "Cancel a job", CancelBackupJob)
       ->add_option("job", arguments.job_id, "the job's id")

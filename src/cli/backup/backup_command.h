@@ -6,7 +6,7 @@ class App;
 
 namespace vectron::cli {
 
-// Adds `vectron backup` and its subcommands to `app`. The selected one stores its result in
+// Adds `vectron backup` and its subcommands to `app`. The subcommand that runs stores its result in
 // `exit_code`.
 void AddBackupCommand(CLI::App* app, int* exit_code);
 

@@ -6,7 +6,7 @@ class App;
 
 namespace vectron::cli {
 
-// Adds `vectron bench` and its subcommands to `app`. The selected one stores its result in
+// Adds `vectron bench` and its subcommands to `app`. The subcommand that runs stores its result in
 // `exit_code`.
 void AddBenchCommand(CLI::App* app, int* exit_code);
 

@@ -9,8 +9,8 @@
 namespace vectron::cli {
 namespace {
 
-// A tile of 4 x 2 sums stays in registers while both rows' components stream
-// through, so each load feeds several multiplications.
+// A tile is the inner products of 4 rows of `a` with 2 rows of `b`. Its sums stay in registers, so
+// each component that is loaded is used in several multiplications.
 constexpr size_t kTileA = 4;
 constexpr size_t kTileB = 2;
 

@@ -169,8 +169,9 @@ class BlockSearcher {
     }
     std::sort(candidates.begin(), candidates.end());
     if (candidate_count_ < base_.count()) {
-      // Every discarded row has a single-precision distance of at least `worst_distance`. For l2,
-      // the two distance formulas agree within the same error bound.
+      // Every discarded row has a single-precision distance of at least `worst_distance`, so its
+      // exact distance is at least `worst_distance - error`. For l2, `error` also covers the
+      // rounding difference between the formulas in DistanceOf and ExactDistance.
       const double error = ErrorBound(query_block_.squared_norms[i], base_squared_norm_max);
       if (candidates[k_ - 1].distance + error >= worst_distance) ScanAll(i);
     }

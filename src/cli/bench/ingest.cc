@@ -155,8 +155,8 @@ class Ingester {
     }
   }
 
-  // Returns a bound below which every sequence number has finished. Sequence numbers are assigned
-  // in order, so the smallest unfinished one is at most `sequence`.
+  // Returns the `acked_below` to send with batch `sequence`. Every batch with a lower sequence
+  // number than the result was acknowledged or abandoned, and will not be retried.
   uint64_t AckedBelow(uint64_t sequence) {
     MutexLock lock(mutex_);
     return std::min(sequence, finished_below_);
@@ -192,9 +192,9 @@ Status CheckOptions(const IngestOptions& options, const VectorFile& file) {
                                        options.input_path, file.count()));
   }
   if (options.row_count > file.count() - options.first_row) {
-    return InvalidArgument(fmt::format("--rows {}: {} has {} rows from {}", options.row_count,
-                                       options.input_path, file.count() - options.first_row,
-                                       options.first_row));
+    return InvalidArgument(fmt::format("--rows {}: {} has only {} rows starting at row {}",
+                                       options.row_count, options.input_path,
+                                       file.count() - options.first_row, options.first_row));
   }
   if (options.batch_size < 1) return InvalidArgument("--batch must be at least 1");
   const uint64_t bytes = uint64_t{options.batch_size} * file.dimension() * sizeof(float);

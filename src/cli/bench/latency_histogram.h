@@ -17,8 +17,8 @@ class LatencyHistogram {
   void Merge(const LatencyHistogram& other);
 
   uint64_t count() const { return count_; }
-  // The smallest duration that is at least as large as `fraction` (0 to 1) of the samples; zero if
-  // there are none.
+  // Returns the latency at quantile `fraction` (0.99 for p99), rounded up to the end of its bucket,
+  // or zero if there are no samples.
   Duration Quantile(double fraction) const;
   Duration Mean() const;
   Duration max() const { return max_; }

@@ -139,7 +139,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
     result.errors.Merge(part.errors);
   }
   if (server_cpu_before.has_value()) {
-    // If the server died, that shows up as failed requests; the measurement itself still succeeds.
+    // This fails if the server has died. Ignore the error: the failed requests already show that.
     if (const auto after = ProcessCpuTime(options.server_pid); after.ok()) {
       result.server_cpu = *after - *server_cpu_before;
     }

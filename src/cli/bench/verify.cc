@@ -22,11 +22,11 @@ namespace {
 constexpr std::chrono::milliseconds kTimeout{60'000};
 constexpr uint64_t kPageBytes = 8 << 20;  // vector bytes per scroll page
 constexpr uint32_t kSearchEf = 256;
-// Graph search is approximate, so it only has to find this fraction of the points by their own
-// vector. Exact search must find all of them.
+// Each sampled point is searched for with its own vector as the query. Graph search is approximate,
+// so it only has to find this fraction of them. Exact search must find all of them.
 constexpr double kGraphRecallMin = 0.99;
 
-struct Findings {
+struct VerifyResults {
   uint64_t read = 0;
   uint64_t acked = 0;
   uint64_t unacked_present = 0;  // stored although not acknowledged, which is allowed
@@ -54,68 +54,68 @@ class Verifier {
         client_(options.server),
         row_(file.dimension()) {}
 
-  Status Run(Findings* findings) {
+  Status Run(VerifyResults* results) {
     VECTRON_RETURN_IF_ERROR(client_.WaitConnected(kTimeout));
     const std::vector<uint64_t> acked = log_.AckedRows();
-    findings->acked = acked.size();
+    results->acked = acked.size();
     std::vector<bool> seen(file_.count());
-    VECTRON_RETURN_IF_ERROR(ReadAll(&seen, findings));
+    VECTRON_RETURN_IF_ERROR(ReadAll(&seen, results));
     for (uint64_t row : acked) {
       if (!seen[row])
-        findings->RecordProblem(&findings->missing, fmt::format("row {} is missing", row));
+        results->RecordProblem(&results->missing, fmt::format("row {} is missing", row));
     }
-    VECTRON_RETURN_IF_ERROR(Count(findings));
-    return SearchSample(acked, findings);
+    VECTRON_RETURN_IF_ERROR(Count(results));
+    return SearchSample(acked, results);
   }
 
  private:
-  Status ReadAll(std::vector<bool>* seen, Findings* findings) {
+  Status ReadAll(std::vector<bool>* seen, VerifyResults* results) {
     v1::ScrollRequest request;
     request.set_collection(options_.collection);
     request.set_limit(static_cast<uint32_t>(
         std::clamp<uint64_t>(kPageBytes / (file_.dimension() * sizeof(float)), 1, 5000)));
     request.mutable_select()->set_payload(true);
     request.mutable_select()->set_vectors(true);
-    Progress progress("verify", "points", findings->acked, options_.quiet);
+    Progress progress("verify", "points", results->acked, options_.quiet);
     for (;;) {
       grpc::ClientContext context;
       SetTimeout(&context, kTimeout);
       v1::ScrollResponse response;
       VECTRON_RETURN_IF_ERROR(
           net::FromGrpcStatus(client_.stub().Scroll(&context, request, &response)));
-      for (const v1::Record& record : response.points()) Check(record, seen, findings);
-      progress.Update(findings->read);
+      for (const v1::Record& record : response.points()) Check(record, seen, results);
+      progress.Update(results->read);
       if (!response.has_next()) return OkStatus();
       *request.mutable_from() = response.next();
     }
   }
 
-  void Check(const v1::Record& record, std::vector<bool>* seen, Findings* findings) {
-    ++findings->read;
+  void Check(const v1::Record& record, std::vector<bool>* seen, VerifyResults* results) {
+    ++results->read;
     const uint64_t row = record.id().number();
     if (!record.id().has_number() || row >= file_.count() ||
         log_.OutcomeOf(row) == AckLog::Outcome::kNotSent) {
-      findings->RecordProblem(&findings->never_sent,
-                              fmt::format("id {} was never sent", record.id().ShortDebugString()));
+      results->RecordProblem(&results->never_sent,
+                             fmt::format("id {} was never sent", record.id().ShortDebugString()));
       return;
     }
     (*seen)[row] = true;
-    findings->unacked_present += log_.OutcomeOf(row) == AckLog::Outcome::kUnknown;
+    results->unacked_present += log_.OutcomeOf(row) == AckLog::Outcome::kUnknown;
     file_.CopyRow(row, row_);
     if (static_cast<size_t>(record.vector_size()) != row_.size() ||
         std::memcmp(record.vector().data(), row_.data(), row_.size() * sizeof(float)) != 0) {
-      findings->RecordProblem(&findings->wrong_vector,
-                              fmt::format("row {} has the wrong vector", row));
+      results->RecordProblem(&results->wrong_vector,
+                             fmt::format("row {} has the wrong vector", row));
     }
     const std::string payload = options_.payload ? RowPayload(row, row_) : std::string();
     if (record.payload() != payload) {
-      findings->RecordProblem(
-          &findings->wrong_payload,
+      results->RecordProblem(
+          &results->wrong_payload,
           fmt::format("row {} has the wrong payload '{}'", row, record.payload()));
     }
   }
 
-  Status Count(Findings* findings) {
+  Status Count(VerifyResults* results) {
     v1::CountRequest request;
     request.set_collection(options_.collection);
     grpc::ClientContext context;
@@ -123,22 +123,22 @@ class Verifier {
     v1::CountResponse response;
     VECTRON_RETURN_IF_ERROR(
         net::FromGrpcStatus(client_.stub().Count(&context, request, &response)));
-    findings->counted = response.count();
+    results->counted = response.count();
     return OkStatus();
   }
 
-  Status SearchSample(const std::vector<uint64_t>& acked, Findings* findings) {
+  Status SearchSample(const std::vector<uint64_t>& acked, VerifyResults* results) {
     if (acked.empty()) return OkStatus();
     Random random(options_.seed);
     for (uint32_t i = 0; i < options_.search_count; ++i) {
       const uint64_t row = acked[random.Below(acked.size())];
-      ++findings->searched;
+      ++results->searched;
       VECTRON_ASSIGN_OR_RETURN(const bool exact, SearchReturnsRow(row, true));
       VECTRON_ASSIGN_OR_RETURN(const bool graph, SearchReturnsRow(row, false));
-      findings->found_exact += exact;
-      findings->found_graph += graph;
-      if (!exact && findings->first_problem.empty()) {
-        findings->first_problem = fmt::format("exact search does not find row {}", row);
+      results->found_exact += exact;
+      results->found_graph += graph;
+      if (!exact && results->first_problem.empty()) {
+        results->first_problem = fmt::format("exact search does not find row {}", row);
       }
     }
     return OkStatus();
@@ -177,21 +177,20 @@ class Verifier {
   std::vector<float> row_;
 };
 
-Status CheckFindings(const Findings& findings) {
-  if (findings.missing + findings.never_sent + findings.wrong_vector + findings.wrong_payload !=
-          0 ||
-      findings.found_exact != findings.searched) {
+Status CheckResults(const VerifyResults& results) {
+  if (results.missing + results.never_sent + results.wrong_vector + results.wrong_payload != 0 ||
+      results.found_exact != results.searched) {
     return Corruption(fmt::format("the collection does not match the acknowledged writes: {}",
-                                  findings.first_problem));
+                                  results.first_problem));
   }
-  if (findings.counted != findings.read) {
+  if (results.counted != results.read) {
     return Corruption(fmt::format("Count reports {} points, but Scroll returned {}",
-                                  findings.counted, findings.read));
+                                  results.counted, results.read));
   }
-  const double found = static_cast<double>(findings.found_graph);
-  if (found < kGraphRecallMin * static_cast<double>(findings.searched)) {
+  const double found = static_cast<double>(results.found_graph);
+  if (found < kGraphRecallMin * static_cast<double>(results.searched)) {
     return Corruption(fmt::format("graph search found only {} of {} points by their own vectors",
-                                  findings.found_graph, findings.searched));
+                                  results.found_graph, results.searched));
   }
   return OkStatus();
 }
@@ -208,22 +207,22 @@ Status RunVerify(const VerifyOptions& options) {
                                          options.input_path, file.count()));
     }
   }
-  Findings findings;
-  VECTRON_RETURN_IF_ERROR(Verifier(options, file, log).Run(&findings));
-  const Status verdict = CheckFindings(findings);
+  VerifyResults results;
+  VECTRON_RETURN_IF_ERROR(Verifier(options, file, log).Run(&results));
+  const Status verdict = CheckResults(results);
   JsonWriter json;
   json.Field("ok", verdict.ok());
-  json.Field("points", findings.read);
-  json.Field("counted", findings.counted);
-  json.Field("acknowledged", findings.acked);
-  json.Field("unacknowledged_present", findings.unacked_present);
-  json.Field("missing", findings.missing);
-  json.Field("never_sent", findings.never_sent);
-  json.Field("wrong_vector", findings.wrong_vector);
-  json.Field("wrong_payload", findings.wrong_payload);
-  json.Field("searched", findings.searched);
-  json.Field("found_exact", findings.found_exact);
-  json.Field("found_graph", findings.found_graph);
+  json.Field("points", results.read);
+  json.Field("counted", results.counted);
+  json.Field("acknowledged", results.acked);
+  json.Field("unacknowledged_present", results.unacked_present);
+  json.Field("missing", results.missing);
+  json.Field("never_sent", results.never_sent);
+  json.Field("wrong_vector", results.wrong_vector);
+  json.Field("wrong_payload", results.wrong_payload);
+  json.Field("searched", results.searched);
+  json.Field("found_exact", results.found_exact);
+  json.Field("found_graph", results.found_graph);
   fmt::print("{}", json.Finish());
   return verdict;
 }

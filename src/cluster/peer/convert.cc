@@ -9,15 +9,15 @@
 namespace vectron::cluster {
 namespace {
 
-// A message of this size cannot expand to kDecodedBytesMax, so its decoded size need not be
+// A message up to this size cannot expand to kDecodedBytesMax, so its decoded size need not be
 // estimated before parsing.
-constexpr size_t kUnscannedBytesMax = 1 << 20;
+constexpr size_t kSmallMessageBytesMax = 1 << 20;
 
 }  // namespace
 
 Status ParseBounded(std::string_view bytes, google::protobuf::Message* out) {
   if (bytes.size() >= INT_MAX) return InvalidArgument("the message has 2 GiB or more");
-  if (bytes.size() > kUnscannedBytesMax) {
+  if (bytes.size() > kSmallMessageBytesMax) {
     size_t total_bytes = 0;
     const auto charge = [&](size_t parsed_bytes) {
       total_bytes += parsed_bytes;

@@ -60,15 +60,15 @@ class ScratchMessage {
   Message* const message_;
 };
 
-// Passes a pointer to ToProto or FromProto. It makes argument-dependent lookup search this
-// namespace, even if the converted type belongs to another one.
+// Wraps the `out` argument of ToProto or FromProto. The wrapper makes argument-dependent lookup
+// search this namespace, even if the converted type is declared in another namespace.
 template <typename T>
 struct OutPointer {
   T* pointer;
   operator T*() const { return pointer; }  // NOLINT(google-explicit-constructor)
 };
 
-// Serializes a request or response. The caller includes the header that declares its ProtoOf.
+// Serializes a request or response. The caller must include the header that declares ProtoOf<T>.
 template <typename T>
 std::string Encode(const T& value) {
   using Message = typename ProtoOf<T>::Type;

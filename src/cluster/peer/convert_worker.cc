@@ -19,7 +19,8 @@ static_assert(static_cast<int>(Consistency::kEventual) == peer::ReadOptions::Con
 static_assert(static_cast<int>(ExampleScoring::Kind::kWeightedSum) ==
               peer::ExampleScoring::Kind_MAX);
 
-// Parts of requests and responses. Pack and Unpack follow the contract of ToProto and FromProto.
+// Pack and Unpack convert the parts of requests and responses. They follow the same contract as
+// ToProto and FromProto (see convert.h).
 
 void Pack(const PointId& id, internal::PointId* out) { EncodePointId(id, out); }
 

@@ -14,7 +14,8 @@
 
 namespace vectron::cluster {
 
-// A node's identity and bootstrap state, served from startup for discovery and bootstrap.
+// A node's identity and bootstrap state, which other nodes fetch for discovery and bootstrap. A
+// node serves it as soon as it starts, even before it has joined a cluster.
 struct ProcessHello {
   StoreId store;
   std::string version;  // Version of the binary.
@@ -25,7 +26,7 @@ struct ProcessHello {
   // after bootstrap, their store ids in the same order.
   std::vector<std::string> initial_members;
   std::vector<StoreId> initial_member_stores;
-  // Addresses of the placement group's members, if known.
+  // Addresses of the members of the placement driver's Raft group, if known.
   std::vector<std::string> placement_addresses;
   // The roles of this node, and those of the initial members in the order above.
   Roles roles;
@@ -51,8 +52,9 @@ class HelloService final : public ValueService {
   void Set(ProcessHello hello);
 
   // Returns UNAVAILABLE, with both cluster ids, for a caller from a different cluster. Such a call
-  // is meant for a node that had this address earlier, and node and shard ids are not unique across
-  // clusters. An empty id is accepted, because a joining node has none yet.
+  // is meant for a node that had this address earlier. Serving it could access the wrong data,
+  // because node and shard ids are not unique across clusters. An empty cluster id is accepted,
+  // because a joining node has none yet.
   Status CheckCaller(const std::string& cluster_id) const;
 
  private:

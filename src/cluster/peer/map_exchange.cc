@@ -30,8 +30,8 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
   AddCall<uint64_t, ClusterMapPtr>(
       "GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
         const ClusterMapPtr map = placement_.Map();
-        // Compare the cluster id that the caller sent with this node's. The id in the map cannot be
-        // used, because a restored copy of the cluster has the same one.
+        // Compare the caller's cluster id with the one in this node's identity. The id in the map
+        // cannot be used, because the map of a restored copy of the cluster has the same id.
         const bool is_other_cluster = call->cluster_id() != channels_.identity().Self().cluster_id;
         if (map == nullptr || map->version <= known_version || is_other_cluster) {
           return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));

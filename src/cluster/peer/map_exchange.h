@@ -14,10 +14,10 @@
 
 namespace vectron::cluster {
 
-// Spreads the newest cluster map among the nodes while placement is down, by pull gossip. Serves
-// the map that the PlacementClient has cached, and fills that cache from other nodes. Such a map is
-// committed but may be stale, in which case shards reject the requests that were routed with it
-// (ADR 48). Thread-safe.
+// Spreads the newest cluster map among the nodes by pull gossip while the placement driver is down.
+// Serves the map that the PlacementClient has cached, and fills that cache from other nodes. A map
+// from another node is committed but may be stale, in which case shards reject the requests that
+// were routed with it (ADR 48). Thread-safe.
 class MapExchange final : public ValueService {
  public:
   // The pointers must outlive this object, and `channels` must be stopped before it is destroyed.
@@ -37,7 +37,8 @@ class MapExchange final : public ValueService {
   std::atomic<size_t> next_peer_{0};
 };
 
-// Fetches the map of `node`. Returns UNAVAILABLE unless it has one newer than `known_version`.
+// Fetches the cluster map that `node` has cached. Returns UNAVAILABLE unless that map is newer than
+// `known_version`.
 void FetchNewerMap(PeerChannels* channels, const NodeInfo& node, uint64_t known_version,
                    Deadline deadline, Callback<ClusterMapPtr> done);
 

@@ -41,8 +41,8 @@ class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
   const NodeId node_;
 
   Mutex mutex_;
-  uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) =
-      0;  // The directory version that `route_` reflects.
+  // The directory version that `route_` reflects.
+  uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;
   Route route_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_probe_ ABSL_GUARDED_BY(mutex_);
   size_t probe_round_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -11,8 +11,8 @@
 namespace vectron::cluster {
 namespace {
 
-// Responses above this size are decoded on a thread pool. Decoding runs at about 1 GB/s, so they
-// would delay other calls on the event loop.
+// Responses above this size are decoded on a thread pool. Decoding runs at about 1 GB/s, so
+// decoding them on the event loop would delay other calls.
 constexpr size_t kLargeResponseBytes = 64 << 10;
 // The server's timeout is shortened by up to this margin, so that its more specific error arrives
 // before the local deadline.
@@ -29,14 +29,14 @@ Status UnknownOutcome(std::string_view cause) {
 }
 
 // Converts a call's outcome to a Status. Preserves the reason and details of a server error.
-Status ToStatus(const net::CallEnd& end, const PeerCallOptions& options) {
-  Status status = net::FromGrpcStatus(end.status);
+Status ToStatus(const net::CallOutcome& outcome, const PeerCallOptions& options) {
+  Status status = net::FromGrpcStatus(outcome.status);
   if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
-  const std::string& cause = end.status.error_message();
+  const std::string& cause = outcome.status.error_message();
   if (options.is_mutation) {
-    return end.maybe_processed ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
+    return outcome.maybe_processed ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
   }
-  switch (end.status.error_code()) {
+  switch (outcome.status.error_code()) {
     case grpc::StatusCode::DEADLINE_EXCEEDED:
       return MakeError(Reason::kDeadlineExceeded, cause);
     case grpc::StatusCode::CANCELLED:
@@ -124,9 +124,9 @@ void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions&
   }
   channel->Start(std::make_shared<net::UnaryClientCall>(
       call, std::move(request),
-      [this, options, done = std::move(done)](const net::CallEnd& end,
+      [this, options, done = std::move(done)](const net::CallOutcome& outcome,
                                               std::string response) mutable {
-        if (!end.status.ok()) return done(ToStatus(end, options));
+        if (!outcome.status.ok()) return done(ToStatus(outcome, options));
         if (response.size() <= kLargeResponseBytes) return done(std::move(response));
         // If the pool's queue is full, run the callback inline instead of failing.
         auto shared = std::make_shared<std::pair<Callback<std::string>, std::string>>(

@@ -12,8 +12,8 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
     const auto node = update.find(entry.first);
     if (node == update.end()) return true;
     std::string& address = node->second.addresses.internal;
-    // An empty address means that another node has taken it over and this node has not reported its
-    // new one yet.
+    // An empty address in the map means that another node now uses the old address, and that the
+    // relocated node has not reported its new address yet. Keep the override in that case.
     if (!address.empty() && address != entry.second.from) return true;
     address = entry.second.to;
     return false;

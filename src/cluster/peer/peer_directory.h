@@ -14,7 +14,7 @@
 namespace vectron::cluster {
 
 // The cluster's nodes and their addresses, shared by all code that calls other nodes. Holds a copy
-// of the map's node list, or the nodes known before the first map arrives. Thread-safe.
+// of the cluster map's node list, or the nodes known before the first map arrives. Thread-safe.
 class PeerDirectory {
  public:
   // Replaces all entries.

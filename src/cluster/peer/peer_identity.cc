@@ -74,7 +74,8 @@ class IdentityService::Handshake final : public net::ClientHandshake {
                                   !expected_.advertises_address && peer->address != address_;
     if (!accepts_any_node) service_->RecordAddresses({.sender = *peer}, ip);
     if (IsExpected(*peer)) {
-      // Skip the version check for a seed, so that the Hello call can report its version.
+      // Skip the version check for a seed node, whose store id is not known in advance. The Hello
+      // call then succeeds and reports the seed's version.
       if (expected_.store == StoreId()) return OkStatus();
       return CheckOverlap("the node", peer->versions, "this node", service_->Self().versions);
     }

@@ -21,17 +21,19 @@ struct PeerIdentity {
 
 // Constraints on the node that a connection must reach. The default accepts any node.
 struct ExpectedPeer {
-  StoreId store = {};  // A store of this node's cluster, or 0 to accept any.
+  // The peer must have this store id and must not belong to another cluster. 0 accepts any store.
+  StoreId store = {};
   // The dialed HOST:PORT must be the node's advertised address, not an alias.
   bool advertises_address = false;
   // The peer must belong to this node's cluster, or to any cluster if this node has none yet.
   bool is_member = false;
 };
 
-// Both sides of the handshake that opens every connection between nodes (ADR 50). The client drops
-// a connection to the wrong node before it carries a request, and both sides learn IP addresses,
-// which makes them independent of DNS. This detects misconfiguration and stale DNS. Authentication
-// is left to mutual TLS (ADR 60). Thread-safe; must be owned by a shared_ptr.
+// Both sides of the handshake that opens every connection between nodes (ADR 50). If the client
+// has reached the wrong node, because of misconfiguration or stale DNS, it closes the connection
+// before sending a request. Both sides also exchange the IP addresses that they know, so that they
+// can reconnect without DNS. Authentication is left to mutual TLS (ADR 60). Thread-safe; must be
+// owned by a shared_ptr.
 class IdentityService final : public ValueService,
                               public std::enable_shared_from_this<IdentityService> {
  public:

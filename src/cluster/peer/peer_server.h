@@ -21,7 +21,8 @@ struct PeerServerOptions {
   // Must be at least the size of the largest write plus serialization overhead.
   size_t message_bytes_max = 128 << 20;
   // A peer that sends nothing for the interval is pinged, and disconnected if it does not respond
-  // within the timeout. This only frees resources. Clients detect failures much sooner.
+  // within the timeout. This only frees the server's resources, because clients detect failures
+  // much sooner with their own timeouts.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{5'000};
   std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.
@@ -31,8 +32,9 @@ struct PeerServerOptions {
   MapExchange* maps = nullptr;
 };
 
-// The gRPC server on a node's internal address, which serves the other nodes of the cluster. Hello
-// is available from the start. Each role is attached when it starts and detached before it stops.
+// The gRPC server on a node's internal address, which serves the other nodes of the cluster. The
+// Hello service is available from the start. The worker, the placement driver and the Raft
+// transport are each attached to their service when they start, and detached before they stop.
 // Thread-safe.
 class PeerServer {
  public:

@@ -37,7 +37,7 @@ bool IsTransient(const Status& status) {
 
 }  // namespace
 
-// A candidate target for a request.
+// A placement driver member, or a node that may be one, to which a request can be sent.
 struct PlacementClient::Member {
   std::string name;  // A unique key that is stable across member lists.
   std::optional<NodeId> node;
@@ -58,7 +58,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
         invoke_api_(std::move(invoke_api)),
         responder_(std::move(done)) {}
 
-  // Sends the request to the next member that has not been tried in this round.
+  // Sends the request to the next member that has not been tried in this round. A round is one pass
+  // over the member list.
   void TryNextMember() {
     std::shared_ptr<const Members> members;
     const Member* member = nullptr;
@@ -87,9 +88,9 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       self->OnResponse(*member, std::move(response));
     };
     if (member->stub != nullptr) return invoke_api_(*member->stub, std::move(done));
-    const auto local = client_.local_.Enter();
+    const auto local = client_.local_.Acquire();
     if (local) return invoke_api_(*local, std::move(done));
-    done(MakeError(Reason::kUnavailable, "this node is no longer a placement member"));
+    done(MakeError(Reason::kUnavailable, "this node is no longer a placement driver member"));
   }
 
  private:
@@ -120,14 +121,16 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
 
   void OnResponse(const Member& member, StatusOr<Response> response) {
     const bool should_retry = !response.ok() && IsTransient(response.status());
-    // An error after the deadline is less informative than the previous one.
+    // An error that arrives after the deadline is usually just a timeout, so it does not replace an
+    // earlier error.
     const bool is_late = SystemClock().Now() >= deadline_;
     {
       MutexLock lock(mutex_);
       --in_flight_;
       if (should_retry) retry_window_.RecordFailure(response.status(), SystemClock().Now());
       if (should_retry && (!is_late || failure_.ok())) {
-        // A seed may not be a member, so its error is less informative.
+        // The node at a seed address might not be a member, so its error does not replace an
+        // earlier error.
         if (failure_.ok() || member.node.has_value()) {
           failure_ = response.status();
         }
@@ -135,7 +138,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       }
     }
     if (should_retry) return TryNextMember();
-    // A stale member can also complete a watch, so that does not make it the preferred member.
+    // Even a member with a stale map can respond to a watch, so a watch does not change the
+    // preferred member.
     if (response.ok() && kind_ != Kind::kWatch) client_.Prefer(member);
     Finish(std::move(response));
   }
@@ -161,13 +165,15 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       is_exhausted = retry_window_.IsExhausted();
     }
     if (is_exhausted) {
-      return Finish(
-          MakeError(Reason::kUnavailable, fmt::format("placement is unavailable (last error: {})",
-                                                      std::string(failure.message()))));
+      return Finish(MakeError(Reason::kUnavailable,
+                              fmt::format("the placement driver is unavailable (last error: {})",
+                                          std::string(failure.message()))));
     }
     const Duration delay = client_.options_.retry_delay;
     if (kind_ == Kind::kWatch || SystemClock().Now() + delay >= deadline_) {
-      if (failure.ok()) failure = MakeError(Reason::kUnavailable, "no placement member is known");
+      if (failure.ok()) {
+        failure = MakeError(Reason::kUnavailable, "no placement driver member is known");
+      }
       return Finish(std::move(failure));
     }
     client_.channels_.RunAfter(delay, [self = this->shared_from_this()] { self->TryNextMember(); });
@@ -220,10 +226,10 @@ void PlacementClient::SetLocal(NodeId self, PlacementApi* placement) {
   local_.Set(placement);
 }
 
-void PlacementClient::SetCachedMap(ClusterMapPtr map) {
+void PlacementClient::SetSavedMap(ClusterMapPtr map) {
   UpdateMap(map);
   MutexLock lock(mutex_);
-  cached_map_ = std::move(map);
+  saved_map_ = std::move(map);
 }
 
 ClusterMapPtr PlacementClient::Map() {
@@ -236,7 +242,7 @@ Callback<ClusterMapPtr> PlacementClient::WithMapUpdate(Callback<ClusterMapPtr> d
     if (map.ok() && *map != nullptr) {
       UpdateMap(*map);
       MutexLock lock(mutex_);
-      cached_map_ = nullptr;
+      saved_map_ = nullptr;
     }
     done(std::move(map));
   };
@@ -278,8 +284,9 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
   // Include the seeds even if known nodes have the same addresses, because those nodes may have
   // been replaced.
   for (const std::string& address : seed_addresses_) {
-    // Skip the address of a removed node, which may still run the old placement group that a
-    // recovery replaced (ADR 64). A new node at its address is reached through the directory.
+    // Skip the address of a removed node. After an unsafe recovery of the placement driver, that
+    // node may still run a member of the old Raft group (ADR 64). If a new node has the same
+    // address, it is reached through the directory.
     const bool is_removed =
         map_ != nullptr &&
         std::any_of(map_->nodes.begin(), map_->nodes.end(), [&](const NodeInfo& info) {
@@ -365,7 +372,7 @@ void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
   ClusterMapPtr cached;
   {
     MutexLock lock(mutex_);
-    cached = cached_map_;
+    cached = saved_map_;
   }
   if (cached != nullptr && cached->version > known_version) return done(std::move(cached));
   Start<ClusterMapPtr>(

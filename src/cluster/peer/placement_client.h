@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "cluster/peer/attached.h"
+#include "cluster/peer/detachable_ptr.h"
 #include "cluster/peer/peer_channels.h"
 #include "cluster/peer/peer_directory.h"
 #include "cluster/placement_api.h"
@@ -20,16 +20,17 @@ struct PlacementClientOptions {
   std::vector<std::string> addresses;
   // A read without a response after this long is also sent to another member.
   std::chrono::milliseconds hedge_after{200};
-  // Delay before the next round after all members have failed.
+  // Delay before trying the members again after all of them have failed.
   std::chrono::milliseconds retry_delay{20};
 };
 
-// A PlacementApi that finds the placement leader. It tries the members one at a time, starting with
-// the last one that responded to anything but a watch, and follows NOT_LEADER hints. It retries
-// within a RetryWindow, but never retries a change whose outcome is unknown. Thread-safe.
+// A PlacementApi that finds the leader of the placement driver's Raft group. It tries the members
+// one at a time and follows NOT_LEADER hints. It starts with the member that most recently
+// completed a call other than WatchMap. It retries within a RetryWindow, but never retries a change
+// whose outcome is unknown. Thread-safe.
 //
-// The client learns the current members from the maps that it returns, and updates the directory
-// with their nodes.
+// The client learns the current members from the cluster maps that it receives, and updates the
+// PeerDirectory with the nodes listed in those maps.
 class PlacementClient final : public PlacementApi {
  public:
   // `channels` and `directory` must outlive the client. All calls must end before it is destroyed.
@@ -40,13 +41,13 @@ class PlacementClient final : public PlacementApi {
   // Adds seed addresses. See PlacementClientOptions::addresses.
   void AddAddresses(std::vector<std::string> addresses);
 
-  // Sets the placement member that runs in this process, on node `self`. Passing null detaches it,
-  // and it receives no calls after this returns.
+  // Sets the placement driver member that runs in this process, on node `self`. Passing null
+  // detaches the member, which receives no calls after SetLocal returns.
   void SetLocal(NodeId self, PlacementApi* placement);
 
   // Sets a previously saved map. Until a member returns a map, WatchMap returns this one to callers
   // whose known version is older.
-  void SetCachedMap(ClusterMapPtr map);
+  void SetSavedMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
   // Caches a map of this cluster from any source, unless a newer one is already cached.
@@ -90,18 +91,18 @@ class PlacementClient final : public PlacementApi {
   const PlacementClientOptions options_;
   PeerChannels& channels_;
   PeerDirectory& directory_;
-  Attached<PlacementApi> local_;
+  DetachablePtr<PlacementApi> local_;
 
   Mutex mutex_;
   std::vector<std::string> seed_addresses_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // Set if this node is a member.
-  ClusterMapPtr cached_map_ ABSL_GUARDED_BY(mutex_);    // See SetCachedMap. May be null.
+  ClusterMapPtr saved_map_ ABSL_GUARDED_BY(mutex_);     // See SetSavedMap. May be null.
   ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   std::vector<NodeId> member_nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
   // The directory version that `members_` was built from.
   uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;
-  // The last member that responded to anything but a watch.
+  // The member that most recently completed a call other than WatchMap.
   std::string preferred_member_ ABSL_GUARDED_BY(mutex_);
   // Keyed by member name. Cached so that their connections are reused.
   StringMap<std::shared_ptr<PlacementApi>> stubs_ ABSL_GUARDED_BY(mutex_);

@@ -24,7 +24,7 @@ using vectron::testing::Same;
 
 Deadline DeadlineAfter(Duration time) { return SystemClock().Now() + time; }
 
-// A fake placement member that returns fixed responses and records the last request. It can be set
+// A fake placement driver that returns fixed responses and records the last request. It can be set
 // to fail, for example with NOT_LEADER, or to withhold its responses.
 class FakePlacement final : public PlacementApi {
  public:
@@ -111,7 +111,7 @@ class FakePlacement final : public PlacementApi {
   std::vector<std::function<void()>> waiting_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Runs three placement members, on nodes 1 to 3.
+// Runs three placement driver members, on nodes 1 to 3.
 class PlacementClientTest : public ::testing::Test {
  protected:
   struct Process {
@@ -208,7 +208,7 @@ TEST_F(PlacementClientTest, FollowsLeaderHint) {
   EXPECT_EQ(ProcessOf(1).placement.call_count(), calls);
 }
 
-// A member that returns a map is not necessarily receiving newer ones.
+// A member that responds to a watch may be cut off from the leader and have a stale map.
 TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   ASSERT_TRUE(GetMap().ok());
   ProcessOf(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
@@ -224,7 +224,7 @@ TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   EXPECT_EQ(ProcessOf(3).placement.call_count(), calls);
 }
 
-TEST_F(PlacementClientTest, WatchReportsAnOutageAfterOneRound) {
+TEST_F(PlacementClientTest, WatchReportsOutageAfterTryingEachMemberOnce) {
   ProcessOf(1).placement.Fail(MakeError(Reason::kUnavailable, "no leader"));
   const auto map = SyncCall<ClusterMapPtr>(
       [&](auto done) { client_->WatchMap(0, DeadlineAfter(seconds(20)), std::move(done)); });
@@ -288,7 +288,8 @@ TEST_F(PlacementClientTest, TriesLocalMemberFirst) {
   EXPECT_EQ(local.call_count(), 1);
 }
 
-// Simulates a restart at a new address, before the node has a map.
+// Simulates a node that has restarted at a new address and has no cluster map yet. Another member
+// now has the node's old address.
 TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
   FakePlacement local;
   local.Fail(NotLeader(kPlacementGroup, NodeId(2)));

@@ -12,10 +12,10 @@ void PlacementService::Add(std::string_view name, Invoke invoke_api) {
   AddCall<Request, Response>(name, [this, invoke_api](Call* call, Request request) {
     const Status caller_status = hello_.CheckCaller(call->cluster_id());
     if (!caller_status.ok()) return call->Finish(caller_status);
-    const auto placement = placement_.Enter();
+    const auto placement = placement_.Acquire();
     if (!placement) {
       return call->Finish(
-          MakeError(Reason::kUnavailable, "the contacted node is not a placement member"));
+          MakeError(Reason::kUnavailable, "the contacted node is not a placement driver member"));
     }
     invoke_api(*placement, std::move(request), call->deadline(),
                [call](const StatusOr<Response>& response) { call->Finish(response); });

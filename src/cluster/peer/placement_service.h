@@ -1,20 +1,22 @@
 #pragma once
 
-#include "cluster/peer/attached.h"
+#include "cluster/peer/detachable_ptr.h"
 #include "cluster/peer/hello.h"
 #include "cluster/peer/value_call.h"
 #include "cluster/placement_api.h"
 
 namespace vectron::cluster {
 
-// Exposes this node's placement member to other nodes. The client is PlacementStub. Thread-safe.
+// Exposes this node's placement driver member to other nodes. The client is PlacementStub.
+// Thread-safe.
 class PlacementService final : public ValueService {
  public:
   // `hello` determines which cluster's calls are accepted, and must outlive the service.
   explicit PlacementService(const HelloService* hello);
 
   // Routes calls to `placement`. While none is attached, calls fail with UNAVAILABLE. Passing null
-  // detaches it. It receives no new calls after this returns, but still completes those in flight.
+  // detaches the placement driver: it receives no new calls after Attach returns, but still
+  // completes the calls in flight.
   void Attach(PlacementApi* placement) { placement_.Set(placement); }
 
  private:
@@ -24,7 +26,7 @@ class PlacementService final : public ValueService {
   void Add(std::string_view name, Invoke invoke_api);
 
   const HelloService& hello_;
-  Attached<PlacementApi> placement_;
+  DetachablePtr<PlacementApi> placement_;
 };
 
 }  // namespace vectron::cluster

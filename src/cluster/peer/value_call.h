@@ -61,7 +61,7 @@ class ValueCall final : public net::CallHandler {
   std::string bytes_;
 };
 
-// A service whose methods are handled by ValueCall.
+// A gRPC service with unary methods that take and return plain structs. See ValueCall.
 class ValueService : public net::Service {
  protected:
   using net::Service::Service;

@@ -27,7 +27,7 @@ void WorkerService::Add(std::string_view name,
   AddCall<Request, Response>(name, [this, method](Call* call, Request request) {
     const Status caller_status = hello_.CheckCaller(call->cluster_id());
     if (!caller_status.ok()) return call->Finish(caller_status);
-    const auto worker = worker_.Enter();
+    const auto worker = worker_.Acquire();
     if (!worker)
       return call->Finish(MakeError(Reason::kStarting, "the worker has not started yet"));
     if constexpr (requires { request.read; }) {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "cluster/peer/attached.h"
+#include "cluster/peer/detachable_ptr.h"
 #include "cluster/peer/hello.h"
 #include "cluster/peer/value_call.h"
 #include "cluster/worker_api.h"
@@ -14,7 +14,8 @@ class WorkerService final : public ValueService {
   explicit WorkerService(const HelloService* hello);
 
   // Routes calls to `worker`. While none is attached, calls fail with STARTING. Passing null
-  // detaches it. It receives no new calls after this returns, but still completes those in flight.
+  // detaches the worker: it receives no new calls after Attach returns, but still completes the
+  // calls in flight.
   void Attach(WorkerApi* worker) { worker_.Set(worker); }
 
  private:
@@ -22,7 +23,7 @@ class WorkerService final : public ValueService {
   void Add(std::string_view name, void (WorkerApi::*method)(Request, Callback<Response>));
 
   const HelloService& hello_;
-  Attached<WorkerApi> worker_;
+  DetachablePtr<WorkerApi> worker_;
 };
 
 }  // namespace vectron::cluster

@@ -11,8 +11,8 @@
 
 namespace vectron::cluster {
 
-// Clients for the workers on other nodes, keyed by node id. They follow address changes.
-// Thread-safe.
+// Clients for the workers on other nodes, keyed by node id. Each stub looks up its node's current
+// address in the PeerDirectory. Thread-safe.
 class WorkerStubs {
  public:
   // `channels` and `directory` must outlive the stubs.

@@ -264,7 +264,7 @@ TEST_F(WorkerStubsTest, WriteWithLostResponseHasUnknownOutcome) {
   worker_.blocks = true;
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
     worker_.WaitForWrite();
-    proxy_->Break();
+    proxy_->DropConnections();
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
   breaker.Join();
@@ -319,7 +319,7 @@ TEST_F(WorkerStubsTest, RelayPreservesResponseAndUnknownOutcome) {
   worker_.blocks = true;
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
     worker_.WaitForWrite();
-    proxy_->Break();
+    proxy_->DropConnections();
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
   breaker.Join();

@@ -17,11 +17,11 @@ Status TransportNotStarted() {
 
 class IncomingMessages final : public IncomingCall {
  public:
-  explicit IncomingMessages(Attached<RaftTransport>* transport) : transport_(*transport) {}
+  explicit IncomingMessages(DetachablePtr<RaftTransport>* transport) : transport_(*transport) {}
 
  private:
   void OnMessage(std::string message) override {
-    const auto transport = transport_.Enter();
+    const auto transport = transport_.Acquire();
     Status status = TransportNotStarted();
     if (transport) {
       status = reader_.has_value() ? HandleFrame(&*transport, message)
@@ -46,7 +46,7 @@ class IncomingMessages final : public IncomingCall {
   }
   Status HandleFrame(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(MessageFrame frame, Decode<MessageFrame>(message));
-    // An OnMessages call without messages signals to the host that a large message is still
+    // An OnMessages call without messages signals to consensus::Host that a large message is still
     // arriving. Make that call even if the frame also has complete messages, because on a slow link
     // most frames with a fragment also carry a heartbeat.
     if (frame.part.has_value()) transport->OnMessages(NodeId(from_), {});
@@ -56,11 +56,11 @@ class IncomingMessages final : public IncomingCall {
   }
   void ReportStreamEnd() {
     const NodeId from(from_.exchange(0));
-    const auto transport = transport_.Enter();
+    const auto transport = transport_.Acquire();
     if (transport && from != NodeId()) transport->OnStreamBroken(shared_from_this(), from);
   }
 
-  Attached<RaftTransport>& transport_;
+  DetachablePtr<RaftTransport>& transport_;
   std::optional<FrameReader> reader_;  // Set once the stream is accepted.
   // The sender's node id, or 0 before the stream is accepted and after it ends. Atomic because the
   // end may be reported on another thread.
@@ -69,13 +69,13 @@ class IncomingMessages final : public IncomingCall {
 
 class IncomingSnapshot final : public IncomingCall {
  public:
-  explicit IncomingSnapshot(Attached<RaftTransport>* transport) : transport_(*transport) {}
+  explicit IncomingSnapshot(DetachablePtr<RaftTransport>* transport) : transport_(*transport) {}
 
  private:
   using IncomingTransfer = SnapshotReceiver::IncomingTransfer;
 
   void OnMessage(std::string message) override {
-    const auto transport = transport_.Enter();
+    const auto transport = transport_.Acquire();
     if (!transport) return End(net::ToGrpcStatus(TransportNotStarted()));
     SnapshotReceiver* const receiver = transport->snapshots();
     if (!is_admitted_) {
@@ -115,18 +115,18 @@ class IncomingSnapshot final : public IncomingCall {
     return receiver->Write(snapshot_, this, chunk);
   }
 
-  Attached<RaftTransport>& transport_;
+  DetachablePtr<RaftTransport>& transport_;
   bool is_admitted_ = false;
   std::shared_ptr<IncomingTransfer> snapshot_;  // Accessed only by the receiver thread.
 };
 
 }  // namespace
 
-std::shared_ptr<IncomingCall> MakeIncomingMessages(Attached<RaftTransport>* transport) {
+std::shared_ptr<IncomingCall> MakeIncomingMessages(DetachablePtr<RaftTransport>* transport) {
   return std::make_shared<IncomingMessages>(transport);
 }
 
-std::shared_ptr<IncomingCall> MakeIncomingSnapshot(Attached<RaftTransport>* transport) {
+std::shared_ptr<IncomingCall> MakeIncomingSnapshot(DetachablePtr<RaftTransport>* transport) {
   return std::make_shared<IncomingSnapshot>(transport);
 }
 

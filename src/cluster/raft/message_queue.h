@@ -14,9 +14,9 @@ namespace vectron::cluster {
 
 // A bounded queue of outgoing Raft messages for one peer. Thread-safe.
 //
-// When the queue is full, new messages are dropped instead of queued ones, because a follower can
-// use entries only up to the first gap. Small messages, such as heartbeats and votes, have higher
-// limits.
+// A full queue drops new messages and keeps the older ones, because a follower cannot append
+// entries that come after a missing one. Small messages, such as heartbeats and votes, are accepted
+// up to higher queue limits.
 class MessageQueue {
  public:
   struct Limits {

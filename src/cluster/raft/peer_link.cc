@@ -30,7 +30,7 @@ class PeerLink::Stream final : public net::ClientCall {
         hello_(Encode(hello)) {}
 
  private:
-  Next TakeNext(std::string* message) override {
+  Next TakeNextMessage(std::string* message) override {
     if (!hello_.empty()) {
       *message = std::exchange(hello_, {});
       return Next::kMessage;
@@ -41,7 +41,7 @@ class PeerLink::Stream final : public net::ClientCall {
     return Next::kMessage;
   }
   void OnMessage(std::string /*message*/) override { link_->OnHelloAck(); }
-  void OnEnd(net::CallEnd end) override { link_->OnEnd(end); }
+  void OnEnd(net::CallOutcome outcome) override { link_->OnEnd(outcome); }
 
   const std::shared_ptr<PeerLink> link_;
   std::string hello_;
@@ -143,11 +143,11 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo
 void PeerLink::OnHelloAck() {
   is_accepted_ = true;
   accepted_at_ = SystemClock().Now();
-  environment_.delivery->OnStreamOpened(node_);
+  environment_.dispatcher->OnStreamOpened(node_);
   VECTRON_LOG_DEBUG("connected to node {} at {}", node_.value(), channel_->address());
 }
 
-void PeerLink::OnEnd(const net::CallEnd& end) {
+void PeerLink::OnEnd(const net::CallOutcome& outcome) {
   const TimePoint now = SystemClock().Now();
   {
     MutexLock lock(mutex_);
@@ -155,9 +155,9 @@ void PeerLink::OnEnd(const net::CallEnd& end) {
     if (is_closed_) return;
   }
   queue_.Close();
-  const Status cause = net::FromGrpcStatus(end.status);
+  const Status cause = net::FromGrpcStatus(outcome.status);
   if (std::exchange(is_accepted_, false)) {
-    environment_.delivery->OnStreamBroken(node_);
+    environment_.dispatcher->OnStreamBroken(node_);
     next_warning_ = now + kWarningDelay;
     VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(cause.message()));
     if (now - accepted_at_ >= kStableStreamDuration) backoff_ = options_.reconnect_delay;

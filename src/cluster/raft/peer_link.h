@@ -9,9 +9,9 @@
 #include "base/mutex.h"
 #include "cluster/peer/peer_directory.h"
 #include "cluster/peer/peer_identity.h"
-#include "cluster/raft/delivery.h"
 #include "cluster/raft/handshake.h"
 #include "cluster/raft/message_queue.h"
+#include "cluster/raft/raft_dispatcher.h"
 #include "consensus/transport.h"
 #include "net/grpc/client/client_channel.h"
 #include "net/grpc/client/client_loop.h"
@@ -21,8 +21,9 @@ namespace vectron::cluster {
 struct PeerLinkOptions {
   MessageQueue::Limits queue;
   // The peer is pinged at this interval, and considered lost if it does not respond within the
-  // timeout. Losing a peer starts elections, so the timeout must outlast repeated retransmissions
-  // on a congested link. The host's failure detector notices a hung peer sooner.
+  // timeout. Losing a peer starts elections, so the timeout must be long enough for repeated TCP
+  // retransmissions on a congested link. The failure detector in consensus::Host notices a hung
+  // peer sooner.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{1'500};
   std::chrono::milliseconds connect_timeout{1'000};
@@ -41,7 +42,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   struct Environment {
     net::ClientLoop* loop = nullptr;
     const PeerDirectory* directory = nullptr;
-    Delivery* delivery = nullptr;
+    RaftDispatcher* dispatcher = nullptr;
     IdentityService* identity = nullptr;
   };
 
@@ -66,7 +67,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void Dial();
   void DialAfter(Duration delay);
   void OnHelloAck();
-  void OnEnd(const net::CallEnd& end);
+  void OnEnd(const net::CallOutcome& outcome);
   StatusOr<std::shared_ptr<net::ClientChannel>> ChannelTo(const NodeInfo& peer);
 
   const ProcessIdentity self_;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "cluster/peer/attached.h"
+#include "cluster/peer/detachable_ptr.h"
 #include "cluster/raft/incoming_streams.h"
 #include "cluster/raft/raft_transport.h"
 #include "net/grpc/service.h"
@@ -16,12 +16,12 @@ class RaftService final : public net::Service {
   }
 
   // Routes streams to `transport`. While none is attached, streams fail with a retryable error.
-  // Passing null detaches it, and it receives nothing after this returns. Detach a transport before
-  // stopping it.
+  // Passing null detaches the transport, which receives nothing after Attach returns. Detach a
+  // transport before stopping it.
   void Attach(RaftTransport* transport) { transport_.Set(transport); }
 
  private:
-  Attached<RaftTransport> transport_;
+  DetachablePtr<RaftTransport> transport_;
 };
 
 }  // namespace vectron::cluster

@@ -44,7 +44,7 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
   VECTRON_ASSIGN_OR_RETURN(transport->snapshot_loop_,
                            net::ClientLoop::Start({.name = "snapshots"}));
   transport->snapshot_receiver_ =
-      std::make_unique<SnapshotReceiver>(options.receive, &transport->delivery_);
+      std::make_unique<SnapshotReceiver>(options.receive, &transport->dispatcher_);
   transport->snapshot_sender_ = std::make_unique<SnapshotSender>(
       options.self, options.send,
       SnapshotSender::Environment{transport->snapshot_loop_.get(), environment.directory,
@@ -84,7 +84,7 @@ void RaftTransport::Stop() {
 }
 
 void RaftTransport::SetReceiver(consensus::TransportReceiver* receiver) {
-  delivery_.SetReceiver(receiver);
+  dispatcher_.SetReceiver(receiver);
   // The callbacks of outgoing snapshots refer to the receiver that is being detached, so end those
   // transfers now.
   if (receiver == nullptr) snapshot_sender_->EndAll();
@@ -112,7 +112,7 @@ std::shared_ptr<PeerLink> RaftTransport::LinkTo(NodeId node) {
   if (link == nullptr) {
     link = std::make_shared<PeerLink>(
         options_.self, options_.link,
-        PeerLink::Environment{message_loop_.get(), environment_.directory, &delivery_,
+        PeerLink::Environment{message_loop_.get(), environment_.directory, &dispatcher_,
                               options_.identity.get()},
         node);
     link->Start();
@@ -160,7 +160,7 @@ void RaftTransport::Disconnect(NodeId node) {
 
 void RaftTransport::CleanUpSnapshots() {
   SnapshotReceiver* const snapshots = snapshot_receiver_.get();
-  // If the queue is full, skip this round. Nothing waits for the cleanup.
+  // If the queue is full, skip this run. The cleanup is not urgent.
   if (!snapshots->Run([snapshots] { snapshots->DropIdle(SystemClock().Now()); })) {
     VECTRON_LOG_DEBUG("postponing cleanup of incoming snapshots: the task queue is full");
   }
@@ -196,7 +196,7 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
     OnStreamBroken(previous, hello.from.node);
     previous->End({grpc::StatusCode::UNAVAILABLE, "replaced by a newer stream"});
   }
-  delivery_.OnStreamOpened(hello.from.node);
+  dispatcher_.OnStreamOpened(hello.from.node);
   if (!hello.address.empty() &&
       environment_.directory->Relocate(hello.from.node, hello.from.store, hello.address)) {
     VECTRON_LOG_INFO("node {} has moved to {}", hello.from.node.value(), hello.address);
@@ -208,7 +208,7 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
 
 void RaftTransport::OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages) {
   metrics_.received.Increment(static_cast<double>(messages.size()));
-  delivery_.Deliver(from, std::move(messages));
+  dispatcher_.Deliver(from, std::move(messages));
 }
 
 void RaftTransport::OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from) {
@@ -216,7 +216,7 @@ void RaftTransport::OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, 
     MutexLock lock(mutex_);
     if (incoming_streams_.erase(stream) == 0) return;
   }
-  delivery_.OnStreamBroken(from);
+  dispatcher_.OnStreamBroken(from);
 }
 
 }  // namespace vectron::cluster

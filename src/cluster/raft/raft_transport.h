@@ -11,9 +11,9 @@
 #include "base/thread_pool.h"
 #include "cluster/peer/peer_directory.h"
 #include "cluster/peer/peer_identity.h"
-#include "cluster/raft/delivery.h"
 #include "cluster/raft/incoming_call.h"
 #include "cluster/raft/peer_link.h"
+#include "cluster/raft/raft_dispatcher.h"
 #include "cluster/raft/snapshot_receiver.h"
 #include "cluster/raft/snapshot_sender.h"
 #include "consensus/transport.h"
@@ -35,8 +35,8 @@ struct RaftTransportOptions {
 //
 // The transport connects eagerly to every node that can host replicas, and reconnects soon after a
 // stream breaks. When a restarted peer connects, the transport immediately connects back at the
-// address that the peer advertises. The peer may have moved, and it may be needed for the quorum
-// that commits its new address.
+// address that the peer advertises. The transport cannot wait for that address to appear in the
+// cluster map, because the peer may be needed for the quorum that commits the address change.
 class RaftTransport final : public consensus::Transport {
  public:
   // The pointers are not owned and must outlive the transport.
@@ -61,7 +61,7 @@ class RaftTransport final : public consensus::Transport {
 
   // Used by incoming streams -------------------------------------------------------------
 
-  // Validates `hello` and logs a rejection.
+  // Validates `hello`, and logs a warning if the stream is rejected.
   Status Check(const StreamHello& hello);
   // Like Check, but also registers the stream so that it is ended when the transport stops.
   Status Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
@@ -93,7 +93,7 @@ class RaftTransport final : public consensus::Transport {
   const RaftTransportOptions options_;
   const Environment environment_;
   const Metrics metrics_;
-  Delivery delivery_;
+  RaftDispatcher dispatcher_;
   // Messages and snapshots use separate threads, so that snapshots never delay messages.
   std::unique_ptr<net::ClientLoop> message_loop_;
   std::unique_ptr<net::ClientLoop> snapshot_loop_;

@@ -63,7 +63,7 @@ TEST_F(RaftTransportTest, MessagesOfAllGroupsArriveInOrder) {
   }
 }
 
-TEST_F(RaftTransportTest, FragmentIsReportedEvenIfItsFrameDeliversAMessage) {
+TEST_F(RaftTransportTest, ReportsFragmentEvenIfFrameAlsoHasCompleteMessage) {
   StartBoth();
   const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
   one_.Send(2, {"small", std::string(100 << 10, 'x')});
@@ -104,11 +104,11 @@ TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
 
 TEST_F(RaftTransportTest, BrokenStreamInEitherDirectionReportsLoss) {
   StartBoth();
-  to_two_.Break();
+  to_two_.DropConnections();
   one_.receiver.WaitForLoss(kTwo);
   two_.receiver.WaitForLoss(kOne);
   one_.WaitUntilConnectedTo(&two_);
-  to_one_.Break();
+  to_one_.DropConnections();
   one_.receiver.WaitForLoss(kTwo, 2);
   two_.receiver.WaitForLoss(kOne, 2);
   two_.WaitUntilConnectedTo(&one_);
@@ -231,31 +231,32 @@ class MalformedStreamTest : public RaftTransportTest {
     class Stream final : public net::ClientCall {
      public:
       Stream(std::string_view method, std::vector<std::string> messages,
-             Callback<net::CallEnd> done)
+             Callback<net::CallOutcome> done)
           : net::ClientCall({.method = method}),
             messages_(std::move(messages)),
             done_(std::move(done)) {}
 
      private:
-      Next TakeNext(std::string* message) override {
+      Next TakeNextMessage(std::string* message) override {
         if (next_ == messages_.size()) return Next::kEnd;
         *message = messages_[next_++];
         return Next::kMessage;
       }
       void OnMessage(std::string) override {}
-      void OnEnd(net::CallEnd end) override { done_(std::move(end)); }
+      void OnEnd(net::CallOutcome outcome) override { done_(std::move(outcome)); }
 
       const std::vector<std::string> messages_;
       size_t next_ = 0;
-      Callback<net::CallEnd> done_;
+      Callback<net::CallOutcome> done_;
     };
     net::ClientChannelOptions options;
     options.connection.address = two_.address();
     const auto channel = *net::ClientChannel::Make(options, loop_.get());
-    const StatusOr<net::CallEnd> end = SyncCall<net::CallEnd>([&](Callback<net::CallEnd> done) {
-      channel->Start(std::make_shared<Stream>(method, std::move(messages), std::move(done)));
-    });
-    return end.ok() ? net::FromGrpcStatus(end->status) : end.status();
+    const StatusOr<net::CallOutcome> outcome =
+        SyncCall<net::CallOutcome>([&](Callback<net::CallOutcome> done) {
+          channel->Start(std::make_shared<Stream>(method, std::move(messages), std::move(done)));
+        });
+    return outcome.ok() ? net::FromGrpcStatus(outcome->status) : outcome.status();
   }
 
   const std::unique_ptr<net::ClientLoop> loop_ = *net::ClientLoop::Start({.name = "malformed"});

@@ -21,9 +21,10 @@ void RemoveSnapshotDir(const std::string& dir) {
 
 }  // namespace
 
-SnapshotReceiver::SnapshotReceiver(const SnapshotReceiverOptions& options, Delivery* delivery)
+SnapshotReceiver::SnapshotReceiver(const SnapshotReceiverOptions& options,
+                                   RaftDispatcher* dispatcher)
     : options_(options),
-      delivery_(*delivery),
+      dispatcher_(*dispatcher),
       thread_({.name = "snapshot-write", .priority = ThreadPriority::kBackground}) {}
 
 StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::Begin(
@@ -54,8 +55,8 @@ StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
                      fmt::format("already receiving {} snapshots", options_.concurrent_max));
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string dir,
-                           delivery_.OfferSnapshot(offer.hello.from.node, offer.message.group,
-                                                   offer.name, TotalBytes(offer.files)));
+                           dispatcher_.OfferSnapshot(offer.hello.from.node, offer.message.group,
+                                                     offer.name, TotalBytes(offer.files)));
   // Discard any earlier transfer into the same directory. The sender has abandoned it.
   std::erase_if(transfers_, [&](const auto& entry) {
     const std::shared_ptr<IncomingTransfer>& other = entry.second;
@@ -90,8 +91,8 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   }
   if (!chunk.is_last) return false;
   const NodeId from = snapshot->offer.hello.from.node;
-  if (!delivery_.Deliver(from,
-                         {snapshot->offer.name, snapshot->offer.message, snapshot->writer.dir()})) {
+  if (!dispatcher_.Deliver(
+          from, {snapshot->offer.name, snapshot->offer.message, snapshot->writer.dir()})) {
     return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
   }
   transfers_.erase(key);

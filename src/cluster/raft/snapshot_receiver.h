@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread_pool.h"
-#include "cluster/raft/delivery.h"
+#include "cluster/raft/raft_dispatcher.h"
 #include "cluster/raft/snapshot_files.h"
 #include "cluster/raft/stream_messages.h"
 
@@ -24,13 +24,14 @@ struct SnapshotReceiverOptions {
   std::chrono::milliseconds resume_timeout{60'000};
 };
 
-// Writes incoming snapshots to the directories that the host chooses, and hands each one to the
-// host when it is complete. All work happens on one thread. Run is thread-safe, and Begin, Write
-// and DropIdle must be called from tasks passed to it.
+// Writes incoming snapshots to the directories that the host chooses, and hands each snapshot to
+// the host when it is complete. The host is the consensus::Host that runs this node's Raft groups.
+// All work happens on one thread. Run() is thread-safe. Begin(), Write() and DropIdle() must be
+// called from tasks passed to Run().
 class SnapshotReceiver {
  public:
-  // `delivery` must outlive the receiver.
-  SnapshotReceiver(const SnapshotReceiverOptions& options, Delivery* delivery);
+  // `dispatcher` must outlive the receiver.
+  SnapshotReceiver(const SnapshotReceiverOptions& options, RaftDispatcher* dispatcher);
 
   // Runs `task` on the receiver thread, in order. Returns false if the queue is full.
   bool Run(std::function<void()> task) { return thread_.TrySubmit(std::move(task)); }
@@ -67,7 +68,7 @@ class SnapshotReceiver {
   StatusOr<SnapshotWriter> Accept(const SnapshotOffer& offer);
 
   const SnapshotReceiverOptions options_;
-  Delivery& delivery_;
+  RaftDispatcher& dispatcher_;
   std::map<Key, std::shared_ptr<IncomingTransfer>> transfers_;
   std::deque<Key> completed_transfers_;  // The most recently completed transfers.
   ThreadPool thread_;                    // Declared last because it uses the other members.

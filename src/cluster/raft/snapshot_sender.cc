@@ -20,7 +20,8 @@ Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the process is 
 
 }  // namespace
 
-// One outgoing snapshot. The loop thread manages its streams, and the file thread reads its chunks.
+// One outgoing snapshot. The event loop thread manages its streams, and the file thread
+// (Environment::files) reads its chunks.
 class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
  public:
   Transfer(SnapshotSender* sender, NodeId to, consensus::SnapshotTransfer snapshot, Done done)
@@ -73,7 +74,7 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   void CheckProgress();
   // Called when the receiver reports the offset to resume from.
   void OnProgress(const std::shared_ptr<Stream>& stream, uint64_t position);
-  void OnEnd(const Stream* stream, const net::CallEnd& end);
+  void OnEnd(const Stream* stream, const net::CallOutcome& outcome);
 
   // Reads the next chunk and passes it to the stream when the rate limit allows.
   void ReadNext(const std::shared_ptr<Stream>& stream, std::optional<uint64_t> position);
@@ -115,7 +116,7 @@ class SnapshotSender::Transfer::Stream final : public net::ClientCall,
         offer_(Encode(offer)) {}
 
  private:
-  Next TakeNext(std::string* message) override {
+  Next TakeNextMessage(std::string* message) override {
     if (!offer_.empty()) {
       *message = std::exchange(offer_, {});
       return Next::kMessage;
@@ -128,7 +129,7 @@ class SnapshotSender::Transfer::Stream final : public net::ClientCall,
     const StatusOr<SnapshotProgress> progress = Decode<SnapshotProgress>(message);
     if (progress.ok()) transfer_->OnProgress(shared_from_this(), progress->received_bytes);
   }
-  void OnEnd(net::CallEnd end) override { transfer_->OnEnd(this, end); }
+  void OnEnd(net::CallOutcome outcome) override { transfer_->OnEnd(this, outcome); }
 
   const std::shared_ptr<Transfer> transfer_;
   std::string offer_;
@@ -195,14 +196,14 @@ void SnapshotSender::Transfer::OnProgress(const std::shared_ptr<Stream>& stream,
   ReadNext(stream, position);
 }
 
-void SnapshotSender::Transfer::OnEnd(const Stream* stream, const net::CallEnd& end) {
+void SnapshotSender::Transfer::OnEnd(const Stream* stream, const net::CallOutcome& outcome) {
   {
     MutexLock lock(mutex_);
     if (has_ended_ || stream_.get() != stream) return;
     stream_ = nullptr;
     chunk_.reset();
   }
-  const Status status = net::FromGrpcStatus(end.status);
+  const Status status = net::FromGrpcStatus(outcome.status);
   const bool is_final = status.ok() || IsRejection(status) || ReasonOf(status) == Reason::kDiskFull;
   if (is_final) return End(status);
   DialLater();

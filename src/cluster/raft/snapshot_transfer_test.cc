@@ -67,7 +67,7 @@ TEST_F(SnapshotTransferTest, TransfersAllFiles) {
 
 TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
   Start();
-  proxy_.BreakAfter(300'000, 3);
+  proxy_.DropConnectionsAfter(300'000, 3);
   const Status status = Send(dir_);
   ASSERT_TRUE(status.ok()) << status;
   EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
@@ -95,7 +95,7 @@ TEST_F(SnapshotTransferTest, RespectsRateLimit) {
   EXPECT_GE(SystemClock().Now() - begin, milliseconds(190));
 }
 
-TEST_F(SnapshotTransferTest, ReportsHostRejectionToSender) {
+TEST_F(SnapshotTransferTest, ReportsReceiverRejectionToSender) {
   two_.receiver.rejection = MakeError(Reason::kDiskFull, "not enough free space");
   Start();
   const Status status = Send(dir_);
@@ -125,7 +125,7 @@ TEST_F(SnapshotTransferTest, TimeInQueueDoesNotCountAsStall) {
   EXPECT_TRUE(status.ok()) << status;
 }
 
-TEST_F(SnapshotTransferTest, ClearingReceiverCompletesPendingTransfers) {
+TEST_F(SnapshotTransferTest, DetachingTransportReceiverFailsPendingTransfers) {
   one_.options.send.bytes_per_second = 1'000;
   Start();
   std::atomic<int> completed = 0;

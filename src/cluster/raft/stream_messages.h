@@ -9,8 +9,8 @@
 #include "consensus/transport.h"
 #include "model/cluster_version.h"
 
-// The messages on the streams between the Raft hosts of two nodes. All of them can be serialized
-// with convert_raft.h.
+// The messages on the streams between the Raft transports of two nodes. convert_raft.h serializes
+// them.
 
 namespace vectron::cluster {
 

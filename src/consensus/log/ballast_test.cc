@@ -33,7 +33,7 @@ TEST(BallastTest, IsAllocatedOnceAndReleasedAfterReopen) {
   EXPECT_EQ(disk.GetSpace("log")->free_bytes, 4 * kMiB + 1);
 }
 
-TEST(BallastTest, FailedAllocationCanBeRepeated) {
+TEST(BallastTest, FailedAllocationCanBeRetried) {
   LogDisk disk;
   Ballast ballast("log/ballast", 128 * kMiB, &disk);
   disk.FailAfter(0);

@@ -19,9 +19,9 @@ struct LogPosition {
 };
 
 // The durable watermark is a file next to the log segments that holds a position up to which the
-// log is known to be synced. It lets recovery detect that synced data was lost from the end of the
-// log, which the remaining records cannot show. It is only a lower bound: it is updated when a
-// segment starts and when the log is opened or closed, not for each record.
+// log is known to be synced. Without it, recovery could not detect that synced records were lost
+// from the end of the log. The position is only a lower bound: it is updated when a segment starts
+// and when the log is opened or closed, not for each record.
 std::string DurableWatermarkPath(const std::string& dir);
 
 // Returns nullopt if the file does not exist. CORRUPTION and INCOMPATIBLE_FORMAT errors name the

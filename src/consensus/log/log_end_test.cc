@@ -139,7 +139,7 @@ TEST_F(LogEndTest, CorruptLastSegmentIsRejectedAndPreserved) {
   EXPECT_EQ(LastIndex(), appended_);
 }
 
-TEST_F(LogEndTest, RecordSyncedBeforeLaterRecordIsNotDropped) {
+TEST_F(LogEndTest, InvalidRecordIsCorruptionIfLaterRecordProvesItWasSynced) {
   options_.segment_bytes = 1 << 20;
   ASSERT_TRUE(TryOpen().ok());
   uint64_t start = 0;
@@ -147,8 +147,8 @@ TEST_F(LogEndTest, RecordSyncedBeforeLaterRecordIsNotDropped) {
     start = disk_.SizeOf(Segments().back());
     ASSERT_TRUE(TryAppend(i, i == 1).ok());
   }
-  // Record 2 was not synced when record 3 was written, so a power loss may tear it and keep record
-  // 3.
+  // Record 2 is still unsynced when record 3 is written, so a power loss may leave record 2
+  // incomplete and record 3 intact.
   ASSERT_TRUE(TryAppend(3).ok());
   const LogDisk::Image image = disk_.Copy();
   const std::string last = Segments().back();
@@ -184,7 +184,7 @@ TEST_F(LogEndTest, AnyTruncationAfterCleanShutdownIsDetected) {
   EXPECT_EQ(LastIndex(), appended_);
 }
 
-TEST_F(LogEndTest, LossOfRecoveredDataIsDetected) {
+TEST_F(LogEndTest, TruncationAfterRecoveryIsDetected) {
   FillTwoSegments();
   ASSERT_TRUE(TryOpen().ok());
   const std::string last = Segments().back();

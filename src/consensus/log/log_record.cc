@@ -225,12 +225,12 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
     return Corruption("the file header is corrupt");
   }
   if (version != kLogFormatVersion) {
-    return MakeError(
-        Reason::kIncompatibleFormat,
-        fmt::format("format {}, this program reads format {}", version, kLogFormatVersion));
+    return MakeError(Reason::kIncompatibleFormat,
+                     fmt::format("the file has format version {}, but only version {} is supported",
+                                 version, kLogFormatVersion));
   }
   if (stored_segment != segment) {
-    return Corruption(fmt::format("the file holds segment {}", stored_segment));
+    return Corruption(fmt::format("the file header has the wrong segment ID {}", stored_segment));
   }
   if (kind > static_cast<uint32_t>(SegmentKind::kWatermarked)) {
     return MakeError(Reason::kIncompatibleFormat, fmt::format("unsupported segment kind {}", kind));

@@ -126,9 +126,9 @@ inline uint64_t PaddedBytes(uint64_t payload_bytes) {
   return (payload_bytes + kRecordAlignment - 1) / kRecordAlignment * kRecordAlignment;
 }
 
-// kWatermarked guarantees that the durable watermark (see durable_watermark.h) is advanced to the
-// segment before its second record is written. kLegacy segments, written by older versions, have no
-// such guarantee.
+// kWatermarked guarantees that the durable watermark (see durable_watermark.h) points into the
+// segment before the segment's second record is written. kLegacy segments, written by older
+// versions, have no such guarantee.
 enum class SegmentKind : uint32_t { kLegacy = 0, kWatermarked = 1 };
 
 std::string EncodeSegmentHeader(uint64_t segment, SegmentKind kind = SegmentKind::kWatermarked);
@@ -136,8 +136,8 @@ std::string EncodeSegmentHeader(uint64_t segment, SegmentKind kind = SegmentKind
 StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segment);
 
 struct RecordHeader {
-  // Number of immediately preceding records that were unsynced when this one was written. A power
-  // loss may tear one of them and leave this one intact.
+  // Number of immediately preceding records that were unsynced when this record was written. A
+  // power loss may leave one of those records incomplete even if this record is intact.
   uint32_t unsynced_count = 0;
   uint64_t sequence = 0;
   uint64_t payload_bytes = 0;

@@ -97,7 +97,8 @@ Status LogStore::Recover() {
 }
 
 Status LogStore::StartIncarnation() {
-  // Write an empty record, so that this open has a unique incarnation number.
+  // The incarnation number is the next record's sequence number. Write an empty record, so that the
+  // next Open gets a higher number.
   LogBatch opened;
   opened.RequireSync();
   incarnation_ = next_sequence_;
@@ -158,14 +159,16 @@ StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool i
   return std::optional(*kind);
 }
 
-// Returns true if a crash during segment creation could explain the file, in which case any of its
-// sectors may be missing. Nothing in it was acknowledged, because the watermark has not reached it.
+// Returns true if the file could be the result of a crash during segment creation, after which any
+// of its sectors may be missing. Such a segment holds no acknowledged writes, because writes go to
+// a segment only after the durable watermark points into it.
 StatusOr<bool> LogStore::MayBeIncompleteSegment(uint64_t id, const LogFile& file) const {
   if (file.size() < kSegmentHeaderBytes + kRecordHeaderBytes) return true;
   VECTRON_ASSIGN_OR_RETURN(std::string bytes, file.Read(0, file.size()));
   if (IsZeros(bytes)) return true;
-  // Without a watermark, this is either a legacy log, where the segment may have been acknowledged,
-  // or a new log, whose first record shares a sector with the header.
+  // A log without a watermark is either a legacy log or a new log. In a legacy log, the segment may
+  // hold acknowledged writes. In a new log, the first record shares a sector with the header, so a
+  // crash cannot lose the header and keep the record.
   if (!watermark_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
   Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
@@ -250,10 +253,12 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
                   offset, SyncedBytes(id)));
 }
 
-// Handles an invalid record at `offset` of the last segment. It is a torn write, and is dropped,
-// only if it was never synced: part of it is missing, and the headers of all later records show
-// that they were written before its sync. It is corruption if it is complete, was synced before a
-// later record was written, or lies before the watermark.
+// Handles an invalid record at `offset` of the last segment. The record is dropped as a torn write
+// if all of these hold:
+// - It does not lie before the durable watermark.
+// - Part of it is missing.
+// - No later record's header shows that the invalid record had been synced.
+// Otherwise the log is corrupt.
 Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, uint64_t end,
                              std::string_view what) {
   if (offset < SyncedBytes(id)) {
@@ -562,10 +567,11 @@ Status LogStore::Write(const LogBatch& batch) {
     return status;
   }
   if (ShouldCompactOldestSegment()) {
-    // Reclaim now instead of when the segment fills. Otherwise an idle log would keep its dead
-    // entries and every startup would read them. Loop because the next segment may also be mostly
-    // dead and no further write may come. The loop copies at most a quarter of `segment_bytes` in
-    // total, the same limit that ShouldCompactOldestSegment applies to one segment.
+    // Compact the oldest segment now instead of waiting until the current segment is full.
+    // Otherwise an idle log would keep its obsolete entries and every startup would read them. Loop
+    // because the next segment may also be mostly obsolete and this may be the last write for a
+    // long time. The loop copies at most a quarter of `segment_bytes` in total, the same limit that
+    // ShouldCompactOldestSegment applies to one segment.
     uint64_t copied = 0;
     for (int i = 0; i < kCopiedSegmentsMax && ShouldCompactOldestSegment(); ++i) {
       {

@@ -63,8 +63,8 @@ class LogStore {
     std::string dir;
     uint64_t segment_bytes = 64 << 20;  // A segment ends with the record that reaches this size.
     // Disk space kept allocated past the end of the log, so that a collection can be dropped on a
-    // full disk. Unlike the space of a deleted ballast file, no other writer can take it. More
-    // space is preallocated when half of it is used.
+    // full disk. Deleting a ballast file also frees space, but any writer can consume that space,
+    // whereas only the log can use this headroom. It is replenished when half of it is used.
     uint64_t headroom_bytes = 0;
   };
 
@@ -200,7 +200,7 @@ class LogStore {
   void Release(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Status WriteRecord(const LogBatch& batch);
-  // Whitens `parts` and appends them to current_file_. Writer thread only.
+  // Scrambles `parts` with Whiten and appends them to current_file_. Writer thread only.
   Status AppendWhitened(uint64_t segment, std::span<const std::string_view> parts);
   Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();

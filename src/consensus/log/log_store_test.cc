@@ -267,7 +267,6 @@ TEST_F(LogStoreTest, IdleLogShrinksImmediatelyAfterTruncation) {
   const std::string data(10'000, 'x');
   for (uint64_t i = 1; i <= 95; ++i) Append(kA, i, 1, {data});
   EXPECT_GT(store_->disk_bytes(), 950'000u);
-  // A truncation does not require its own sync.
   LogBatch batch;
   batch.Truncate(kA, LogIndex(95), Term(1));
   Write(std::move(batch));
@@ -508,7 +507,8 @@ TEST_F(LogStoreTest, FullDiskDuringSegmentRolloverReturnsError) {
   LogBatch batch;
   batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
   batch.RequireSync();
-  // The last values leave space for the new segment but not for the watermark.
+  // The first attempts cannot create the new segment. The later ones cannot update the durable
+  // watermark.
   for (const uint64_t free_bytes : {0, 10, 40, 100, 180, 0, 10}) {
     disk_.SetFreeBytes(free_bytes);
     EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull) << free_bytes;

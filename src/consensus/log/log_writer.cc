@@ -11,8 +11,8 @@ namespace {
 // Size limit for merging batches into one record. A single batch may exceed it.
 constexpr size_t kMergedRecordBytesMax = 32 << 20;
 constexpr std::chrono::milliseconds kDiskFullRetryInterval{100};
-// Once a stall is reported, writes are failed although they might still succeed. These limits
-// therefore tolerate a disk that pauses for a few seconds and then writes 1 MB/s.
+// Reporting a disk stall makes client writes fail even though they might still succeed. The stall
+// timeout is therefore long enough for a disk that pauses for a few seconds and then writes 1 MB/s.
 constexpr std::chrono::seconds kLogStallTime{4};
 constexpr std::chrono::microseconds kLogStallTimePerByte{1};
 

@@ -15,11 +15,11 @@
 
 namespace vectron::consensus {
 
-// Writes the log batches of all step workers using group commit: batches that arrive during one
+// Writes the log batches of all Raft groups using group commit: batches that arrive during one
 // sync are merged into the next record. Thread-safe.
 //
-// On a full disk, writes stay queued and are retried in order, so none is lost or acknowledged. Any
-// other error is permanent and is returned for all later writes.
+// On a full disk, writes stay queued and unacknowledged, and are retried in order. Any other error
+// is permanent and is returned for all later writes.
 class LogWriter {
  public:
   using Done = std::function<void(Status)>;

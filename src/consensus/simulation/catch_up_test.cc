@@ -37,7 +37,7 @@ class CatchUpTest : public testing::SimTest {
     for (const int node : {1, 2}) cluster->Crash(node);
     for (const int node : {1, 2}) {
       cluster->Restart(node);
-      cluster->SetDurations(node, {.reads = read_latency});
+      cluster->SetLatencies(node, {.reads = read_latency});
     }
     ASSERT_TRUE(cluster->RunUntil([&] { return cluster->AllHaveLeaders(); }));
     cluster->Run(seconds(1));

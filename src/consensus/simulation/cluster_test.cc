@@ -33,12 +33,13 @@ TEST_F(ClusterTest, LeaderWithStalledDiskTransfersLeadershipAndFailsRequests) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int stalled = cluster.LeaderOf(kGroup);
-  cluster.SetDurations(stalled, {.log = SimCluster::kForever});
+  cluster.SetLatencies(stalled, {.log = SimCluster::kForever});
   const Deadline deadline = cluster.clock().Now() + seconds(60);
   Status written;
   Status read;
-  cluster.host(stalled).Propose(kGroup, {{}, "b"}, deadline,
-                                [&](StatusOr<Applied> result) { written = result.status(); });
+  cluster.host(stalled).Propose(kGroup, {{}, "b"}, deadline, [&](StatusOr<ProposalResult> result) {
+    written = result.status();
+  });
   cluster.Run(milliseconds(100));
   cluster.host(stalled).ReadIndex(kGroup, deadline,
                                   [&](StatusOr<LogIndex> index) { read = index.status(); });
@@ -47,7 +48,7 @@ TEST_F(ClusterTest, LeaderWithStalledDiskTransfersLeadershipAndFailsRequests) {
   EXPECT_EQ(ReasonOf(read), Reason::kUnavailable);
   EXPECT_TRUE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
   ASSERT_TRUE(cluster.Write(kGroup, "c").has_value());
-  cluster.SetDurations(stalled, {});
+  cluster.SetLatencies(stalled, {});
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 3); }));
   EXPECT_FALSE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
 }
@@ -66,14 +67,14 @@ TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
     cluster.Run(milliseconds(100));
     const int leader = cluster.LeaderOf(kGroup);
     for (const int offset : test.stalled) {
-      cluster.SetDurations((leader - 1 + offset) % test.node_count + 1,
+      cluster.SetLatencies((leader - 1 + offset) % test.node_count + 1,
                            {.log = SimCluster::kForever});
     }
     const auto propose = [&](const std::string& command) {
       const auto status = std::make_shared<Status>();
       cluster.host(leader).Propose(
           kGroup, {{}, command}, cluster.clock().Now() + seconds(60),
-          [status](StatusOr<Applied> result) { *status = result.status(); });
+          [status](StatusOr<ProposalResult> result) { *status = result.status(); });
       cluster.RunUntil([&] { return !status->ok(); }, seconds(5));
       return *status;
     };
@@ -83,7 +84,7 @@ TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
     EXPECT_THAT(std::string(rejected.message()), ::testing::HasSubstr("is stalled"));
     EXPECT_TRUE(cluster.Read(leader, kGroup).has_value());
 
-    for (const int node : cluster.Nodes()) cluster.SetDurations(node, {});
+    for (const int node : cluster.Nodes()) cluster.SetLatencies(node, {});
     cluster.Run(seconds(2));
     ASSERT_TRUE(cluster.Write(kGroup, "d").has_value());
     EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 3); }));
@@ -94,7 +95,7 @@ TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
 TEST_F(ClusterTest, WritesSucceedWithOneStalledFollower) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.SetDurations(cluster.LeaderOf(kGroup) % 3 + 1, {.log = SimCluster::kForever});
+  cluster.SetLatencies(cluster.LeaderOf(kGroup) % 3 + 1, {.log = SimCluster::kForever});
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   cluster.Run(seconds(6));
   EXPECT_TRUE(cluster.Write(kGroup, "c").has_value());
@@ -126,9 +127,9 @@ TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
   }
 }
 
-// A leader sends nothing while it encodes a large proposal. The simulated network delivers no
-// partial messages, so only the leader's advance notice of the large message can extend the
-// followers' election timeouts.
+// A leader sends nothing while it encodes a large proposal, so it first tells the followers that a
+// large message is coming, and they extend their election timeouts. Receiving part of a message
+// would extend the timeouts too, but the simulated network delivers no partial messages here.
 TEST_F(ClusterTest, LeaderSurvivesAPauseAfterALargeProposal) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -191,7 +192,7 @@ TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {
     const int leader = cluster.LeaderOf(kGroup);
     const int slow = (leader + nth) % 3 + 1;
     cluster.Run(milliseconds(100));
-    cluster.SetDurations(slow, {.apply = SimCluster::kForever});
+    cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
     ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
     Status read;
     cluster.host(slow).ReadIndex(kGroup, cluster.clock().Now() + seconds(60),
@@ -203,7 +204,7 @@ TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {
     cluster.Crash(leader);
     ASSERT_TRUE(cluster.Write(kGroup, "c").has_value());
     EXPECT_NE(cluster.LeaderOf(kGroup), slow);
-    cluster.SetDurations(slow, {});
+    cluster.SetLatencies(slow, {});
     cluster.Run(milliseconds(100));
     EXPECT_FALSE(cluster.host(slow).GetStatus(kGroup)->is_behind);
     EXPECT_TRUE(cluster.Read(slow, kGroup).has_value());
@@ -219,9 +220,9 @@ TEST_F(ClusterTest, LeaderlessFollowerFailsRequestsBeforeDeadline) {
   const Deadline deadline = cluster.clock().Now() + seconds(60);
   Status written;
   Status read;
-  cluster.host(running_node).Propose(kGroup, {{}, "b"}, deadline, [&](StatusOr<Applied> result) {
-    written = result.status();
-  });
+  cluster.host(running_node)
+      .Propose(kGroup, {{}, "b"}, deadline,
+               [&](StatusOr<ProposalResult> result) { written = result.status(); });
   cluster.host(running_node).ReadIndex(kGroup, deadline, [&](StatusOr<LogIndex> index) {
     read = index.status();
   });
@@ -249,8 +250,9 @@ TEST_F(ClusterTest, FollowerReturnsLeaderHint) {
   const int leader = cluster.LeaderOf(kGroup);
   const int follower = leader == 1 ? 2 : 1;
   Status status;
-  cluster.host(follower).Propose(kGroup, {{}, "b"}, kNoDeadline,
-                                 [&](StatusOr<Applied> result) { status = result.status(); });
+  cluster.host(follower).Propose(
+      kGroup, {{}, "b"}, kNoDeadline,
+      [&](StatusOr<ProposalResult> result) { status = result.status(); });
   cluster.Run(milliseconds(20));
   EXPECT_EQ(ReasonOf(status), Reason::kNotLeader);
   EXPECT_EQ(LeaderHint(status), NodeId(static_cast<uint64_t>(leader)));
@@ -293,7 +295,7 @@ TEST_F(ClusterTest, ElectionWaitsForSlowDisksToPersistVotes) {
     options.seed = seed;
     SimCluster cluster(options);
     ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-    for (int node = 1; node <= 3; ++node) cluster.SetDurations(node, {.log = milliseconds(20)});
+    for (int node = 1; node <= 3; ++node) cluster.SetLatencies(node, {.log = milliseconds(20)});
     cluster.Crash(cluster.LeaderOf(kGroup));
     const TimePoint start = cluster.clock().Now();
     ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
@@ -345,7 +347,7 @@ TEST_F(ClusterTest, WriteWithoutQuorumHasUnknownOutcome) {
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(leader)), true);
   Status status;
   cluster.host(leader).Propose(kGroup, {{}, "lost"}, cluster.clock().Now() + milliseconds(100),
-                               [&](StatusOr<Applied> result) { status = result.status(); });
+                               [&](StatusOr<ProposalResult> result) { status = result.status(); });
   cluster.Run(milliseconds(150));
   EXPECT_EQ(ReasonOf(status), Reason::kOutcomeUnknown) << status;
 }
@@ -358,7 +360,7 @@ TEST_F(ClusterTest, OverwrittenProposalIsReportedAsNotApplied) {
   cluster.network().Isolate(node, true);
   Status status;
   cluster.host(leader).Propose(kGroup, {{}, "lost"}, kNoDeadline,
-                               [&](StatusOr<Applied> result) { status = result.status(); });
+                               [&](StatusOr<ProposalResult> result) { status = result.status(); });
   cluster.Run(milliseconds(20));
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != leader; }));
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
@@ -375,7 +377,8 @@ TEST_F(ClusterTest, ReelectedLeaderAcknowledgesWritesPromptly) {
   const NodeId node(static_cast<uint64_t>(leader));
   cluster.network().Isolate(node, true);
   for (int i = 0; i < 10; ++i) {
-    cluster.host(leader).Propose(kGroup, {{}, "lost"}, kNoDeadline, [](StatusOr<Applied>) {});
+    cluster.host(leader).Propose(kGroup, {{}, "lost"}, kNoDeadline,
+                                 [](StatusOr<ProposalResult>) {});
   }
   int other = 0;
   ASSERT_TRUE(cluster.RunUntil([&] {
@@ -390,9 +393,10 @@ TEST_F(ClusterTest, ReelectedLeaderAcknowledgesWritesPromptly) {
   }));
   cluster.host(other).TransferLeadership(kGroup, ReplicaId(static_cast<uint64_t>(leader)));
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) == leader; }));
-  std::optional<StatusOr<Applied>> response;
-  cluster.host(leader).Propose(kGroup, {{}, "b"}, cluster.clock().Now() + seconds(5),
-                               [&](StatusOr<Applied> result) { response = std::move(result); });
+  std::optional<StatusOr<ProposalResult>> response;
+  cluster.host(leader).Propose(
+      kGroup, {{}, "b"}, cluster.clock().Now() + seconds(5),
+      [&](StatusOr<ProposalResult> result) { response = std::move(result); });
   ASSERT_TRUE(cluster.RunUntil([&] { return response.has_value(); }));
   EXPECT_TRUE(response->ok()) << response->status();
   EXPECT_EQ(cluster.machine(leader, kGroup).CountOf("b"), 1);
@@ -567,7 +571,7 @@ TEST_F(ClusterTest, FullDiskRejectsWritesAndServesReads) {
   cluster.Run(milliseconds(200));
   Status status;
   cluster.host(1).Propose(kGroup, {{}, "b"}, kNoDeadline,
-                          [&](StatusOr<Applied> result) { status = result.status(); });
+                          [&](StatusOr<ProposalResult> result) { status = result.status(); });
   EXPECT_EQ(ReasonOf(status), Reason::kDiskFull);
   EXPECT_TRUE(cluster.Read(1, kGroup).has_value());
   EXPECT_GE(*cluster.host(1).TryReadIndex(kGroup), before->index);
@@ -582,9 +586,9 @@ TEST_F(ClusterTest, WriteBlockedByFullDiskCompletesWhenSpaceIsFreed) {
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.disk(1).SetFreeBytes(10);
-  std::optional<StatusOr<Applied>> response;
+  std::optional<StatusOr<ProposalResult>> response;
   cluster.host(1).Propose(kGroup, {{}, "b"}, kNoDeadline,
-                          [&](StatusOr<Applied> result) { response = std::move(result); });
+                          [&](StatusOr<ProposalResult> result) { response = std::move(result); });
   cluster.Run(seconds(1));
   EXPECT_FALSE(response.has_value());
   EXPECT_TRUE(cluster.Read(1, kGroup).has_value());
@@ -598,10 +602,10 @@ TEST_F(ClusterTest, ApplyBlockedByFullDiskResumesWhenSpaceIsFreed) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.machine(1, kGroup).FailApply(MakeError(Reason::kDiskFull, "disk full"));
-  std::optional<StatusOr<Applied>> response;
+  std::optional<StatusOr<ProposalResult>> response;
   for (const char* command : {"b", "c"}) {
     cluster.host(1).Propose(kGroup, {{}, command}, kNoDeadline,
-                            [&](StatusOr<Applied> result) { response = std::move(result); });
+                            [&](StatusOr<ProposalResult> result) { response = std::move(result); });
     cluster.Run(seconds(2));
   }
   EXPECT_FALSE(response.has_value());
@@ -613,13 +617,13 @@ TEST_F(ClusterTest, ApplyBlockedByFullDiskResumesWhenSpaceIsFreed) {
   EXPECT_EQ(cluster.machine(1, kGroup).CountOf("c"), 1);
 }
 
-TEST_F(ClusterTest, LowDiskAcceptsDeletesAndRejectsGrowth) {
+TEST_F(ClusterTest, LowDiskSpaceAllowsDeletesButRejectsWritesThatAddData) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const auto propose = [&](const char* command, DiskSpaceUse use) {
-    std::optional<StatusOr<Applied>> response;
+    std::optional<StatusOr<ProposalResult>> response;
     cluster.host(1).Propose(kGroup, {{}, command, use}, kNoDeadline,
-                            [&](StatusOr<Applied> result) { response = std::move(result); });
+                            [&](StatusOr<ProposalResult> result) { response = std::move(result); });
     cluster.RunUntil([&] { return response.has_value(); });
     return ReasonOf(response.value().status());
   };
@@ -631,7 +635,7 @@ TEST_F(ClusterTest, LowDiskAcceptsDeletesAndRejectsGrowth) {
   cluster.Run(milliseconds(200));
   EXPECT_EQ(propose("d", DiskSpaceUse::kRemoval), Reason::kDiskFull);
   EXPECT_EQ(propose("e", DiskSpaceUse::kEssential), Reason::kNone);
-  // With no free space at all, the log deletes a ballast file to make room.
+  // With no free space at all, the log deletes a ballast file to free some.
   cluster.disk(1).SetFreeBytes(0);
   EXPECT_EQ(propose("f", DiskSpaceUse::kEssential), Reason::kNone);
   // Startup on a full disk also deletes a ballast file.
@@ -744,7 +748,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasConverge) {
                                static_cast<uint64_t>(std::max(0, i - 900))};
     cluster.host(leader).Propose(group, {session, fmt::format("{} {} {:0>32}", g, i, i)},
                                  cluster.clock().Now() + seconds(1),
-                                 [&, g, i](const StatusOr<Applied>& result) {
+                                 [&, g, i](const StatusOr<ProposalResult>& result) {
                                    if (result.ok()) {
                                      ++done[g];
                                    } else {

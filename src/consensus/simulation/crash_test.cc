@@ -63,7 +63,7 @@ std::string CommandOf(uint32_t number) {
       auto done = std::make_shared<std::promise<bool>>();
       responses.push_back(done->get_future());
       process.host->Propose(kCrashGroup, {{9, i + 1, 0}, CommandOf(i)}, kNoDeadline,
-                            [done, i, ack_fd](const StatusOr<Applied>& result) {
+                            [done, i, ack_fd](const StatusOr<ProposalResult>& result) {
                               if (result.ok() && write(ack_fd, &i, sizeof(i)) != sizeof(i)) {
                                 _exit(4);
                               }

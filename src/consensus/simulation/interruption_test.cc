@@ -20,7 +20,7 @@ using testing::SimCluster;
 
 class InterruptionTest : public testing::SimTest {
  protected:
-  // Uses small logs, so that entries an unreachable follower needs are soon truncated.
+  // Uses small logs, so that the leader soon truncates entries that an unreachable follower needs.
   static SimCluster::Options Nodes(int count) {
     SimCluster::Options options = SimTest::Nodes(count);
     options.host.log_bytes_flush = 1 << 20;
@@ -37,7 +37,7 @@ LogIndex FirstIndex(SimCluster* cluster, int node) {
 
 // Proposes a write and ignores the result.
 void Propose(SimCluster* cluster, int node, const std::string& command) {
-  cluster->host(node).Propose(kGroup, {{}, command}, kNoDeadline, [](StatusOr<Applied>) {});
+  cluster->host(node).Propose(kGroup, {{}, command}, kNoDeadline, [](StatusOr<ProposalResult>) {});
 }
 
 // Writes until the leader has truncated the entry after `index`, so that a follower whose log ends
@@ -88,17 +88,17 @@ TEST_F(InterruptionTest, RestoredSnapshotReplacesLongerUncommittedSuffix) {
   for (int i = 0; i < 500; ++i) Propose(&cluster, old_leader, fmt::format("lost {}", i));
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != old_leader; }));
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
-  cluster.SetDurations(old_leader, {.apply = SimCluster::kForever});
+  cluster.SetLatencies(old_leader, {.apply = SimCluster::kForever});
   cluster.network().Isolate(old_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
   // The snapshot is restored, but the log has not recorded that yet.
-  cluster.SetDurations(old_leader, {.log = SimCluster::kForever});
+  cluster.SetLatencies(old_leader, {.log = SimCluster::kForever});
   cluster.Run(milliseconds(10));
   ASSERT_EQ(cluster.machine(old_leader, kGroup).restore_count(), 1);
   const int leader = cluster.LeaderOf(kGroup);
   cluster.Crash(old_leader);
-  cluster.SetDurations(old_leader, {});
+  cluster.SetLatencies(old_leader, {});
   // The remaining node still has all entries and sends no snapshot.
   cluster.Crash(leader);
   cluster.Restart(old_leader);
@@ -110,7 +110,7 @@ TEST_F(InterruptionTest, RestoredSnapshotReplacesLongerUncommittedSuffix) {
 TEST_F(InterruptionTest, PowerLossDiscardsUnsyncedWrites) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.SetDurations(1, {.log = milliseconds(10)});
+  cluster.SetLatencies(1, {.log = milliseconds(10)});
   const TimePoint start = cluster.clock().Now();
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   EXPECT_EQ(cluster.clock().Now() - start, milliseconds(10));
@@ -132,12 +132,12 @@ TEST_F(InterruptionTest, LearnerReceivesNoEntriesFromUnpersistedTerm) {
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }));
   cluster.Crash(1);
-  cluster.SetDurations(1, {.log = SimCluster::kForever});
+  cluster.SetLatencies(1, {.log = SimCluster::kForever});
   cluster.Restart(1);
   Propose(&cluster, 1, "lost");
   cluster.Run(milliseconds(100));
   cluster.Crash(1);
-  cluster.SetDurations(1, {});
+  cluster.SetLatencies(1, {});
   cluster.Restart(1);
   ASSERT_TRUE(cluster.Write(kGroup, "c").has_value());
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 3); }));
@@ -149,7 +149,7 @@ TEST_F(InterruptionTest, WriteIsAcknowledgedAfterApply) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
-  cluster.SetDurations(leader, {.apply = milliseconds(70)});
+  cluster.SetLatencies(leader, {.apply = milliseconds(70)});
   const TimePoint start = cluster.clock().Now();
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   EXPECT_EQ(cluster.clock().Now() - start, milliseconds(70));
@@ -163,7 +163,7 @@ TEST_F(InterruptionTest, VoterRestoringSnapshotSurvivesLeaderCrash) {
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
-  cluster.SetDurations(slow, {.apply = SimCluster::kForever});
+  cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
@@ -173,7 +173,7 @@ TEST_F(InterruptionTest, VoterRestoringSnapshotSurvivesLeaderCrash) {
   EXPECT_TRUE(cluster.host(slow).GetStatus(kGroup)->health.ok())
       << cluster.host(slow).GetStatus(kGroup)->health;
   // The slow node is one of the two remaining voters, so the quorum needs it.
-  cluster.SetDurations(slow, {});
+  cluster.SetLatencies(slow, {});
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   cluster.Restart(leader);
   EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
@@ -186,13 +186,13 @@ TEST_F(InterruptionTest, SnapshotIsRestoredAgainAfterACrash) {
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
-  cluster.SetDurations(slow, {.apply = SimCluster::kForever});
+  cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
   cluster.Crash(slow);
-  cluster.SetDurations(slow, {});
+  cluster.SetLatencies(slow, {});
   cluster.Restart(slow);
   EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
@@ -205,13 +205,13 @@ TEST_F(InterruptionTest, ResentSnapshotDoesNotInterruptRestore) {
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
-  cluster.SetDurations(slow, {.apply = SimCluster::kForever});
+  cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
   cluster.network().DropSnapshotResponses(true);
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() >= 3; }));
   cluster.Run(milliseconds(100));
   cluster.network().DropSnapshotResponses(false);
-  cluster.SetDurations(slow, {});
+  cluster.SetLatencies(slow, {});
   EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
@@ -220,17 +220,18 @@ TEST_F(InterruptionTest, ResentSnapshotDoesNotInterruptRestore) {
 TEST_F(InterruptionTest, LogIsTruncatedOnceSlowStateMachineCatchesUp) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.SetDurations(1, {.apply = SimCluster::kForever});
+  cluster.SetLatencies(1, {.apply = SimCluster::kForever});
   for (int i = 0; i < 40; ++i) Propose(&cluster, 1, LargeCommand(i));
   cluster.Run(seconds(3));
   EXPECT_GT(cluster.host(1).log().disk_bytes(), 3u << 20);
-  cluster.SetDurations(1, {});
+  cluster.SetLatencies(1, {});
   cluster.Run(seconds(3));
   EXPECT_LT(cluster.host(1).log().disk_bytes(), 2u << 20);
 }
 
-// The log may record a membership change before its commit index. If the change were not treated as
-// committed, a follower that the quorum now needs would never get its snapshot.
+// A node can crash after its log has recorded a new membership but before it has recorded the
+// commit index that covers the change. If the restarted node did not treat the change as committed,
+// a follower that the quorum now needs would never get its snapshot.
 TEST_F(InterruptionTest, MembershipChangeStaysCommittedAfterCrash) {
   SimCluster::Options options = Nodes(3);
   options.group_count = 2;
@@ -243,12 +244,12 @@ TEST_F(InterruptionTest, MembershipChangeStaysCommittedAfterCrash) {
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
   const auto id = [](int node) { return static_cast<uint64_t>(node); };
   // The follower is reachable during the change but receives no snapshot.
-  cluster.SetDurations(leader, {.snapshots = SimCluster::kForever});
+  cluster.SetLatencies(leader, {.snapshots = SimCluster::kForever});
   cluster.Restart(slow);
   ASSERT_TRUE(SetMembers(&cluster, Members({id(leader), id(slow)}, {})).ok());
   ASSERT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
   cluster.Crash(slow);
-  cluster.SetDurations(leader, {});
+  cluster.SetLatencies(leader, {});
   // This write syncs the shared log for both groups.
   ASSERT_TRUE(cluster.Write(SimCluster::Group(1), "b").has_value());
   cluster.Crash(leader);
@@ -264,7 +265,7 @@ TEST_F(InterruptionTest, OlderChangesDoNotOverwriteSnapshotMembership) {
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
   const NodeId slow_node(static_cast<uint64_t>(slow));
   cluster.StartJoining(4, kGroup);
-  cluster.SetDurations(slow, {.apply = SimCluster::kForever});
+  cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
   ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3}, {4})).ok());
   cluster.Run(milliseconds(200));
   // The slow node has yet to apply the change that adds learner 4. Meanwhile 4 is promoted.
@@ -275,17 +276,17 @@ TEST_F(InterruptionTest, OlderChangesDoNotOverwriteSnapshotMembership) {
   cluster.network().Isolate(slow_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
-  cluster.SetDurations(slow, {});
+  cluster.SetLatencies(slow, {});
   ASSERT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
   EXPECT_EQ(cluster.host(slow).GetStatus(kGroup)->members, Members({1, 2, 3, 4}, {}));
 }
 
-TEST_F(InterruptionTest, LearnerReceivesSlowlySavedSnapshot) {
+TEST_F(InterruptionTest, LearnerReceivesSnapshotThatIsSlowToSave) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, LogIndex(1)));
-  cluster.SetDurations(1, {.snapshots = seconds(2)});
+  cluster.SetLatencies(1, {.snapshots = seconds(2)});
   cluster.StartJoining(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(1));
@@ -302,7 +303,7 @@ TEST_F(InterruptionTest, LogKeepsUnflushedEntriesWhileSnapshotIsSaved) {
   cluster.Run(seconds(2));
   // Write too little data to trigger a flush, but enough to trigger a truncation.
   for (int i = 0; i < 8; ++i) ASSERT_TRUE(cluster.Write(kGroup, LargeCommand(i)).has_value());
-  cluster.SetDurations(1, {.snapshots = seconds(10)});
+  cluster.SetLatencies(1, {.snapshots = seconds(10)});
   cluster.StartJoining(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(8));

@@ -131,7 +131,8 @@ TEST_F(MembershipTest, RemovedLeaderTransfersToLiveReplica) {
   ASSERT_TRUE(changed.ok()) << changed.status();
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 1); }));
   ASSERT_EQ(cluster.LeaderOf(kGroup), 1);
-  // The crashed replica's log is as up to date as the others.
+  // The crashed replica's log is fully up to date, so the log alone would make it a good choice
+  // for the leadership transfer.
   cluster.Crash(3);
   changed = ChangeMembers(&cluster, {MemberOf(2), MemberOf(3), MemberOf(4)});
   EXPECT_TRUE(changed.ok()) << changed.status();
@@ -234,14 +235,15 @@ TEST_F(MembershipTest, OverwrittenMembershipChangeIsReportedAsNotApplied) {
   const int leader = cluster.LeaderOf(kGroup);
   const NodeId node(static_cast<uint64_t>(leader));
   cluster.network().Isolate(node, true);
-  cluster.host(leader).Propose(kGroup, {{}, "lost"}, kNoDeadline, [](StatusOr<Applied>) {});
+  cluster.host(leader).Propose(kGroup, {{}, "lost"}, kNoDeadline, [](StatusOr<ProposalResult>) {});
   cluster.Run(milliseconds(1));
   std::optional<StatusOr<LogIndex>> response;
   cluster.host(leader).ChangeMembers(
       kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)}}, kNoDeadline,
       [&](StatusOr<LogIndex> result) { response = std::move(result); });
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != leader; }));
-  // The new leader's first entry overwrites the write, and this change overwrites the first change.
+  // The new leader's first entry overwrites the entry "lost". The change below then overwrites the
+  // old leader's membership change.
   const auto changed =
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(5, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();

@@ -17,7 +17,7 @@ class RandomTest : public testing::SimTest, public ::testing::WithParamInterface
 
 TEST_P(RandomTest, GroupSurvivesRandomFaults) {
   testing::RandomRun::Stats total;
-  testing::ForSeeds(GetParam(), kParts, kSeeds, [&](uint64_t seed) {
+  testing::ForEachSeed(GetParam(), kParts, kSeeds, [&](uint64_t seed) {
     testing::RandomRun run(seed);
     const auto failure = run.Run();
     const testing::RandomRun::Stats stats = run.GetStats();

@@ -51,7 +51,7 @@ class ReadIndexTest : public testing::SimTest {
   }
 };
 
-TEST_F(ReadIndexTest, FollowerOfThreeNeedsOneRoundTrip) {
+TEST_F(ReadIndexTest, FollowerReadInThreeNodeGroupNeedsOneRoundTrip) {
   SimCluster cluster(Nodes(3));
   const auto written = cluster.Write(kGroup, "a");
   ASSERT_TRUE(written.has_value());
@@ -101,7 +101,7 @@ TEST_F(ReadIndexTest, HungLeaderDoesNotBlockReadsOfOtherGroups) {
   EXPECT_FALSE(blocked->has_value());
 }
 
-TEST_F(ReadIndexTest, StaleLeaderAndOneFollowerOfFiveServeNoReads) {
+TEST_F(ReadIndexTest, StaleLeaderAndOneFollowerServeNoReadsInFiveNodeGroup) {
   SimCluster cluster(Nodes(5));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(milliseconds(100));

@@ -25,11 +25,12 @@ class UnsafeRecoveryTest : public testing::SimTest {
   // Waits until `node` is a leader and writes through it, even if the members from before the
   // recovery have elected their own leader.
   static bool WriteOnNode(SimCluster* cluster, int node, const std::string& command) {
-    std::optional<StatusOr<Applied>> response;
+    std::optional<StatusOr<ProposalResult>> response;
     const auto is_leader = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
     if (!cluster->RunUntil(is_leader)) return false;
-    cluster->host(node).Propose(kGroup, {{}, command}, cluster->clock().Now() + seconds(2),
-                                [&](StatusOr<Applied> result) { response = std::move(result); });
+    cluster->host(node).Propose(
+        kGroup, {{}, command}, cluster->clock().Now() + seconds(2),
+        [&](StatusOr<ProposalResult> result) { response = std::move(result); });
     cluster->RunUntil([&] { return response.has_value(); });
     return response.has_value() && response->ok();
   }
@@ -103,7 +104,7 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   cluster.host(2).ReadIndex(kGroup, cluster.clock().Now() + seconds(1),
                             [](const StatusOr<LogIndex>&) {});
   ASSERT_TRUE(cluster.RunUntil([&] { return is_leader(2) || is_leader(3); }));
-  ASSERT_TRUE(WriteOnNode(&cluster, is_leader(2) ? 2 : 3, "not of this group"));
+  ASSERT_TRUE(WriteOnNode(&cluster, is_leader(2) ? 2 : 3, "written to the old group"));
   const Term term = cluster.host(1).GetStatus(kGroup)->term;
   cluster.network().Isolate(NodeId(1), false);
   cluster.Run(seconds(5));
@@ -111,7 +112,7 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   EXPECT_EQ(cluster.host(1).GetStatus(kGroup)->term, term);
   ASSERT_TRUE(WriteOnNode(&cluster, 1, "c"));
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 3u);
-  // Once an old replica is destroyed, its node can host a new one.
+  // Once an old replica is destroyed, its node can host a replica of the recovered group.
   cluster.Destroy(2, kGroup);
   cluster.StartJoining(2, kGroup, ReplicaId(12));
   const Member recovered{kRecoveredReplica, NodeId(1), false};
@@ -121,7 +122,8 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   EXPECT_EQ(cluster.machine(2, kGroup).hash(), cluster.machine(1, kGroup).hash());
 }
 
-// Entries not known to be committed are kept, because they may have been acknowledged.
+// Recovery keeps entries that are not known to be committed, because they may have been
+// acknowledged. If one of them is a membership change, the recovered membership must override it.
 TEST_F(UnsafeRecoveryTest, RecoverySupersedesPendingMembershipChange) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());

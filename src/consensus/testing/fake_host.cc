@@ -54,7 +54,7 @@ Status FakeHost::DestroyGroup(GroupId group) {
   return disk_->logs.erase(group) > 0 ? OkStatus() : stopped;
 }
 
-StatusOr<Applied> FakeHost::Append(Group* group, LogEntry entry) {
+StatusOr<ProposalResult> FakeHost::Append(Group* group, LogEntry entry) {
   LogIndex index;
   {
     MutexLock lock(disk_->mutex);
@@ -66,13 +66,13 @@ StatusOr<Applied> FakeHost::Append(Group* group, LogEntry entry) {
   VECTRON_ASSIGN_OR_RETURN(auto results, group->machine->Apply({&committed, 1}));
   VECTRON_CHECK(results.size() == 1);
   if (!results[0].ok()) return results[0].status();
-  return Applied{index, *std::move(results[0])};
+  return ProposalResult{index, *std::move(results[0])};
 }
 
-void FakeHost::Propose(GroupId id, Proposal proposal, Deadline, Callback<Applied> done) {
+void FakeHost::Propose(GroupId id, Proposal proposal, Deadline, Callback<ProposalResult> done) {
   const GroupPtr group = Find(id);
   if (group == nullptr) return done(NotRunningError(id));
-  StatusOr<Applied> result = Applied{};
+  StatusOr<ProposalResult> result = ProposalResult{};
   {
     MutexLock lock(group->mutex);
     Status failure;
@@ -83,7 +83,7 @@ void FakeHost::Propose(GroupId id, Proposal proposal, Deadline, Callback<Applied
     const bool is_applied = failure.ok() || ReasonOf(failure) == Reason::kOutcomeUnknown;
     if (group->machine == nullptr) {
       result = NotRunningError(id);
-    } else if (!group->leading) {
+    } else if (!group->is_leader) {
       result = NotLeader(id, std::nullopt);
     } else if (is_applied) {
       result = Append(group.get(), {group->term, proposal.session, std::move(proposal.command)});
@@ -97,7 +97,7 @@ std::optional<LogIndex> FakeHost::TryReadIndex(GroupId id) const {
   const GroupPtr group = Find(id);
   if (group == nullptr || !fast_reads_) return std::nullopt;
   MutexLock lock(group->mutex);
-  if (!group->leading || group->machine == nullptr) return std::nullopt;
+  if (!group->is_leader || group->machine == nullptr) return std::nullopt;
   return group->machine->AppliedIndex();
 }
 
@@ -107,7 +107,7 @@ void FakeHost::ReadIndex(GroupId id, Deadline, Callback<LogIndex> done) {
   StatusOr<LogIndex> index = LogIndex();
   {
     MutexLock lock(group->mutex);
-    if (!group->leading || group->machine == nullptr) {
+    if (!group->is_leader || group->machine == nullptr) {
       index = MakeError(Reason::kUnavailable, "the group has no leader");
     } else {
       index = group->machine->AppliedIndex();
@@ -125,7 +125,7 @@ void FakeHost::WaitApplied(GroupId id, LogIndex index, Deadline, Callback<LogInd
     if (group->machine == nullptr) {
       applied = NotRunningError(id);
     } else if (applied = group->machine->AppliedIndex(); *applied < index) {
-      // Everything is already applied, so a real host would wait until the deadline.
+      // The whole log is applied and `index` lies beyond it, so a real host would time out.
       applied = MakeError(Reason::kDeadlineExceeded, "the index is not applied");
     }
   }
@@ -139,8 +139,8 @@ StatusOr<GroupStatus> FakeHost::GetStatus(GroupId id) const {
   if (group->machine == nullptr) return NotRunningError(id);
   GroupStatus status;
   status.self = group->options.self;
-  status.is_leader = group->leading;
-  if (group->leading) status.leader = Member{group->options.self, self_, false};
+  status.is_leader = group->is_leader;
+  if (group->is_leader) status.leader = Member{group->options.self, self_, false};
   status.term = group->term;
   status.first_index = LogIndex(1);
   status.applied = group->machine->AppliedIndex();
@@ -172,12 +172,12 @@ void FakeHost::FailProposals(GroupId id, std::vector<Status> errors) {
   group->failures.insert(group->failures.end(), errors.begin(), errors.end());
 }
 
-void FakeHost::SetLeading(GroupId id, bool leading) {
+void FakeHost::SetIsLeader(GroupId id, bool is_leader) {
   const GroupPtr group = Find(id);
   VECTRON_CHECK(group != nullptr);
   MutexLock lock(group->mutex);
-  if (leading && !group->leading) group->term = Term(group->term.value() + 1);
-  group->leading = leading;
+  if (is_leader && !group->is_leader) group->term = Term(group->term.value() + 1);
+  group->is_leader = is_leader;
 }
 
 std::vector<LocalReplica> FakeHost::LocalReplicas() const {

@@ -38,7 +38,7 @@ class FakeHost : public Host {
   Status StopGroup(GroupId group) override;
   Status DestroyGroup(GroupId group) override;
   void Propose(GroupId group, Proposal proposal, Deadline deadline,
-               Callback<Applied> done) override;
+               Callback<ProposalResult> done) override;
   void ReadIndex(GroupId group, Deadline deadline, Callback<LogIndex> done) override;
   std::optional<LogIndex> TryReadIndex(GroupId group) const override;
   void WaitApplied(GroupId group, LogIndex index, Deadline deadline,
@@ -57,8 +57,8 @@ class FakeHost : public Host {
   // OUTCOME_UNKNOWN is still applied.
   void FailProposals(GroupId group, std::vector<Status> errors);
   // Sets whether this host is the group's leader (the default) or the group has no leader.
-  void SetLeading(GroupId group, bool leading);
-  // Makes TryReadIndex return nullopt, which forces readers onto the slow path.
+  void SetIsLeader(GroupId group, bool is_leader);
+  // Makes TryReadIndex return nullopt, which forces readers to call ReadIndex.
   void DisableFastReads() { fast_reads_ = false; }
   bool IsRunning(GroupId group) const;
 
@@ -69,7 +69,7 @@ class FakeHost : public Host {
     std::shared_ptr<StateMachine> machine;
     Mutex mutex;
     Term term ABSL_GUARDED_BY(mutex);
-    bool leading ABSL_GUARDED_BY(mutex) = true;
+    bool is_leader ABSL_GUARDED_BY(mutex) = true;
     std::deque<Status> failures ABSL_GUARDED_BY(mutex);
   };
   using GroupPtr = std::shared_ptr<Group>;
@@ -78,7 +78,7 @@ class FakeHost : public Host {
   GroupPtr Find(GroupId group) const;
   Status NotRunningError(GroupId group) const;
   // Appends `entry` to the log and applies it.
-  StatusOr<Applied> Append(Group* group, LogEntry entry)
+  StatusOr<ProposalResult> Append(Group* group, LogEntry entry)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(group->mutex);
 
   const NodeId self_;

@@ -12,7 +12,8 @@
 
 namespace vectron::history {
 
-// Linearizability checker for histories of client operations.
+// Linearizability checker for histories of client operations. Each point (a record in a collection,
+// identified by its ID) is modeled as a read/write register.
 
 // The value of a point that does not exist.
 inline constexpr uint64_t kAbsent = 0;

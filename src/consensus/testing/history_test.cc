@@ -55,8 +55,8 @@ TEST(HistoryTest, RejectsNonLinearizableHistories) {
       {{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 6, 13, 14}}));
 }
 
-// Generates linearizable histories of one point, then falsifies one read in each.
-TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
+// Generates linearizable histories of one point, then makes one read in each return a stale value.
+TEST(HistoryTest, DetectsStaleReadsInRandomHistories) {
   int detected_count = 0;
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
@@ -88,7 +88,7 @@ TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
     }
     detected_count += IsLinearizable(operations) ? 0 : 1;
   }
-  // Some histories stay valid because the falsified value comes from a write with an unknown
+  // Some histories stay valid because the old value comes from a write with an unknown
   // outcome.
   EXPECT_GT(detected_count, 230);
 }

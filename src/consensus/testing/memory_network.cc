@@ -93,7 +93,7 @@ void MemoryNetwork::SendFragment(NodeId from, NodeId to) {
   queue_.emplace(std::pair(DueTime(), next_packet_++), Packet{from, to, {}, "", "", {}});
 }
 
-bool MemoryNetwork::Pump() {
+bool MemoryNetwork::DeliverDuePackets() {
   std::vector<Packet> due;
   {
     MutexLock lock(mutex_);

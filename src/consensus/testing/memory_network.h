@@ -15,8 +15,8 @@
 
 namespace vectron::testing {
 
-// In-process network with fault injection. Only Pump delivers messages, so a single-threaded run is
-// reproducible from its seed. Thread-safe.
+// In-process network with fault injection. Only DeliverDuePackets delivers messages, so a
+// single-threaded run is reproducible from its seed. Thread-safe.
 class MemoryNetwork {
  public:
   struct Options {
@@ -34,7 +34,7 @@ class MemoryNetwork {
   consensus::Transport* TransportOf(NodeId node);
 
   // Delivers all packets that are due. Returns false if there were none.
-  bool Pump();
+  bool DeliverDuePackets();
 
   // Simulates the arrival of a fragment of a large message.
   void SendFragment(NodeId from, NodeId to);
@@ -57,7 +57,7 @@ class MemoryNetwork {
   // Returns the time at which the next packet is due.
   TimePoint NextDelivery() const;
 
-  // Counts the messages of Raft groups, but not those addressed to kHostGroup.
+  // Counts the messages of Raft groups, but not node-to-node messages (those sent to kHostGroup).
   uint64_t message_count() const;
   uint64_t snapshot_count() const;
   // Hash of all delivered messages in order. Identical runs have the same hash.

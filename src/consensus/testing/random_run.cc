@@ -10,10 +10,10 @@
 namespace vectron::testing {
 namespace {
 
-using consensus::Applied;
 using consensus::CommittedEntry;
 using consensus::GroupStatus;
 using consensus::Member;
+using consensus::ProposalResult;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
@@ -39,7 +39,7 @@ SimCluster::Options RandomRun::OptionsOf(uint64_t seed) {
   options.network.loss_percent = Pick<int>({0, 0, 2, 8}, &random);
   options.network.duplicate_percent = Pick<int>({0, 5}, &random);
   options.network.delay_max = milliseconds(1 + random.Below(8));
-  // Use small logs, so that entries an unreachable follower needs are soon truncated.
+  // Use small logs, so that the leader soon truncates entries that an unreachable follower needs.
   options.host.log_bytes_flush = Pick<uint64_t>({5'000, 20'000, 80'000}, &random);
   options.host.log_segment_bytes = 10'000;
   options.host.maintenance = milliseconds(100);
@@ -150,14 +150,14 @@ void RandomRun::CheckInvariants() {
         Fail(fmt::format("nodes {} and {} are both leaders in term {}", first->second, node,
                          status->term.value()));
       }
-      if (is_new) OnRareEvent(node);
+      if (is_new) MaybeInjectFaultSoon(node);
       if (first == std::prev(leaders_.end())) current_members_ = status->members;
     }
     if (seen_members_[node] == status->members) continue;
     seen_members_[node] = status->members;
     for (const Member& member : status->members) seen_replicas_.insert(member.replica);
     const std::string membership = FormatMembers(status->members);
-    if (memberships_.insert(membership).second) OnRareEvent(node);
+    if (memberships_.insert(membership).second) MaybeInjectFaultSoon(node);
     if (rejected_memberships_.contains(membership)) {
       Fail("a rejected membership change took effect:" + membership);
     }
@@ -167,7 +167,7 @@ void RandomRun::CheckInvariants() {
     Fail("an acknowledged membership change never took effect:" + membership);
   }
   const uint64_t snapshots = cluster_->network().snapshot_count();
-  if (std::exchange(seen_snapshots_, snapshots) != snapshots) OnRareEvent(PickVictim());
+  if (std::exchange(seen_snapshots_, snapshots) != snapshots) MaybeInjectFaultSoon(PickVictim());
 }
 
 void RandomRun::OnApply(const CommittedEntry& entry) {
@@ -207,9 +207,10 @@ void RandomRun::Write(Client* client) {
   cluster_->host(node).Propose(
       kGroup, {{client->session, client->sequence, client->sequence}, command},
       cluster_->clock().Now() + milliseconds(200) + RandomDuration(1500),
-      [this, client, node, restores, command](const StatusOr<Applied>& result) {
+      [this, client, node, restores, command](const StatusOr<ProposalResult>& result) {
         OnWritten(client, command, result);
-        // The outcome may be unknown only if the node received the write through a snapshot.
+        // A node that has applied the write may report an unknown outcome only if it received the
+        // write through a snapshot.
         if (is_crashing_ || ReasonOf(result.status()) != Reason::kOutcomeUnknown) return;
         const TestMachine& machine = cluster_->machine(node, kGroup);
         if (machine.restore_count() == restores && machine.CountOf(command) > 0) {
@@ -219,7 +220,7 @@ void RandomRun::Write(Client* client) {
 }
 
 void RandomRun::OnWritten(Client* client, const std::string& command,
-                          const StatusOr<Applied>& result) {
+                          const StatusOr<ProposalResult>& result) {
   client->is_waiting = false;
   client->next_request_time = cluster_->clock().Now() + RandomDuration(30);
   if (result.ok()) {
@@ -278,7 +279,7 @@ void RandomRun::Recover() {
   if (sent > 3 * kMembersMax) Fail(fmt::format("{} snapshots were sent to recover", sent));
 }
 
-// Returns true if no client has a pending write and all members match their leader.
+// Returns true if no client has a pending write and all members have the leader's state.
 bool RandomRun::IsHealthy() const {
   for (const Client& client : clients_) {
     if (client.is_waiting || !client.attempts.empty()) return false;
@@ -299,7 +300,8 @@ bool RandomRun::IsHealthy() const {
     }
   }
   // A removed replica must report `is_removed` if any of its peers still exists. The exception is a
-  // replica that was removed before it applied its own addition: it waits until it is destroyed.
+  // replica that was removed before it applied the entry that added it. Such a replica keeps
+  // waiting to join until it is destroyed.
   for (const int node : cluster_->Nodes()) {
     const ReplicaId replica = cluster_->ReplicaOn(node, kGroup);
     if (replica == ReplicaId() || members.contains(replica)) continue;
@@ -334,7 +336,7 @@ std::string RandomRun::Describe() const {
   }
   for (const Client& client : clients_) {
     if (!client.attempts.empty()) {
-      out += fmt::format("\n  client {} writes {:.10}", client.session, client.attempts.back());
+      out += fmt::format("\n  client {} is writing {:.10}", client.session, client.attempts.back());
     }
   }
   return out;
@@ -348,10 +350,10 @@ void RandomRun::CheckResponsiveness() {
       Fail(fmt::format("a read at node {} failed", NodeOf(member)));
     }
   }
-  std::optional<StatusOr<Applied>> response;
-  cluster_->host(leader).Propose(kGroup, {{}, MakeCommand("last")},
-                                 cluster_->clock().Now() + seconds(1),
-                                 [&](StatusOr<Applied> result) { response = std::move(result); });
+  std::optional<StatusOr<ProposalResult>> response;
+  cluster_->host(leader).Propose(
+      kGroup, {{}, MakeCommand("last")}, cluster_->clock().Now() + seconds(1),
+      [&](StatusOr<ProposalResult> result) { response = std::move(result); });
   cluster_->RunUntil([&] { return response.has_value(); });
   if (!response->ok()) Fail("the last write failed: " + std::string(response->status().message()));
 }
@@ -414,22 +416,22 @@ void RandomRun::CheckAgainstModel() {
 }
 
 void RandomRun::ChooseFaultKinds() {
-  for (int kind = 0; kind <= static_cast<int>(Kind::kIdlePeriod); ++kind) {
+  for (int kind = 0; kind <= static_cast<int>(FaultKind::kIdlePeriod); ++kind) {
     const uint64_t weight = random_.Below(2) * random_.Below(6);
-    fault_kinds_.insert(fault_kinds_.end(), weight, static_cast<Kind>(kind));
+    fault_kinds_.insert(fault_kinds_.end(), weight, static_cast<FaultKind>(kind));
   }
-  fault_kinds_.push_back(Kind::kCrash);
-  fault_kinds_.push_back(Kind::kChangeMembers);
+  fault_kinds_.push_back(FaultKind::kCrash);
+  fault_kinds_.push_back(FaultKind::kChangeMembers);
   constexpr uint64_t kFaultIntervalsMs[] = {50, 200, 600};
   fault_interval_ms_max_ = kFaultIntervalsMs[random_.Below(3)];
   constexpr uint64_t kFaultDurationsMs[] = {300, 1500, 5000};
   fault_duration_ms_max_ = kFaultDurationsMs[random_.Below(3)];
   if (random_.Below(2) == 0) return;
-  durations_ = {.log = RandomDuration(20),
-                .apply = RandomDuration(50),
-                .reads = RandomDuration(20),
-                .snapshots = RandomDuration(500)};
-  for (const int node : cluster_->Nodes()) cluster_->SetDurations(node, durations_);
+  normal_latencies_ = {.log = RandomDuration(20),
+                       .apply = RandomDuration(50),
+                       .reads = RandomDuration(20),
+                       .snapshots = RandomDuration(500)};
+  for (const int node : cluster_->Nodes()) cluster_->SetLatencies(node, normal_latencies_);
 }
 
 // Often picks the previous victim again, because combined faults find the most bugs.
@@ -445,7 +447,7 @@ int RandomRun::PickVictim() {
 
 // Called after an election, membership change, snapshot or restart. Sometimes injects the next
 // fault soon, on `node`.
-void RandomRun::OnRareEvent(int node) {
+void RandomRun::MaybeInjectFaultSoon(int node) {
   if (is_recovering_ || random_.Below(2) == 0) return;
   victim_ = node;
   next_fault_time_ = std::min(next_fault_time_, cluster_->clock().Now() + RandomDuration(50));
@@ -455,43 +457,44 @@ void RandomRun::InjectFault() {
   const int node = PickVictim();
   if (node == 0) return;
   const int leader = cluster_->LeaderOf(kGroup);
-  const Kind kind = fault_kinds_[random_.Below(fault_kinds_.size())];
-  if (kind <= Kind::kSlow && WouldLoseQuorum(node) && random_.Below(5) > 0) return ChangeMembers();
+  const FaultKind kind = fault_kinds_[random_.Below(fault_kinds_.size())];
+  if (kind <= FaultKind::kSlow && WouldLoseQuorum(node) && random_.Below(5) > 0)
+    return ChangeMembers();
   switch (kind) {
-    case Kind::kCrash:
+    case FaultKind::kCrash:
       return CrashFor(node, RandomDuration(fault_duration_ms_max_));
-    case Kind::kCrashAll:
+    case FaultKind::kCrashAll:
       for (const int victim : cluster_->Nodes()) CrashFor(victim, RandomDuration(500));
       return;
-    case Kind::kIsolate:
+    case FaultKind::kIsolate:
       return Isolate(node);
-    case Kind::kCutLink:
+    case FaultKind::kCutLink:
       return CutLink(node);
-    case Kind::kPause:
+    case FaultKind::kPause:
       return Pause(node);
-    case Kind::kSlow:
+    case FaultKind::kSlow:
       return SlowDown(node);
-    case Kind::kStaleLeader:
+    case FaultKind::kStaleLeader:
       // Partition the leader while it has uncommitted writes and possibly a membership change.
       if (leader == 0) return;
       ChangeMembers();
       WriteBurst(leader);
       return Isolate(leader);
-    case Kind::kTransfer:
+    case FaultKind::kTransfer:
       if (leader != 0) {
         cluster_->host(leader).TransferLeadership(
             kGroup, random_.Below(2) == 0 ? ReplicaId() : cluster_->ReplicaOn(node, kGroup));
       }
       return;
-    case Kind::kChangeMembers:
+    case FaultKind::kChangeMembers:
       return ChangeMembers();
-    case Kind::kFlush:
+    case FaultKind::kFlush:
       cluster_->machine(node, kGroup).RequestFlush();
       return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_duration_ms_max_))
                                    : void();
-    case Kind::kBurst:
+    case FaultKind::kBurst:
       return WriteBurst(node);
-    case Kind::kIdlePeriod:
+    case FaultKind::kIdlePeriod:
       // Let the group hibernate before the next event.
       next_fault_time_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
       for (Client& client : clients_)
@@ -541,20 +544,21 @@ void RandomRun::SlowDown(int node) {
     if (random_.Below(2) == 0) return Duration(0);
     return random_.Below(3) == 0 ? SimCluster::kForever : RandomDuration(ms_max);
   };
-  cluster_->SetDurations(node, {.log = duration(30),
+  cluster_->SetLatencies(node, {.log = duration(30),
                                 .apply = duration(300),
                                 .reads = duration(100),
                                 .snapshots = duration(3000)});
-  ScheduleUndo(node, [this, node] { cluster_->SetDurations(node, durations_); });
+  ScheduleUndo(node, [this, node] { cluster_->SetLatencies(node, normal_latencies_); });
 }
 
-// Sends writes without waiting for them. A stale leader accumulates a long uncommitted suffix.
+// Sends writes without waiting for them. If `node` is a stale leader, this leaves a long
+// uncommitted suffix in its log.
 void RandomRun::WriteBurst(int node) {
   for (uint64_t i = 0; i < 50; ++i) {
     const std::string command = MakeCommand(fmt::format("burst {}", burst_count_++));
     cluster_->host(node).Propose(
         kGroup, {{}, command}, cluster_->clock().Now() + RandomDuration(1000),
-        [this, command](const StatusOr<Applied>& result) {
+        [this, command](const StatusOr<ProposalResult>& result) {
           if (result.ok()) {
             acknowledged_.push_back({command});
             responses_[result->index] = result->result;
@@ -572,7 +576,7 @@ void RandomRun::CrashFor(int node, Duration time) {
   is_crashing_ = false;
   const auto restart = [this, node] {
     const Status started = cluster_->TryRestart(node);
-    if (started.ok()) return OnRareEvent(node);
+    if (started.ok()) return MaybeInjectFaultSoon(node);
     Fail(fmt::format("node {} failed to restart: {}", node, std::string(started.message())));
   };
   faults_.push_back({node, cluster_->clock().Now() + time, restart});

@@ -36,7 +36,8 @@ class RandomRun {
   // Returns a description of the first failure, or nullopt on success.
   std::optional<std::string> Run();
 
-  // Event counts, which show how much a run exercised. Different runs rarely have equal counts.
+  // Event counts, which show how much activity a run had. Different runs rarely have equal counts,
+  // so comparing them also checks that a run is reproducible.
   struct Stats {
     uint64_t writes = 0;
     uint64_t terms = 0;
@@ -85,11 +86,11 @@ class RandomRun {
   std::string MakeCommand(const std::string& name);
   void Write(Client* client);
   void OnWritten(Client* client, const std::string& command,
-                 const StatusOr<consensus::Applied>& result);
+                 const StatusOr<consensus::ProposalResult>& result);
   void Read();
 
   // Injected faults and admin operations.
-  enum class Kind {
+  enum class FaultKind {
     kCrash,
     kIsolate,
     kCutLink,
@@ -107,7 +108,7 @@ class RandomRun {
   // when certain kinds of faults are absent (swarm testing).
   void ChooseFaultKinds();
   void InjectFault();
-  void OnRareEvent(int node);
+  void MaybeInjectFaultSoon(int node);
   int PickVictim();
   void Isolate(int node);
   void CutLink(int node);
@@ -135,12 +136,12 @@ class RandomRun {
   uint64_t command_count_ = 0;
   std::optional<std::string> failure_;
   std::vector<Client> clients_;
-  uint64_t log_bytes_max_ = 0;     // Log size limit after recovery.
-  std::vector<Kind> fault_kinds_;  // Each kind is repeated in proportion to its weight.
+  uint64_t log_bytes_max_ = 0;          // Log size limit after recovery.
+  std::vector<FaultKind> fault_kinds_;  // Each kind is repeated in proportion to its weight.
   uint64_t fault_interval_ms_max_ = 0;
   uint64_t fault_duration_ms_max_ = 0;
   int victim_ = 0;
-  SimCluster::Durations durations_;  // Latencies of nodes without a slowness fault.
+  SimCluster::Latencies normal_latencies_;  // Latencies of nodes without a slowness fault.
   uint64_t seen_snapshots_ = 0;
   uint64_t burst_count_ = 0;
   std::vector<Fault> faults_;

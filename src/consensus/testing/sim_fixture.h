@@ -28,8 +28,8 @@ class SimTest : public ::testing::Test {
 // Calls `run`, which returns a failure description or nullopt, once per seed. The seeds 1 to
 // `seed_count` are divided into `part_count` parts, which may run in parallel, and this call runs
 // only those of `part`. Set VECTRON_SEEDS=FIRST or FIRST-LAST to override the range.
-inline void ForSeeds(uint64_t part, uint64_t part_count, uint64_t seed_count,
-                     const std::function<std::optional<std::string>(uint64_t seed)>& run) {
+inline void ForEachSeed(uint64_t part, uint64_t part_count, uint64_t seed_count,
+                        const std::function<std::optional<std::string>(uint64_t seed)>& run) {
   uint64_t first = 1;
   uint64_t last = seed_count;
   if (const char* const seed_range = std::getenv("VECTRON_SEEDS")) {

@@ -25,16 +25,16 @@ class SimMachine : public consensus::StateMachine {
 // that lags behind the applied state, and snapshots. Its state is a hash of all applied commands
 // and a count per command.
 //
-// It can wrap a real state machine and forward all calls to it. The wrapper's own state then
-// survives simulated crashes. The wrapper returns the real machine's results, including application
-// errors, formatted by FormatResult.
+// It can wrap a real state machine and forward all calls to it. In that case, a simulated crash
+// does not lose the wrapper's own state. The wrapper returns the real machine's results, including
+// application errors, formatted by FormatResult.
 //
 // A flush writes the durable state to a file, which outlives the object. Without a file, use
 // CloneDurable.
 class TestMachine : public SimMachine {
  public:
-  // Each command with a session also writes or deletes one of a few points. Clients read them to
-  // build a history for the linearizability check.
+  // Each command with a session also writes or deletes one of a few points, which are integer
+  // registers here. Clients read the points to build a history for the linearizability check.
   using Points = std::array<uint64_t, 8>;  // Point values. 0 means absent.
   struct PointWrite {
     size_t point;

@@ -73,7 +73,7 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
 
   void OnRows(SearchReport report) {
     batch_memory_.Release();
-    report.memory.reset();  // The matrix is charged instead.
+    report.memory.reset();  // From here on, matrix_.memory accounts for the hits.
     if (Status charge_status = matrix_.memory->Add(MemoryBytes(report)); !charge_status.ok())
       return done_(charge_status);
     MergeSessionToken(report.token, &matrix_.token);

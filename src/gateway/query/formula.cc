@@ -141,7 +141,7 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
     case Op::kCondition: {
       VECTRON_ASSIGN_OR_RETURN(Filter filter, CompileFilter(term.condition));
       bool uses_id_set = false;
-      bool uses_has_vector = false;  // Hits do not list the vectors of their point.
+      bool uses_has_vector = false;  // Unsupported: a hit does not say which vectors it has.
       ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
         uses_id_set |= std::holds_alternative<HasIdSet>(condition.body);
         uses_has_vector |= std::holds_alternative<HasVector>(condition.body);
@@ -270,7 +270,7 @@ StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
     expected = "date";
   } else {
     const std::optional<GeoPoint> location = GeoPointOf(value);
-    if (location.has_value()) return DistanceM(term.origin, *location);
+    if (location.has_value()) return DistanceMeters(term.origin, *location);
     expected = "geo point";
   }
   return InvalidArgument(fmt::format("field '{}' is not a {}", term.path.ToString(), expected));

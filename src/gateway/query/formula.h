@@ -22,7 +22,8 @@ std::string ScoreName(uint32_t prefetch);
 // Returns the payload fields that the formula reads.
 Select PayloadFieldsOf(const Expression& formula);
 
-// Evaluates a formula for the hits of the prefetches. Not thread-safe.
+// Evaluates a scoring formula for the hits of a query's prefetches (the subqueries that supply its
+// candidates). Not thread-safe.
 class FormulaScorer {
  public:
   // Validates the formula. `query` must outlive the scorer. Errors: INVALID_ARGUMENT,

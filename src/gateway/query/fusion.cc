@@ -11,8 +11,8 @@
 namespace vectron::gateway {
 namespace {
 
-// Returns the RRF score of a zero-based rank. The weight divides the position, so the third hit
-// with weight 3 scores the same as the first hit with weight 1.
+// Returns the reciprocal rank fusion (RRF) score of a zero-based rank. The position is divided by
+// the weight, so the third hit with weight 3 scores the same as the first hit with weight 1.
 float ScoreOfRank(size_t rank, uint32_t k, float weight) {
   if (weight <= 0) return 0;
   return 1 / (static_cast<float>(rank + 1) / weight + static_cast<float>(k - 1));

@@ -17,8 +17,10 @@ namespace {
 
 using Ranking = GroupCollector::Ranking;
 
-// The minimum number of hits in the first round of a query with fixed candidates. It lets most such
-// queries finish in one round.
+// A grouped query repeats its search until the groups are full. Each search is called a round.
+
+// The minimum number of hits to request in the first round if HasFixedCandidates is true. It lets
+// most such queries finish in one round.
 constexpr uint32_t kFirstCandidateCount = 128;
 // The maximum number of hits per round. Larger rounds would read more than needed, because later
 // rounds can exclude the groups that are full.
@@ -37,7 +39,7 @@ bool HasFixedCandidates(const QueryTree& tree) {
 
 // Returns how the query's scores order its hits.
 Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
-  if (IsFusionOrRescore(tree)) return Ranking::kLargerFirst;
+  if (IsFusionOrFormula(tree)) return Ranking::kLargerFirst;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   const bool is_ranked = ComparesVectors(tree) && (nearest == nullptr || !nearest->mmr.has_value());
   if (!is_ranked) return Ranking::kInsertionOrder;
@@ -128,7 +130,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
     auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
     if (!groups.ok()) return reply_(groups.status());
     report_.groups = *std::move(groups);
-    groups_.reset();  // Frees its share of the budget; the response is charged separately.
+    groups_.reset();  // Releases its memory budget. The response is accounted for separately.
     reply_(std::move(report_));
   }
 

@@ -9,8 +9,9 @@ namespace vectron::gateway {
 
 struct GroupsWithLookup {
   GroupsReport report;
-  RecordsReport looked_up;  // The points whose ids are the groups' values; see PointIdOf.
-  ReportMemory memory;      // That of the last step that ran.
+  RecordsReport lookup_result;  // The points whose ids are the groups' values; see PointIdOf.
+  // The memory charge of the lookup or, if no lookup ran, of the grouped query.
+  ReportMemory memory;
 };
 
 // Runs a grouped query. If `lookup` is set, it then treats each group's value as a point id and

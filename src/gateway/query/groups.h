@@ -18,7 +18,7 @@ namespace vectron::gateway {
 // group of each element. Not thread-safe.
 class GroupCollector {
  public:
-  // How to order hits that were added in different rounds.
+  // How to order hits from different rounds. A round is one search, whose hits are passed to Add.
   enum class Ranking { kInsertionOrder, kSmallerFirst, kLargerFirst };
 
   struct Options {
@@ -27,18 +27,18 @@ class GroupCollector {
     Ranking ranking = Ranking::kInsertionOrder;
     size_t group_count = 0;
     size_t group_size = 0;
-    std::shared_ptr<Budget> budget = nullptr;  // Charged for the groups and their hits.
+    std::shared_ptr<Budget> budget = nullptr;  // The memory budget for the groups and their hits.
   };
 
   explicit GroupCollector(Options options) : options_(std::move(options)) {}
 
   // Adds `hits`, which must include payloads and be sorted best first. Errors: CORRUPTION if a
-  // payload is not valid JSON, and the budget's errors.
+  // payload is not valid JSON, or the Budget's error if the work or memory limit is exceeded.
   Status Add(const std::vector<ScoredRecord>& hits);
 
-  // has_enough_groups() is true once the requested number of groups exists. is_complete() also
-  // requires that many of the best groups to be full.
+  // Whether at least `group_count` groups exist.
   bool has_enough_groups() const { return groups_.size() >= options_.group_count; }
+  // Whether there are enough groups and the best `group_count` of them are full.
   bool is_complete() const;
   // The number of points that are in a group.
   size_t point_count() const { return hits_.size(); }

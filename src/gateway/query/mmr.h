@@ -13,9 +13,9 @@ namespace vectron::gateway {
 //
 //   (1 - diversity) * sim(query) - diversity * max(sim(selected candidate))
 //
-// Candidates must include the vector described by `config`, and they keep their original scores.
-// For distance metrics, the similarity is the negated distance, squared for L2. Performs up to
-// count * candidates.size() comparisons, and stops early if this thread's budget runs out.
+// Candidates must include the vector field that `config` describes. They keep their scores. For
+// distance metrics, the similarity is the negated distance, squared for L2. Performs up to
+// count * candidates.size() comparisons, and stops early if the request's work budget runs out.
 std::vector<ScoredRecord> RerankByMmr(std::vector<ScoredRecord> candidates,
                                       const VectorConfig& config, float diversity, size_t count);
 

@@ -8,14 +8,16 @@
 
 namespace vectron::gateway {
 
-// Runs query trees. A batch of plain searches goes directly to Gateway::Search, and any other batch
-// is run by a QueryExecutor. For both functions, `gateway` must outlive the call, and `options`
-// must have a deadline.
+// For both functions, `gateway` must outlive the call, and `options` must have a deadline.
+
+// Runs query trees. A batch of plain nearest neighbor searches (see IsPlainSearch) goes directly to
+// Gateway::Search, and any other batch is run by a QueryExecutor.
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Callback<SearchReport> reply);
-// Repeats the query until the best groups are full or no hits are left. With prefetches or an MMR
-// candidate limit, groups contain only those candidates, ranked as without grouping.
+// Runs a query that groups its hits by a payload field. Repeats the search until the best groups
+// are full or no hits are left. If prefetches or an MMR candidate limit restrict the candidates,
+// the groups contain only those candidates, ranked as they would be without grouping.
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
                Select select, RequestOptions options, Callback<GroupsReport> reply);
 

@@ -253,7 +253,7 @@ TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
   EXPECT_THAT(ErrorOf(deep), HasSubstr("nested more than 15 deep"));
   QueryTree weighted = Nearest({1, 0});
   weighted.idf_corpus = TagFilter("a");
-  EXPECT_THAT(ErrorOf(weighted), HasSubstr("idf: vector ''"));
+  EXPECT_THAT(ErrorOf(weighted), HasSubstr("idf: vector field ''"));
 }
 
 TEST_F(QueryExecutionTest, LimitAndOffsetMayHaveAnyValue) {
@@ -306,7 +306,7 @@ TEST(QueryPlanTest, MultivectorRecommendationConcatenatesExamples) {
 }
 
 // Two concatenated vectors of dimension 1 must not be mistaken for one of dimension 2.
-TEST_F(QueryExecutionTest, RejectsMultivectorQueryForDenseVector) {
+TEST_F(QueryExecutionTest, RejectsMultivectorQueryForDenseVectorField) {
   CreateWithPoints(1);
   QueryTree tree = Nearest({});
   tree.query = NearestQuery{VectorList{{1, 0}, 2}};

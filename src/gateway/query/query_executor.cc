@@ -26,11 +26,11 @@
 namespace vectron::gateway {
 namespace {
 
-// Up to this many referenced points are excluded by requesting extra hits. More are excluded with a
-// filter.
+// Points that a query references by id must not appear in its results. If there are at most this
+// many, the search requests extra hits and drops those points. Otherwise a filter excludes them.
 constexpr size_t kOverfetchMax = 64;
 // The maximum number of reads in flight for one request. More would fill the workers' queues and
-// keep running after the budget is spent.
+// keep running after the request's work budget is spent.
 constexpr size_t kCallsPerStageMax = 16;
 
 bool IsDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
@@ -54,8 +54,8 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
 }
 
 // Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
-// The filter only rechecks points that changed after the prefetch, so it is omitted if it is nested
-// too deeply.
+// The filter matters only for points that changed after the prefetch, so an empty filter is
+// returned if it would exceed the nesting limit.
 FilterRef PrefetchFilter(const QueryNode& node) {
   std::vector<FilterRef> filters;
   for (const QueryNode* prefetch : node.prefetches) {
@@ -142,8 +142,9 @@ Status QueryExecutor::PlanNode(QueryNode* node) {
   VECTRON_RETURN_IF_ERROR(PlanSearch(*config, node));
   if (!config->idf_weighting) {
     if (tree.idf_corpus.empty()) return OkStatus();
-    return InvalidArgument(fmt::format(
-        "idf: vector '{}' does not use inverse document frequency weighting", tree.vector_name));
+    return InvalidArgument(
+        fmt::format("idf: vector field '{}' does not use inverse document frequency weighting",
+                    tree.vector_name));
   }
   IdfCall& call = IdfCallFor(*node);
   call.nodes.push_back(node);
@@ -214,7 +215,7 @@ Status QueryExecutor::PlanStage() {
 }
 
 Status QueryExecutor::ScheduleNode(QueryNode* node) {
-  if (IsFusionOrRescore(*node->tree)) return FuseOrRescore(node);
+  if (IsFusionOrFormula(*node->tree)) return FuseOrRescore(node);
   const bool is_empty =
       !node->prefetches.empty() &&
       std::all_of(node->prefetches.begin(), node->prefetches.end(),
@@ -277,7 +278,7 @@ Select QueryExecutor::SelectFor(const QueryNode& node) const {
   Select select;
   // Fusions and formulas pass records through unchanged, so include the fields that they need.
   const QueryNode* at = &node;
-  for (; at->parent != nullptr && IsFusionOrRescore(*at->parent->tree); at = at->parent) {
+  for (; at->parent != nullptr && IsFusionOrFormula(*at->parent->tree); at = at->parent) {
     select = UnionOf(std::move(select), at->parent->formula_fields);
   }
   if (at->parent == nullptr && (at == &node || reads_records_inline_))
@@ -448,7 +449,7 @@ void QueryExecutor::FetchRecords(size_t first) {
   while (next < nodes_.size() && fetches_.size() < kCallsPerStageMax) {
     const auto& node = nodes_[next++];
     const bool needs_fetch =
-        node->parent == nullptr && IsFusionOrRescore(*node->tree) && !node->hits.empty();
+        node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty();
     if (needs_fetch && !reads_records_inline_ && select_.includes_content())
       fetches_.push_back({node.get(), {}});
   }
@@ -510,7 +511,7 @@ void QueryExecutor::SendResults() {
   }
   if (Status size_status = CheckResponseSize(report_.results, limits_); !size_status.ok())
     return Fail(size_status);
-  hits_memory_.Release();  // The report is charged instead.
+  hits_memory_.Release();  // From here on, the report's own charge covers the hits.
   reply_(std::move(report_));
 }
 

@@ -44,7 +44,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
     QueryNode* node = nullptr;
     RecordsReport report;
   };
-  // One document frequency lookup, shared by all queries with the same vector name and corpus.
+  // One document frequency lookup, shared by all queries with the same vector field and corpus.
   struct IdfCall {
     std::string vector_name;
     FilterRef corpus;

@@ -37,7 +37,7 @@ Status CheckCombination(const QueryTree& tree) {
   if (tree.params.has_score_threshold() && Is<OrderBy>(tree)) {
     return InvalidArgument("Bad request: Can't use score_threshold with an order_by query.");
   }
-  if (IsFusionOrRescore(tree) && tree.prefetches.empty()) {
+  if (IsFusionOrFormula(tree) && tree.prefetches.empty()) {
     return InvalidArgument("a fusion or formula query needs at least one prefetch");
   }
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
@@ -139,8 +139,8 @@ void SetVector(QueryVector vector, SearchQuery* search) {
   search->indices = std::move(vector.indices);
 }
 
-// Builds a multivector query from the positive examples' vectors and the negated negative examples'
-// vectors.
+// Builds a multivector query by concatenating the vectors of all examples. The vectors of negative
+// examples are multiplied by -1.
 QueryVector ConcatenateExamples(const RecommendQuery& query) {
   QueryVector all;
   for (const VectorInput& input : query.positives) {
@@ -270,7 +270,7 @@ Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t
   return position.empty() ? status : Annotate(status, position);
 }
 
-bool IsFusionOrRescore(const QueryTree& tree) {
+bool IsFusionOrFormula(const QueryTree& tree) {
   return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree);
 }
 

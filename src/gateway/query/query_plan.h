@@ -35,9 +35,9 @@ inline const QueryNode& RootOf(const QueryNode& node) {
   return node.parent == nullptr ? node : RootOf(*node.parent);
 }
 
-// Validates `trees` and returns their nodes in post-order, so prefetches precede their parent. The
-// nodes point into `trees`, whose elements must not move. Errors identify the invalid query:
-// INVALID_ARGUMENT, LIMIT_EXCEEDED.
+// Validates `trees` and returns their nodes in post-order, so prefetches (subqueries) precede their
+// parent. The nodes point into `trees`, whose elements must not move. Fails with INVALID_ARGUMENT
+// or LIMIT_EXCEEDED and a message that identifies the invalid query.
 StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryTree>* trees,
                                                               const Limits& limits);
 
@@ -48,7 +48,7 @@ std::string QueryPathOf(const QueryNode& node, size_t query_count);
 Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t query_count);
 
 // Returns true if the query only fuses or rescores the hits of its prefetches.
-bool IsFusionOrRescore(const QueryTree& tree);
+bool IsFusionOrFormula(const QueryTree& tree);
 // Returns true if the query is a single-stage nearest neighbor search for an explicit dense vector.
 bool IsPlainSearch(const QueryTree& tree);
 

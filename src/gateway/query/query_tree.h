@@ -22,8 +22,8 @@ struct VectorList {
   uint32_t count = 0;
 };
 // A vector used in a query, or the id of a stored point, which is then excluded from the results.
-// LookUpVectors resolves every input to a QueryVector and rejects those that do not match the
-// collection's vector configuration.
+// LookUpVectors resolves every input to a QueryVector and rejects inputs that do not match the
+// configuration of the vector field.
 using VectorInput = std::variant<QueryVector, PointId, VectorList>;
 
 // Reranks hits for diversity by maximal marginal relevance (Carbonell and Goldstein, "The use of
@@ -40,8 +40,8 @@ struct NearestQuery {
 struct RecommendQuery {
   enum class Strategy : uint8_t {
     kAverageVector,  // Searches for avg(positives) + (avg(positives) - avg(negatives)).
-    kBestScore,      // See ExampleScoring for this and kSumScores.
-    kSumScores,
+    kBestScore,      // See ExampleScoring in model/data_ops.h.
+    kSumScores,      // See ExampleScoring.
   };
   std::vector<VectorInput> positives;
   std::vector<VectorInput> negatives;
@@ -139,21 +139,21 @@ struct LookupLocation {
   std::string vector_name;
 };
 
-// A query and the prefetches whose hits it takes as input. Without a query, points are returned in
-// id order.
+// A query and its prefetches, which are subqueries whose hits it takes as input. If `query` is not
+// set, points are returned in id order.
 struct QueryTree {
   std::vector<QueryTree> prefetches;
   std::variant<std::monostate, NearestQuery, RecommendQuery, DiscoverQuery, ContextQuery,
                FeedbackQuery, OrderBy, FusionQuery, FormulaQuery, SampleQuery>
       query;
-  std::string vector_name;  // "" is the default vector.
+  std::string vector_name;  // "" is the default vector field.
   FilterRef filter;         // Also applies to the prefetches.
   uint32_t limit = 10;
-  uint32_t offset = 0;  // For the root query.
+  uint32_t offset = 0;  // Intended for the root query.
   // The root's `explain` applies to all searches in the tree.
   model::SearchParams params = {};
-  std::optional<SearchQuery::Hit>
-      after;  // See SearchQuery. Only for a nearest query without prefetches.
+  // The pagination cursor (see SearchQuery::after). Only for a NearestQuery without prefetches.
+  std::optional<SearchQuery::Hit> after;
   std::optional<LookupLocation> lookup_from;
   // A filter that selects the points for IDF statistics. Empty means all points.
   FilterRef idf_corpus;
@@ -177,7 +177,7 @@ struct GroupQuery {
   std::string lookup_collection = {};
 };
 
-// Finds the nearest neighbors of each point in a random sample, within the sample.
+// Draws a random sample of points and finds each point's nearest neighbors within that sample.
 struct MatrixQuery {
   std::string vector_name;
   FilterRef filter;

@@ -74,7 +74,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         if (from.collection != collection_) return;
         result_.referenced_ids[RootOf(*node).position].push_back(*id);
       });
-      // Skip an unknown vector name here. It is reported only after the point has been found.
+      // Skip an unknown vector field here. FindStoredVector reports it if the point exists.
       if (source.ids.size() > previous_id_count &&
           FindVectorConfig(source.info.config, from.vector_name).ok()) {
         source.vector_names.push_back(from.vector_name);
@@ -125,7 +125,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     return OkStatus();
   }
 
-  // Validates a multivector and flattens it. The vector count cannot be checked afterwards.
+  // Converts a multivector to a QueryVector. The dimension must be validated here, because a
+  // QueryVector does not record the number of vectors.
   StatusOr<QueryVector> Flatten(VectorList& list, const std::string& name) const {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
                              FindVectorConfig(sources_.at(collection_).info.config, name));

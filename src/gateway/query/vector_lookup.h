@@ -12,16 +12,16 @@ namespace vectron::gateway {
 // The result of LookUpVectors.
 struct VectorLookupResult {
   cluster::CollectionInfo info;  // The collection being searched.
-  // For each query, the sorted ids that it references in the searched collection. They are excluded
-  // from its results.
+  // For each query, the sorted ids of the points that it references in the searched collection.
+  // These points are excluded from the query's results.
   std::vector<std::vector<PointId>> referenced_ids;
   SessionToken token;
-  ReportMemory memory;  // Covers the vectors that replaced ids.
+  ReportMemory memory;  // Charges the looked-up vectors to the request's memory budget.
 };
 
 // Replaces the point ids in the queries (see VectorInput) with those points' vectors, which may
 // come from other collections. Errors: COLLECTION_NOT_FOUND, POINT_NOT_FOUND, or INVALID_ARGUMENT
-// if a point lacks the vector. `gateway` and `nodes` must outlive the call.
+// if a point has no value for the vector field. `gateway` and `nodes` must outlive the call.
 void LookUpVectors(Gateway* gateway, std::string collection,
                    const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
                    RequestOptions options, Callback<VectorLookupResult> done);

@@ -40,14 +40,14 @@ inline float SparseScore(const QueryVector& query, const NamedVector& vector) {
 }
 
 inline float Score(Metric metric, const std::vector<float>& a, const std::vector<float>& b) {
-  float square = 0, dot = 0, aa = 0, bb = 0;
+  float squared_distance = 0, dot = 0, aa = 0, bb = 0;
   for (size_t i = 0; i < a.size(); ++i) {
-    square += (a[i] - b[i]) * (a[i] - b[i]);
+    squared_distance += (a[i] - b[i]) * (a[i] - b[i]);
     dot += a[i] * b[i];
     aa += a[i] * a[i];
     bb += b[i] * b[i];
   }
-  if (metric == Metric::kL2) return std::sqrt(square);
+  if (metric == Metric::kL2) return std::sqrt(squared_distance);
   return metric == Metric::kDot ? dot : dot / std::sqrt(aa * bb);
 }
 
@@ -68,10 +68,11 @@ inline float ScoreByExamples(const ExampleScoring& examples, Metric metric,
     case Kind::kBestScore:
       for (const auto* list : {&examples.positives, &examples.negatives}) {
         for (const QueryVector& example : *list) {
-          const float found = similarity(example);
-          if (found <= best) continue;
-          best = found;
-          score = list == &examples.positives ? sigmoid(found) : -sigmoid(found);
+          const float example_similarity = similarity(example);
+          if (example_similarity <= best) continue;
+          best = example_similarity;
+          score = list == &examples.positives ? sigmoid(example_similarity)
+                                              : -sigmoid(example_similarity);
         }
       }
       return score;

@@ -93,10 +93,10 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
 
   void Aggregate(cluster::AggregationRequest request,
                  Callback<cluster::AggregationResponse> done) override {
-    Read<cluster::AggregationResponse>(request, std::move(done),
-                                       [&](const auto&, const State& state, auto* response) {
-                                         response->aggregation = Count(state, request.query);
-                                       });
+    Read<cluster::AggregationResponse>(
+        request, std::move(done), [&](const auto&, const State& state, auto* response) {
+          response->aggregation = CountSparseIndices(state, request.query);
+        });
   }
 
   void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
@@ -168,7 +168,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
         shard->faults.pop_front();
         if (fault.after_applying) (void)cluster_.Apply(request, shard);
         result = fault.status;
-        callback = std::move(fault.then);
+        callback = std::move(fault.before_response);
       }
     }
     if (callback) callback();
@@ -242,8 +242,9 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     return hits;
   }
 
-  // Counts sparse vector indices. Payload field aggregations are not implemented.
-  static AggregationResult Count(const State& state, const AggregationQuery& query) {
+  // Counts the points that have each requested sparse vector index. Payload field aggregations are
+  // not implemented.
+  static AggregationResult CountSparseIndices(const State& state, const AggregationQuery& query) {
     AggregationResult result;
     const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
     if (spec == nullptr) return result;
@@ -532,7 +533,7 @@ void FakeCluster::FailGetMap(Status error) {
 }
 
 void FakeCluster::StopPlacement() {
-  const Status error = MakeError(Reason::kUnavailable, "placement is down");
+  const Status error = MakeError(Reason::kUnavailable, "the placement driver is down");
   std::vector<Callback<cluster::ClusterMapPtr>> watchers;
   {
     MutexLock lock(mutex_);
@@ -658,7 +659,9 @@ const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node,
 
 StatusOr<WriteResult> FakeCluster::Apply(const cluster::WriteRequest& request, Shard* shard) {
   const std::pair<uint64_t, uint64_t> key(request.session.session, request.session.sequence);
-  if (const auto it = shard->applied.find(key); it != shard->applied.end()) return it->second;
+  if (const auto it = shard->session_table.find(key); it != shard->session_table.end()) {
+    return it->second;
+  }
   WriteResult result{.index = LogIndex(++shard->state.index)};
   Status status = OkStatus();
   if (const auto* upsert = std::get_if<UpsertPoints>(&request.op)) {
@@ -686,7 +689,7 @@ StatusOr<WriteResult> FakeCluster::Apply(const cluster::WriteRequest& request, S
     status = MakeError(Reason::kUnsupported, "FakeCluster does not support this operation");
   }
   const StatusOr<WriteResult> outcome = status.ok() ? StatusOr<WriteResult>(result) : status;
-  shard->applied.emplace(key, outcome);
+  shard->session_table.emplace(key, outcome);
   return outcome;
 }
 

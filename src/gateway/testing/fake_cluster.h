@@ -31,8 +31,8 @@ class FakeCluster final : public cluster::PlacementApi {
   // An error to return for upcoming requests to a shard.
   struct Fault {
     Status status;
-    bool after_applying = false;  // Apply the write first, simulating a lost response.
-    std::function<void()> then;   // Runs before a write's response is delivered.
+    bool after_applying = false;            // Apply the write first, simulating a lost response.
+    std::function<void()> before_response;  // Runs before a write's response is delivered.
   };
   void Inject(ShardId shard, Fault fault, int times = 1);
   // Runs `callback` once, after the shard executes its next read and before it responds.
@@ -43,21 +43,22 @@ class FakeCluster final : public cluster::PlacementApi {
   // Freezes the shard's replicas on all nodes except `node`. Each one catches up when a read
   // requires newer data.
   void FreezeOtherReplicas(ShardId shard, NodeId node);
-  // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a hint.
+  // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a leader
+  // hint.
   void SetLeader(ShardId shard, NodeId leader);
-  // Withholds map changes from watchers until released.
+  // Withholds cluster map changes from watchers until ReleaseWatchers is called.
   void HoldWatchers();
   void ReleaseWatchers();
   // Makes GetMap fail with `error`. Pass OK to restore it.
   void FailGetMap(Status error);
   // Makes GetMap and WatchMap fail from now on. Gateways still get maps from their peers.
   void StopPlacement();
-  // Queues writes without processing them until released.
+  // Queues writes without processing them until ReleaseWrites is called.
   void HoldWrites();
   void ReleaseWrites();
   size_t held_write_count();
-  // The two steps of a metadata change. FenceShard makes the shard reject all existing map
-  // versions, and EditMap publishes a modified map.
+  // The two steps of a metadata change. FenceShard makes the shard reject requests that were routed
+  // with the current or an older cluster map, and EditMap publishes a modified map.
   void FenceShard(ShardId shard);
   void EditMap(const std::function<void(cluster::ClusterMap&)>& edit);
   // Splits a shard at the middle of its range. Both halves inherit its session table.
@@ -94,14 +95,15 @@ class FakeCluster final : public cluster::PlacementApi {
   // The data visible on a replica.
   struct State {
     std::map<PointId, std::pair<Point, uint64_t>> points;  // Each with its version.
-    uint64_t index = 0;
+    uint64_t index = 0;                                    // The last applied log index.
   };
   struct Shard {
     cluster::ShardInfo info;
     CollectionConfig config;
     State state;
     std::map<NodeId, State> frozen;  // The state of each frozen replica.
-    std::map<std::pair<uint64_t, uint64_t>, StatusOr<WriteResult>> applied;
+    // The result of each applied write, keyed by session id and sequence number.
+    std::map<std::pair<uint64_t, uint64_t>, StatusOr<WriteResult>> session_table;
     std::deque<Fault> faults;
     std::function<void(NodeId)> before_read;
     std::function<void()> after_read;
@@ -137,8 +139,9 @@ class FakeCluster final : public cluster::PlacementApi {
   std::atomic<int> scroll_count_ = 0;
 };
 
-// Runs an asynchronous call and blocks for its result: Await<T>([&](auto done) { gateway.Get(...,
-// done); }).
+// Runs an asynchronous call and blocks until its result is available:
+//
+//   Await<T>([&](auto done) { gateway.Get(..., done); });
 template <typename T, typename Call>
 StatusOr<T> Await(Call call) {
   struct State {

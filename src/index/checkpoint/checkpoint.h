@@ -12,21 +12,22 @@
 
 namespace vectron::index {
 
-// The set of slots that were live when a snapshot was taken.
+// The set of slots (internal vector ids) that were live when a snapshot was taken.
 struct LiveSlots {
   uint64_t slot_count = 0;
   uint64_t live_count = 0;
   std::vector<uint64_t> live;  // One bit per slot.
 
-  bool Live(uint64_t slot) const {
+  bool IsLive(uint64_t slot) const {
     return slot < slot_count && ((live[slot >> 6] >> (slot & 63)) & 1) != 0;
   }
 };
 
 // Writes a checkpoint while the index continues to be updated. Vectors are saved exactly as of the
-// snapshot, and links as they are when the writer reaches them. Deleted nodes that are still in the
-// graph are included, so no repair is needed before the first search. The snapshot keeps its slots
-// from being freed. For an index with a VectorSource, codes are saved in place of the vectors.
+// snapshot. Graph links are saved as they are when the writer reaches them. Deleted nodes that are
+// still in the graph are included, so no repair is needed before the first search. The snapshot
+// keeps its slots from being freed. If the index keeps its full vectors on disk (see VectorSource),
+// the quantized codes are saved in place of the vectors.
 class CheckpointWriter {
  public:
   CheckpointWriter(const IndexCore& core, const LiveSlots& live_slots)
@@ -41,11 +42,11 @@ class CheckpointWriter {
     uint64_t blocks = 0;
     uint64_t live = 0;
     uint64_t present = 0;
-    uint64_t linked = 0;
+    uint64_t indexed = 0;
   };
 
-  void RecordLinkedNodes();
-  Status WriteRanges(File* file);
+  void RecordIndexedNodes();
+  Status WriteQuantizer(File* file);
   Status WriteSlots(uint64_t first, uint64_t count, File* file);
   void CollectVectors(uint64_t first, uint64_t count);
   void CollectRow(Slot slot);
@@ -55,7 +56,8 @@ class CheckpointWriter {
   const LiveSlots& live_slots_;
   std::shared_ptr<const CodeSet> codes_;  // The quantized codes to save, or null.
   Counts counts_;
-  std::vector<uint64_t> linked_;  // One bit per slot that was linked when writing started.
+  // One bit per slot, set if its vector was indexed in the graph when writing started.
+  std::vector<uint64_t> indexed_;
   // Buffers for the block being assembled.
   std::vector<uint8_t> flags_;
   std::vector<uint64_t> labels_;
@@ -91,7 +93,7 @@ class CheckpointReader {
 
   Status ReserveSlots(const CheckpointFile& file);
   Status CheckOptions(const CheckpointFile& file) const;
-  Status ReadRanges(const CheckpointFile& file);
+  Status ReadQuantizer(const CheckpointFile& file);
   // Calls `read` for every run of slots (see CheckpointFile::Run), using one thread per worker.
   Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, RunReader read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
@@ -101,7 +103,7 @@ class CheckpointReader {
   bool RestoreCodeRow(Slot slot, const std::byte* row);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   void ReadNeighborList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
-  uint64_t UnlinkOrphanedDuplicates();
+  uint64_t MarkOrphanedDuplicatesUnindexed();
   uint64_t RestoreSlotStates();
   void ChooseEntryPoint();
 

@@ -101,9 +101,8 @@ Status CheckpointFile::ReadLayout() {
     VECTRON_RETURN_IF_ERROR(NextBlock(&offset, &block));
     switch (block.header.type) {
       case BlockType::kQuantizer:
-        if (blocks != 0)
-          return CorruptionError(block, "quantizer ranges block is not the first block");
-        ranges_ = block;
+        if (blocks != 0) return CorruptionError(block, "quantizer block is not the first block");
+        quantizer_block_ = block;
         ++blocks;
         break;
       case BlockType::kFloats:

@@ -40,8 +40,8 @@ class CheckpointFile {
   const std::string& path() const { return path_; }
   uint64_t size_bytes() const { return size_bytes_; }
   const CheckpointHeader& header() const { return header_; }
-  const std::optional<Block>& ranges() const { return ranges_; }
-  // The runs, which cover all slots in ascending order.
+  const std::optional<Block>& quantizer_block() const { return quantizer_block_; }
+  // The runs cover all slots (internal vector ids) in ascending order.
   const std::vector<Run>& runs() const { return runs_; }
   const EndPayload& end() const { return end_; }
   // Returns a CORRUPTION error that identifies `block`.
@@ -67,7 +67,7 @@ class CheckpointFile {
   int fd_ = -1;
   uint64_t size_bytes_ = 0;
   CheckpointHeader header_{};
-  std::optional<Block> ranges_;
+  std::optional<Block> quantizer_block_;
   std::vector<Run> runs_;
   EndPayload end_{};
 };

@@ -5,11 +5,11 @@
 
 namespace vectron::index {
 
-// Checkpoint file layout. All numbers are little-endian.
+// Checkpoint file layout. All numbers are little-endian. A slot is the internal id of a vector.
 // 1. CheckpointHeader.
 // 2. A kQuantizer block, if the vectors are quantized.
-// 3. For each run of slots, in ascending order and without gaps: a kFloats, kBytes or kCodes block,
-//    then a kLinks block.
+// 3. For each run (contiguous range) of slots, in ascending order and without gaps: a kFloats,
+//    kBytes or kCodes block, then a kLinks block.
 // 4. A kEnd block, which ends the file.
 
 static_assert(std::endian::native == std::endian::little);
@@ -34,21 +34,22 @@ struct CheckpointHeader {
 static_assert(sizeof(CheckpointHeader) == 56);
 
 enum class BlockType : uint32_t {
-  // The quantizer: QuantizerHeader, then for 8-bit codes `dimension` per-dimension minimums and as
-  // many ranges (max - min), and for low-bit codes `dimension` floats for the centroid and one for
-  // the radius.
+  // A QuantizerHeader, followed by floats:
+  // - SQ8: the minimum of each dimension, then the range (max - min) of each dimension.
+  // - RaBitQ: the centroid, then the radius.
   kQuantizer = 1,
   // One byte of SlotFlags per slot, then the 64-bit labels of the present slots, then their
   // vectors.
   kFloats = 2,
-  kBytes = 3,  // Like kFloats, with one byte per component. Used if all are integers in 0..255.
-  // For each linked slot: its spanning tree parent, then (except for duplicates) 2m links for layer
-  // 0 and m links
-  // per upper layer.
+  // Like kFloats, with one byte per component. Used if all components are integers in 0..255.
+  kBytes = 3,
+  // For each slot with kSlotIndexed: its parent in the graph's spanning tree (see GraphBuilder),
+  // then, unless kSlotDuplicate is set, 2m links for layer 0 and m links per upper layer.
   kLinks = 4,
   kEnd = 5,  // EndPayload
-  // Like kFloats, for an index with a VectorSource. In place of each vector: its 64-bit Fingerprint
-  // and, if there is a kQuantizer block, its code. Readers that predate this type reject the file.
+  // Like kFloats, for an index that keeps its full vectors on disk (see VectorSource). Each vector
+  // is replaced by its 64-bit Fingerprint and, if there is a kQuantizer block, its quantized code.
+  // Readers that predate this type reject the file.
   kCodes = 6,
 };
 
@@ -81,7 +82,7 @@ struct EndPayload {
 enum SlotFlags : uint8_t {
   kSlotPresent = 1,    // The slot holds a vector.
   kSlotLive = 2,       // The vector was live in the snapshot.
-  kSlotLinked = 4,     // The vector is in the graph.
+  kSlotIndexed = 4,    // The vector is indexed in the graph.
   kSlotDuplicate = 8,  // The vector equals its parent's, so it has no neighbor lists.
 };
 

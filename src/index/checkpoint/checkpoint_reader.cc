@@ -12,7 +12,7 @@
 namespace vectron::index {
 namespace {
 
-// With more threads, loading is limited by memory bandwidth.
+// More threads would not help, because loading is then limited by memory bandwidth.
 constexpr int kThreadsMax = 4;
 // Minimum amount of data that justifies another thread.
 constexpr uint64_t kBytesPerThread = uint64_t{16} << 20;
@@ -20,7 +20,7 @@ constexpr uint64_t kBytesPerThread = uint64_t{16} << 20;
 constexpr size_t kReadAhead = 6;
 
 // An in-memory flag that is stored alongside SlotFlags during loading.
-constexpr uint8_t kSlotWeak = 16;  // The node lost many of its links.
+constexpr uint8_t kSlotWeak = 16;  // The node lost many of its links and must be indexed again.
 
 // Returns the quantizer that the floats of a kQuantizer block describe, or null if they are invalid
 // or do not match the index options.
@@ -70,7 +70,7 @@ Status CheckpointReader::Read(const std::string& path) {
   const Status reserved = ReserveSlots(file);
   if (!reserved.ok()) return Annotate(reserved, fmt::format("checkpoint {}", path));
   flags_ = std::make_unique<std::atomic<uint8_t>[]>(slot_count_);
-  if (file.ranges().has_value()) VECTRON_RETURN_IF_ERROR(ReadRanges(file));
+  if (file.quantizer_block().has_value()) VECTRON_RETURN_IF_ERROR(ReadQuantizer(file));
 
   const auto worker_count = static_cast<int>(
       std::min<uint64_t>(file.size_bytes() / kBytesPerThread + 1, uint64_t{kThreadsMax}));
@@ -88,10 +88,10 @@ Status CheckpointReader::Read(const std::string& path) {
     total.indexed_vector_count += worker.indexed_vector_count;
   }
   core_.codes.FinishRestore(total.present_count, total.out_of_range_count + has_lossy_codes_);
-  const uint64_t unlinked_count = UnlinkOrphanedDuplicates();
+  const uint64_t orphan_count = MarkOrphanedDuplicatesUnindexed();
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
-  core_.indexed_vector_count.store(total.indexed_vector_count - unlinked_count);
+  core_.indexed_vector_count.store(total.indexed_vector_count - orphan_count);
   const EndPayload& end = file.end();
   if (live_count != file.header().live_count || end.live_count != live_count ||
       end.indexed_vector_count != total.indexed_vector_count ||
@@ -145,13 +145,13 @@ Status CheckpointReader::CheckOptions(const CheckpointFile& file) const {
   return OkStatus();
 }
 
-Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
-  const CheckpointFile::Block& block = *file.ranges();
+Status CheckpointReader::ReadQuantizer(const CheckpointFile& file) {
+  const CheckpointFile::Block& block = *file.quantizer_block();
   std::vector<std::byte> payload;
   VECTRON_RETURN_IF_ERROR(file.ReadPayload(block, &payload));
   QuantizerHeader prefix;
   if (payload.size() <= sizeof(prefix) || payload.size() % sizeof(float) != 0) {
-    return file.CorruptionError(block, "invalid quantizer ranges");
+    return file.CorruptionError(block, "invalid quantizer parameters");
   }
   std::memcpy(&prefix, payload.data(), sizeof(prefix));
   has_lossy_codes_ = prefix.has_lossy_codes != 0;
@@ -159,7 +159,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   std::memcpy(values.data(), payload.data() + sizeof(prefix), values.size() * sizeof(float));
   auto quantizer = ParseQuantizer(core_, std::move(values), prefix.integral != 0);
   if (quantizer == nullptr || prefix.sample_count == 0) {
-    return file.CorruptionError(block, "invalid quantizer ranges");
+    return file.CorruptionError(block, "invalid quantizer parameters");
   }
   if (!core_.codes.Restore(std::move(quantizer), prefix.sample_count, slot_count_)) {
     return MakeError(Reason::kOverloaded,
@@ -200,12 +200,12 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   const auto* flags = reinterpret_cast<const uint8_t*>(payload.data());
   uint64_t present = 0;
   for (uint64_t i = 0; i < count; ++i) {
-    // An absent slot is neither live nor linked. A present slot is at least one of the two.
-    const int duplicate = flags[i] & kSlotLinked ? flags[i] & kSlotDuplicate : 0;
+    // An empty slot has no flags. A slot with a vector must be live, indexed in the graph, or both.
+    const int duplicate = flags[i] & kSlotIndexed ? flags[i] & kSlotDuplicate : 0;
     const int rest = flags[i] - duplicate;
     const bool valid = rest == 0 || rest == (kSlotPresent | kSlotLive) ||
-                       rest == (kSlotPresent | kSlotLinked) ||
-                       rest == (kSlotPresent | kSlotLive | kSlotLinked);
+                       rest == (kSlotPresent | kSlotIndexed) ||
+                       rest == (kSlotPresent | kSlotLive | kSlotIndexed);
     if (!valid) return file.CorruptionError(block, "invalid slot flags");
     present += flags[i] != 0;
   }
@@ -270,9 +270,9 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
     const auto slot = static_cast<Slot>(block.header.first_slot + i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
     if (flags == 0) continue;
-    const bool linked = flags & kSlotLinked;
-    worker->indexed_vector_count += linked;
-    if (linked) {
+    const bool indexed = flags & kSlotIndexed;
+    worker->indexed_vector_count += indexed;
+    if (indexed) {
       if (payload.size() - at < sizeof(Slot))
         return file.CorruptionError(block, "link block is too short");
       Slot parent = kNoSlot;
@@ -282,7 +282,7 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
     }
     for (int level = 0; level <= core_.graph.LevelOf(slot); ++level) {
       worker->list.clear();
-      if (linked && !(flags & kSlotDuplicate)) {
+      if (indexed && !(flags & kSlotDuplicate)) {
         const size_t degree_max = core_.graph.degree_max(level);
         if (payload.size() - at < degree_max * sizeof(Slot)) {
           return file.CorruptionError(block, "link block is too short");
@@ -305,12 +305,13 @@ void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* s
     Slot to = kNoSlot;
     std::memcpy(&to, stored + i * sizeof(Slot), sizeof(to));
     if (to == kNoSlot) break;
-    // Skip the link to a duplicate (at most one). Duplicate chains are rebuilt later.
+    // A value above kSlotsMax is a marked link to a duplicate (a node with an identical vector). A
+    // list has at most one. Skip it, because SpanningTreeRestorer rebuilds these links.
     if (to > kSlotsMax) continue;
     ++stored_count;
     if (to >= slot_count_ || to == slot) continue;
     const uint8_t flags = flags_[to].load(std::memory_order_relaxed);
-    if ((flags & (kSlotLinked | kSlotDuplicate)) != kSlotLinked) continue;
+    if ((flags & (kSlotIndexed | kSlotDuplicate)) != kSlotIndexed) continue;
     if (level > 0 && core_.graph.LevelOf(to) < level) continue;
     list->push_back(to);
   }
@@ -320,10 +321,11 @@ void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* s
   }
 }
 
-// Marks a duplicate as unlinked if its parent is missing or was reused for another vector while the
-// file was written. Returns the number of such nodes.
-uint64_t CheckpointReader::UnlinkOrphanedDuplicates() {
-  uint64_t unlinked_count = 0;
+// A duplicate is a node whose vector equals its parent's. Marks each duplicate as unindexed if its
+// parent is missing, or if the parent's slot was reused for another vector while the file was
+// written. Returns the number of such nodes.
+uint64_t CheckpointReader::MarkOrphanedDuplicatesUnindexed() {
+  uint64_t orphan_count = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
@@ -331,22 +333,22 @@ uint64_t CheckpointReader::UnlinkOrphanedDuplicates() {
     const Slot parent = core_.graph.Parent(slot);
     const int parent_flags =
         parent < slot_count_ ? flags_[parent].load(std::memory_order_relaxed) : 0;
-    if ((parent_flags & (kSlotLinked | kSlotDuplicate)) == kSlotLinked &&
+    if ((parent_flags & (kSlotIndexed | kSlotDuplicate)) == kSlotIndexed &&
         core_.vectors.Equal(slot, parent)) {
       continue;
     }
     core_.graph.SetParent(slot, kNoSlot);
-    flags_[slot].store(flags & ~(kSlotLinked | kSlotDuplicate), std::memory_order_relaxed);
-    ++unlinked_count;
+    flags_[slot].store(flags & ~(kSlotIndexed | kSlotDuplicate), std::memory_order_relaxed);
+    ++orphan_count;
   }
-  return unlinked_count;
+  return orphan_count;
 }
 
-// Called after the last block. Sets the state of every slot, adds unlinked and weakly linked
-// vectors to the unindexed queue, and returns the number of live vectors.
+// Called after the last block. Sets the state of every slot and returns the number of live vectors.
+// Live vectors that are not in the graph or lost many of their links are queued for indexing.
 uint64_t CheckpointReader::RestoreSlotStates() {
   uint64_t live_count = 0;
-  uint64_t pending = 0;
+  uint64_t unindexed_count = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
@@ -354,25 +356,25 @@ uint64_t CheckpointReader::RestoreSlotStates() {
       free_.push_back(slot);
       continue;
     }
-    const bool linked = flags & kSlotLinked;
+    const bool indexed = flags & kSlotIndexed;
     const bool live = flags & kSlotLive;
-    const bool weak = linked && (flags & kSlotWeak);
-    const bool needs_link = live && (!linked || weak);
-    core_.graph.RestoreState(
-        slot, static_cast<uint8_t>(Graph::kUsed | (linked ? Graph::kLinked : 0) |
-                                   (live ? 0 : Graph::kDead) | (weak ? Graph::kWeak : 0) |
-                                   (flags & kSlotDuplicate ? Graph::kDuplicate : 0) |
-                                   (needs_link ? 0 : Graph::kDequeued)));
+    const bool weak = indexed && (flags & kSlotWeak);
+    const bool needs_indexing = live && (!indexed || weak);
+    core_.graph.RestoreState(slot,
+                             static_cast<uint8_t>(Graph::kUsed | (indexed ? Graph::kIndexed : 0) |
+                                                  (live ? 0 : Graph::kDead) |
+                                                  (flags & kSlotDuplicate ? Graph::kDuplicate : 0) |
+                                                  (needs_indexing ? 0 : Graph::kDequeued)));
     if (live) {
       core_.live.Set(slot);
       ++live_count;
-      pending += !linked;
+      unindexed_count += !indexed;
     } else {
       dead_.push_back(slot);
     }
-    if (needs_link) core_.unindexed.Append(slot);
+    if (needs_indexing) core_.unindexed.Append(slot);
   }
-  core_.unindexed_vector_count.store(pending);
+  core_.unindexed_vector_count.store(unindexed_count);
   return live_count;
 }
 
@@ -382,7 +384,7 @@ void CheckpointReader::ChooseEntryPoint() {
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
-    if ((flags & (kSlotLinked | kSlotDuplicate)) != kSlotLinked) continue;
+    if ((flags & (kSlotIndexed | kSlotDuplicate)) != kSlotIndexed) continue;
     const bool is_live = flags & kSlotLive;
     const int level = core_.graph.LevelOf(slot);
     if (best.slot == kNoSlot || std::pair(is_live, level) > std::pair(best_is_live, best.level)) {

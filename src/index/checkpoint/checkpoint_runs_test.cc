@@ -9,13 +9,14 @@
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/testing/fixtures.h"
 
-// Tests checkpoints with many runs of slots, large enough to be loaded by several threads.
+// Tests checkpoints that have many runs and are large enough to be loaded by several threads. A run
+// is the pair of blocks (vectors and links) for a contiguous range of slots (internal vector ids).
 
 namespace vectron::index {
 namespace {
 
 using testing::ByteVectors;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::PutAll;
 using testing::ReadFile;
@@ -76,7 +77,7 @@ class CheckpointRuns : public ::testing::Test {
     for (auto& vector : *vectors_) vector[0] += 0.5f;
     index_ = MakeIndex(Options()).release();
     const std::vector<Slot> slots = PutAll(*index_, *vectors_);
-    index_->LinkPending(1500);
+    index_->IndexPending(1500);
     for (size_t i = 0; i < slots.size(); i += 7) index_->Delete(slots[i]);
     const TempFile file;
     ASSERT_TRUE(index_->WriteCheckpoint(*index_->TakeSnapshot(), file.path(), 0).ok());
@@ -144,8 +145,8 @@ TEST_F(CheckpointRuns, LoadsAllRuns) {
   EXPECT_EQ((*index)->Stats().unindexed_vector_count, index_->Stats().unindexed_vector_count);
   const Vectors queries = ByteVectors(100, kDimension, 2);
   EXPECT_GE(RecallAt10(**index, queries, 64), RecallAt10(*index_, queries, 64) - 0.03);
-  LinkAll(**index);
-  LinkAll(*index_);
+  IndexAll(**index);
+  IndexAll(*index_);
   EXPECT_GE(RecallAt10(**index, queries, 64), RecallAt10(*index_, queries, 64) - 0.03);
 }
 

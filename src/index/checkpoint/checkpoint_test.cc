@@ -19,7 +19,7 @@ using testing::ByteVectors;
 using testing::ClusteredVectors;
 using testing::ConsolidateAll;
 using ::testing::HasSubstr;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::PutAll;
 using testing::ReadFile;
@@ -50,7 +50,7 @@ std::map<Slot, std::pair<uint64_t, std::vector<float>>> ContentOf(const VectorIn
   return content;
 }
 
-// Returns an index with a mix of linked, deleted, free and unindexed slots.
+// Returns an index with a mix of indexed, deleted, free and unindexed slots.
 std::unique_ptr<VectorIndex> MixedIndex(const IndexOptions& options, bool bytes) {
   auto index = MakeIndex(options);
   const auto make = [&](size_t count, uint64_t seed) {
@@ -58,12 +58,12 @@ std::unique_ptr<VectorIndex> MixedIndex(const IndexOptions& options, bool bytes)
                  : ClusteredVectors(count, options.dimension, seed);
   };
   auto slots = PutAll(*index, make(1500, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   for (size_t i = 0; i < 300; ++i) index->Delete(slots[i * 3]);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);
   PutAll(*index, make(120, 2));
-  index->LinkPending(70);
+  index->IndexPending(70);
   for (size_t i = 0; i < 30; ++i) index->Delete(slots[i * 3 + 1]);
   return index;
 }
@@ -88,13 +88,13 @@ TEST(Checkpoint, RoundTripPreservesContents) {
         const Vectors queries = bytes ? ByteVectors(50, 20, 3) : ClusteredVectors(50, 20, 3);
         EXPECT_NEAR(RecallAt10(**loaded, queries, 64), RecallAt10(*index, queries, 64), 0.01);
 
-        // The loaded index supports linking, deletion and slot reuse.
-        LinkAll(**loaded);
+        // The loaded index supports graph insertion, deletion and slot reuse.
+        IndexAll(**loaded);
         EXPECT_EQ((*loaded)->Stats().unindexed_vector_count, 0u);
         const auto slot = (*loaded)->Put(queries[0], 5);
         ASSERT_TRUE(slot.ok());
         EXPECT_LT(*slot, before.slot_count);
-        LinkAll(**loaded);
+        IndexAll(**loaded);
         (*loaded)->Delete(*slot);
         EXPECT_GE(RecallAt10(**loaded, queries, 200), 0.97);
       }
@@ -102,8 +102,8 @@ TEST(Checkpoint, RoundTripPreservesContents) {
   }
 }
 
-// Flags, labels, vectors, ranges and links all survive a round trip. The first file may differ
-// because it can contain links that the reader drops.
+// Flags, labels, vectors, quantizer parameters and links all survive a round trip. The first file
+// may differ from the later ones, because it can contain links that the reader drops.
 TEST(Checkpoint, RewritingLoadedIndexGivesIdenticalFile) {
   for (const Metric metric : kMetrics) {
     for (const bool bytes : {false, true}) {
@@ -132,7 +132,7 @@ TEST(Checkpoint, ContainsStateAsOfSnapshot) {
   for (uint64_t round = 0; round < 3; ++round) {
     for (const Slot slot : slots) index->Delete(slot);
     slots = PutAll(*index, ClusteredVectors(500, 16, 10 + round));
-    LinkAll(*index);
+    IndexAll(*index);
     ConsolidateAll(*index);
   }
   const TempFile file;
@@ -140,14 +140,14 @@ TEST(Checkpoint, ContainsStateAsOfSnapshot) {
   const auto loaded = VectorIndex::Load(options, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ(ContentOf(**loaded), expected);
-  LinkAll(**loaded);
+  IndexAll(**loaded);
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 16, 3), 200), 0.97);
 }
 
 TEST(Checkpoint, FreesSlotsAfterSnapshotIsReleased) {
   const auto index = MakeIndex(OptionsOf(8));
   const auto slots = PutAll(*index, ClusteredVectors(100, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   auto snapshot = index->TakeSnapshot();
   for (const Slot slot : slots) index->Delete(slot);
   ConsolidateAll(*index);
@@ -157,13 +157,13 @@ TEST(Checkpoint, FreesSlotsAfterSnapshotIsReleased) {
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 }
 
-// A long-running checkpoint does not pin vectors that were put and deleted after its snapshot.
+// A long-running checkpoint does not pin vectors that were added and deleted after its snapshot.
 TEST(Checkpoint, SnapshotPinsOnlyItsOwnSlots) {
   constexpr size_t kCount = 500;
   const IndexOptions options = OptionsOf(8);
   const auto index = MakeIndex(options);
   std::vector<Slot> slots = PutAll(*index, ClusteredVectors(kCount, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   const auto expected = ContentOf(*index);
   auto snapshot = index->TakeSnapshot();
   for (uint64_t round = 0; round < 8; ++round) {
@@ -171,7 +171,7 @@ TEST(Checkpoint, SnapshotPinsOnlyItsOwnSlots) {
     for (size_t i = 0; i < kCount; ++i) {
       testing::Replace(*index, &slots[i], others[i], i);
     }
-    LinkAll(*index);
+    IndexAll(*index);
     ConsolidateAll(*index);
   }
   // The bound allows kCount slots each for the snapshot and the live vectors, and 2 * kCount for
@@ -206,7 +206,7 @@ TEST(Checkpoint, HandlesEmptyIndex) {
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ((*loaded)->Stats().live_count, 0u);
   PutAll(**loaded, ClusteredVectors(100, 8, 1));
-  LinkAll(**loaded);
+  IndexAll(**loaded);
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(20, 8, 2), 100), 0.99);
 }
 
@@ -232,18 +232,18 @@ TEST(Checkpoint, RespectsRateLimit) {
   EXPECT_GE(SystemClock().Now() - start, std::chrono::milliseconds(100));
 }
 
-TEST(Checkpoint, IoErrorNamesFile) {
+TEST(Checkpoint, IoErrorMessageContainsPath) {
   const auto index = MakeIndex(OptionsOf(8));
   const auto snapshot = index->TakeSnapshot();
   const TempFile file;
-  const std::string path = file.path() + "/no/such/folder";
+  const std::string path = file.path() + "/no/such/directory";
   EXPECT_THAT(std::string(index->WriteCheckpoint(*snapshot, path, 0).message()), HasSubstr(path));
   EXPECT_THAT(std::string(VectorIndex::Load(OptionsOf(8), path).status().message()),
               HasSubstr(path));
   EXPECT_EQ(ReasonOf(index->WriteCheckpoint(*snapshot, "/dev/full", 0)), Reason::kDiskFull);
 }
 
-TEST(Checkpoint, ErrorNamesMismatchedOption) {
+TEST(Checkpoint, ErrorMessageMentionsMismatchedOption) {
   IndexOptions options = OptionsOf(8);
   const TempFile file;
   Write(*MixedIndex(options, false), file.path());
@@ -394,7 +394,7 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
   });
 }
 
-// If a list shrinks while it is being written, stale entries can follow its terminator.
+// If a neighbor list shrinks while it is being written, stale entries can follow its terminator.
 TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
   const std::string modified = WithModifiedBlock(2, [](BlockHeader* header, char* payload) {
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {
@@ -409,7 +409,7 @@ TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
   const auto loaded = VectorIndex::Load(options_, file_.path());
   ASSERT_TRUE(loaded.ok());
   PutAll(**loaded, ClusteredVectors(200, 6, 5));
-  LinkAll(**loaded);
+  IndexAll(**loaded);
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 6, 3), 200), 0.95);
 }
 
@@ -425,7 +425,7 @@ TEST_F(CheckpointCorruption, DanglingLinksAreDropped) {
   WriteFile(file_.path(), modified);
   const auto loaded = VectorIndex::Load(options_, file_.path());
   ASSERT_TRUE(loaded.ok());
-  LinkAll(**loaded);
+  IndexAll(**loaded);
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 6, 3), 200), 0.95);
 }
 

@@ -54,7 +54,7 @@ class CheckpointWriter::File {
 
 Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_second_max) {
   const IndexOptions& options = core_.options;
-  RecordLinkedNodes();
+  RecordIndexedNodes();
   File file(path, *options.clock, bytes_per_second_max);
   VECTRON_RETURN_IF_ERROR(file.Open());
   CheckpointHeader header{};
@@ -68,7 +68,7 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
   header.slot_count = live_slots_.slot_count;
   header.live_count = live_slots_.live_count;
   VECTRON_RETURN_IF_ERROR(file.WriteHeader(header));
-  VECTRON_RETURN_IF_ERROR(WriteRanges(&file));
+  VECTRON_RETURN_IF_ERROR(WriteQuantizer(&file));
 
   const uint64_t row_bytes = options.dimension * sizeof(float);
   const uint64_t slots_per_block = std::clamp<uint64_t>(kBlockBytes / row_bytes, 1, kBlockSlotsMax);
@@ -76,23 +76,24 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
     VECTRON_RETURN_IF_ERROR(
         WriteSlots(first, std::min(slots_per_block, live_slots_.slot_count - first), &file));
   }
-  const EndPayload end{counts_.blocks, counts_.live, counts_.present, counts_.linked};
+  const EndPayload end{counts_.blocks, counts_.live, counts_.present, counts_.indexed};
   VECTRON_RETURN_IF_ERROR(
       file.WriteBlock(BlockType::kEnd, live_slots_.slot_count, 0, &end, sizeof(end)));
   return file.Sync();
 }
 
-// Records which nodes are linked before any neighbor list is written. Nodes linked later are saved
-// as unlinked, because their incoming links might belong in lists that were already written.
-void CheckpointWriter::RecordLinkedNodes() {
-  linked_.assign((live_slots_.slot_count + 63) / 64, 0);
+// Records which nodes are in the graph before any neighbor list is written. Nodes that are added to
+// the graph later are saved as unindexed, because their incoming links might belong in lists that
+// were already written.
+void CheckpointWriter::RecordIndexedNodes() {
+  indexed_.assign((live_slots_.slot_count + 63) / 64, 0);
   for (uint64_t slot = 0; slot < live_slots_.slot_count; ++slot) {
-    const uint64_t linked = (core_.graph.State(static_cast<Slot>(slot)) & Graph::kLinked) != 0;
-    linked_[slot >> 6] |= linked << (slot & 63);
+    const uint64_t indexed = (core_.graph.State(static_cast<Slot>(slot)) & Graph::kIndexed) != 0;
+    indexed_[slot >> 6] |= indexed << (slot & 63);
   }
 }
 
-Status CheckpointWriter::WriteRanges(File* file) {
+Status CheckpointWriter::WriteQuantizer(File* file) {
   if (core_.options.quantization == Quantization::kNone) return OkStatus();
   payload_.clear();
   codes_ = core_.codes.Pin();
@@ -111,7 +112,8 @@ Status CheckpointWriter::WriteRanges(File* file) {
     Append(&payload_, codes_->rabitq->centroid().data(), bytes);
     Append(&payload_, &radius, sizeof(radius));
   }
-  if (core_.external == nullptr) codes_.reset();  // Loading encodes the vectors again.
+  // If the full vectors are saved, the codes are not needed, because the reader recomputes them.
+  if (core_.external == nullptr) codes_.reset();
   ++counts_.blocks;
   return file->WriteBlock(BlockType::kQuantizer, 0, 0, payload_.data(), payload_.size());
 }
@@ -152,17 +154,18 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(first + i);
     const uint8_t state = core_.graph.State(slot);
-    const bool linked = (linked_[slot >> 6] >> (slot & 63)) & 1 && (state & Graph::kLinked);
-    const bool live = live_slots_.Live(slot);
-    if (!live && !(linked && (state & Graph::kDead))) continue;
-    const bool duplicate = linked && (state & Graph::kDuplicate);
-    flags_[i] = static_cast<uint8_t>(kSlotPresent | (live ? kSlotLive : 0) |
-                                     (linked ? kSlotLinked : 0) | (duplicate ? kSlotDuplicate : 0));
+    const bool indexed = (indexed_[slot >> 6] >> (slot & 63)) & 1 && (state & Graph::kIndexed);
+    const bool live = live_slots_.IsLive(slot);
+    if (!live && !(indexed && (state & Graph::kDead))) continue;
+    const bool duplicate = indexed && (state & Graph::kDuplicate);
+    flags_[i] =
+        static_cast<uint8_t>(kSlotPresent | (live ? kSlotLive : 0) | (indexed ? kSlotIndexed : 0) |
+                             (duplicate ? kSlotDuplicate : 0));
     labels_.push_back(core_.labels[slot]);
     CollectRow(slot);
     ++counts_.present;
     counts_.live += live;
-    counts_.linked += linked;
+    counts_.indexed += indexed;
   }
 }
 
@@ -180,7 +183,7 @@ void CheckpointWriter::CollectRow(Slot slot) {
 void CheckpointWriter::CollectLinks(uint64_t first) {
   links_.clear();
   for (size_t i = 0; i < flags_.size(); ++i) {
-    if (!(flags_[i] & kSlotLinked)) continue;
+    if (!(flags_[i] & kSlotIndexed)) continue;
     const auto slot = static_cast<Slot>(first + i);
     links_.push_back(core_.graph.Parent(slot));
     if (flags_[i] & kSlotDuplicate) continue;

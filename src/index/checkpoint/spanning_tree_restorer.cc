@@ -14,14 +14,14 @@ void SpanningTreeRestorer::Run() {
   child_counts_.resize(slot_count_);
   std::vector<Slot> roots;
   for (uint64_t i = 0; i < slot_count_; ++i) {
-    if (IsLinked(i + kPrefetchDistance)) {
+    if (IsTreeNode(i + kPrefetchDistance)) {
       const Slot next = graph_.Parent(static_cast<Slot>(i + kPrefetchDistance));
       if (next < slot_count_) PrefetchLinks(graph_, next);
     }
-    if (!IsLinked(i)) continue;
+    if (!IsTreeNode(i)) continue;
     const auto slot = static_cast<Slot>(i);
     const Slot parent = graph_.Parent(slot);
-    if (IsLinked(parent) && child_counts_[parent] < graph_.children_max() &&
+    if (IsTreeNode(parent) && child_counts_[parent] < graph_.children_max() &&
         HasLink(parent, slot) && HasLink(slot, parent) && FindSet(parent) != FindSet(slot)) {
       ++child_counts_[parent];
       union_find_[FindSet(slot)] = FindSet(parent);
@@ -35,11 +35,11 @@ void SpanningTreeRestorer::Run() {
   for (size_t i = 1; i < roots.size(); ++i) AttachSubtree(roots[i]);
   for (uint64_t i = 0; i < slot_count_ && graph_.duplicate_count() > 0; ++i) {
     const auto slot = static_cast<Slot>(i);
-    if (graph_.IsDuplicate(slot)) ChainDuplicate(graph_.Parent(slot), slot);
+    if (graph_.IsDuplicate(slot)) AddToDuplicateChain(graph_.Parent(slot), slot);
   }
 }
 
-void SpanningTreeRestorer::ChainDuplicate(Slot first, Slot duplicate) {
+void SpanningTreeRestorer::AddToDuplicateChain(Slot first, Slot duplicate) {
   const Slot next = graph_.NextDuplicate(first);
   graph_.SetLinks(duplicate, 0,
                   next != kNoSlot ? std::vector<Slot>{next, first} : std::vector{first});
@@ -67,8 +67,8 @@ Slot SpanningTreeRestorer::FindSet(Slot slot) {
   return slot;
 }
 
-// Attaches `slot` to a neighbor in another subtree or, if none can take a child, to the root or one
-// of its descendants.
+// Makes `slot` the child of a neighbor in another subtree. If no such neighbor can take another
+// child, uses the root or one of its descendants instead.
 void SpanningTreeRestorer::AttachSubtree(Slot slot) {
   std::vector<Slot> parents;
   graph_.CopyLinks(slot, 0, &parents);

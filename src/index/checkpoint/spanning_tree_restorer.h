@@ -7,12 +7,13 @@
 namespace vectron::index {
 
 // Repairs the spanning tree (see GraphBuilder) of a graph loaded from a checkpoint. Afterwards
-// every linked node except the root has a parent, parent and child link to each other, and there
-// are no cycles. This is needed because the graph changes while a checkpoint is written, so parents
-// may be missing or stale. Also rebuilds the duplicate chains.
+// every node in the graph except the root has a parent, parent and child link to each other, and
+// there are no cycles. This is needed because the graph changes while a checkpoint is written, so
+// parents may be missing or stale. Also rebuilds the duplicate chains, which are linked lists of
+// nodes with identical vectors.
 //
-// The graph must not be in use yet, and its states, links and parents must be loaded. Parent values
-// may be arbitrary, except for those of duplicates.
+// The graph must not be in use yet, and its states, links and parents must be loaded. The parent of
+// each duplicate must be valid. Other parent values may be arbitrary.
 class SpanningTreeRestorer {
  public:
   SpanningTreeRestorer(Graph& graph, uint64_t slot_count)
@@ -21,11 +22,11 @@ class SpanningTreeRestorer {
   void Run();
 
  private:
-  bool IsLinked(uint64_t slot) const {
+  bool IsTreeNode(uint64_t slot) const {
     return slot < slot_count_ && (graph_.State(static_cast<Slot>(slot)) &
-                                  (Graph::kLinked | Graph::kDuplicate)) == Graph::kLinked;
+                                  (Graph::kIndexed | Graph::kDuplicate)) == Graph::kIndexed;
   }
-  void ChainDuplicate(Slot first, Slot duplicate);
+  void AddToDuplicateChain(Slot first, Slot duplicate);
   bool HasLink(Slot from, Slot to) const;
   // Union-find: returns the representative of the subtree that contains `slot`.
   Slot FindSet(Slot slot);

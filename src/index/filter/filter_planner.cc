@@ -11,8 +11,8 @@ constexpr double kScanMatchCost = 5;
 // For each unvisited matching neighbor, a search also encounters one that it has visited.
 constexpr double kRevisitFactor = 2;
 // Cost of expanding a node, relative to an unfiltered search. Inline filtering also tests the
-// neighbors and inserts them into the results. A two-hop search evaluates more new neighbors,
-// because it gathers them until it has a full list.
+// neighbors against the filter and inserts them into the results. A two-hop search computes more
+// distances, because it collects unvisited matches until it has as many as the maximum degree.
 constexpr double kInlineExpandFactor = 1.3;
 constexpr double kTwoHopExpandFactor = 2.5;
 // Minimum expected number of matches within two hops of a node for the two-hop plan. With fewer,
@@ -20,14 +20,15 @@ constexpr double kTwoHopExpandFactor = 2.5;
 constexpr double kTwoHopMatchesMin = 28;
 
 double Selectivity(const FilterStats& stats) {
-  const double linked = static_cast<double>(std::max<uint64_t>(stats.linked, 1));
-  return std::min(static_cast<double>(std::max<uint64_t>(stats.matches, 1)) / linked, 1.0);
+  const double node_count = static_cast<double>(std::max<uint64_t>(stats.node_count, 1));
+  return std::min(static_cast<double>(std::max<uint64_t>(stats.matches, 1)) / node_count, 1.0);
 }
 
 // Below this selectivity, even clustered matches are so fragmented that a graph search misses some.
 constexpr double kClusteredSelectivityMin = 0.005;
-// Minimum number of matches for a graph search over clustered matches. With fewer, too few seeds
-// are sampled to cover a small separate cluster, which may contain the nearest matches.
+// Minimum number of matches for a graph search over clustered matches. With fewer matches, the
+// search samples too few start nodes to reach a small separate cluster, which may contain the
+// nearest matches.
 constexpr uint64_t kClusteredCountMin = 1600;
 
 // Returns the selectivity that a traversal of the matches encounters.
@@ -50,7 +51,7 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
   size_t checked_count = 0;
   size_t passed = 0;
   for (const Slot match : matches) {
-    if (!(graph.State(match) & Graph::kLinked)) continue;
+    if (!(graph.State(match) & Graph::kIndexed)) continue;
     graph.CopyLinks(match, 0, &neighbors);
     const size_t passed_before = passed;
     for (const Slot neighbor : neighbors) {
@@ -67,13 +68,13 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
 
 double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
   const double matches = static_cast<double>(std::max<uint64_t>(stats.matches, 1));
-  const double linked = static_cast<double>(std::max<uint64_t>(stats.linked, 1));
+  const double node_count = static_cast<double>(std::max<uint64_t>(stats.node_count, 1));
   const double ef = static_cast<double>(stats.ef);
   const double degree = stats.degree;
   switch (plan) {
     case FilterPlan::kScan: {
       const double row = costs.ScanRow(matches * static_cast<double>(stats.row_bytes));
-      return (stats.has_bitmap_filter ? 0 : linked * costs.filter_check) +
+      return (stats.has_bitmap_filter ? 0 : node_count * costs.filter_check) +
              matches * (kScanMatchCost + row);
     }
     case FilterPlan::kTwoHop: {
@@ -85,7 +86,7 @@ double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs)
     case FilterPlan::kAuto:
       break;
   }
-  return std::min(ef / Selectivity(stats), linked) * kInlineExpandFactor * costs.expand;
+  return std::min(ef / Selectivity(stats), node_count) * kInlineExpandFactor * costs.expand;
 }
 
 bool CanSearchClustered(const FilterStats& stats) {
@@ -94,8 +95,8 @@ bool CanSearchClustered(const FilterStats& stats) {
 
 size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
   constexpr double kDivisor = 32;  // Spend 1/32 of the plan's cost on probing.
-  // Plans that cost fewer node expansions than this are not probed, because the descent to the
-  // start node alone costs about a dozen expansions.
+  // Skip the probe if the plan costs less than this many node expansions, because the descent
+  // through the upper layers alone would cost about a dozen expansions.
   constexpr double kPlanNodesMin = 160;
   if (plan == FilterPlan::kInline) return kProbeNodesMin;
   const double ef = static_cast<double>(stats.ef);
@@ -107,8 +108,8 @@ size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& 
 
 bool HasFewMatches(const FilterStats& stats) {
   // Distance computations per expanded node in a graph search.
-  constexpr uint64_t kRowsPerNode = 8;
-  return stats.has_bitmap_filter && stats.matches <= kRowsPerNode * stats.ef;
+  constexpr uint64_t kDistancesPerNode = 8;
+  return stats.has_bitmap_filter && stats.matches <= kDistancesPerNode * stats.ef;
 }
 
 FilterPlan ChoosePlan(const FilterStats& stats, const PlanCosts& costs) {

@@ -12,7 +12,7 @@ namespace vectron::index {
 // The planner's input: statistics of one filtered search.
 struct FilterStats {
   uint64_t matches = 0;            // Estimated number of matches.
-  uint64_t linked = 1;             // Number of nodes in the graph.
+  uint64_t node_count = 1;         // Number of nodes in the graph.
   size_t ef = 1;                   // Approximate number of matches to collect.
   uint32_t degree = 32;            // Links per node.
   size_t row_bytes = 128;          // Size of the code or vector used for distances.
@@ -36,9 +36,10 @@ FilterPlan ChoosePlan(const FilterStats& stats, const PlanCosts& costs);
 
 // Minimum number of nodes to expand to determine whether most nodes near the query match.
 inline constexpr size_t kProbeNodesMin = 4;
-// Returns how many nodes near the query to probe before running `plan`, or 0 if probing would cost
-// more than it can save. If most of them match, inline filtering is much cheaper than `plan`,
-// regardless of the global selectivity. Costlier plans get a larger probe.
+// Returns how many nodes near the query to probe (test against the filter) before running `plan`,
+// or 0 if probing would cost more than it can save. If most of those nodes match, inline filtering
+// is much cheaper than `plan`, regardless of the global selectivity. The more expensive `plan` is,
+// the more nodes are probed.
 size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs);
 
 // Estimates FilterStats::local_selectivity from a sample of matches, at a small fraction of the

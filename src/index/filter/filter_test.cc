@@ -17,7 +17,7 @@ namespace vectron::index {
 namespace {
 
 using testing::ClusteredVectors;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::PutAll;
 using testing::SearchOrDie;
@@ -132,8 +132,11 @@ TEST_F(SlotFilterTest, EstimatesMatchCount) {
 }
 
 TEST(FilterPlanner, ChoosesPlanBySelectivity) {
-  FilterStats stats{
-      .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128, .has_bitmap_filter = true};
+  FilterStats stats{.node_count = 1'000'000,
+                    .ef = 128,
+                    .degree = 32,
+                    .row_bytes = 128,
+                    .has_bitmap_filter = true};
   const PlanCosts costs = DefaultCosts(stats.row_bytes, stats.degree);
   stats.matches = 0;
   EXPECT_TRUE(HasFewMatches(stats));
@@ -148,7 +151,7 @@ TEST(FilterPlanner, ChoosesPlanBySelectivity) {
   EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kInline);
   // Evaluating the predicate for every slot costs more than a graph search.
   stats.has_bitmap_filter = false;
-  stats.linked = 100'000'000;
+  stats.node_count = 100'000'000;
   stats.matches = 2'000'000;
   EXPECT_NE(ChoosePlan(stats, costs), FilterPlan::kScan);
   stats.matches = 1'000;
@@ -158,7 +161,7 @@ TEST(FilterPlanner, ChoosesPlanBySelectivity) {
 // Plans the same search with the costs of different hardware.
 TEST(FilterPlanner, PlanDependsOnCosts) {
   const FilterStats stats{.matches = 40'000,
-                          .linked = 1'000'000,
+                          .node_count = 1'000'000,
                           .ef = 128,
                           .degree = 32,
                           .row_bytes = 128,
@@ -176,7 +179,7 @@ TEST(FilterPlanner, PlanDependsOnCosts) {
 // A selective filter does not require a scan if its matches are clustered.
 TEST(FilterPlanner, UsesTwoHopForClusteredMatches) {
   FilterStats stats{
-      .matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128};
+      .matches = 10'000, .node_count = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128};
   const PlanCosts costs = DefaultCosts(stats.row_bytes, stats.degree);
   EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
   stats.local_selectivity = 0.3;
@@ -186,20 +189,20 @@ TEST(FilterPlanner, UsesTwoHopForClusteredMatches) {
 }
 
 TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
-  FilterStats stats{.matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32};
+  FilterStats stats{.matches = 10'000, .node_count = 1'000'000, .ef = 128, .degree = 32};
   const PlanCosts costs{
       .scan_row = {5, 10}, .uncached_scan_row = 40, .expand = 1000, .filter_check = 4};
   const size_t nodes = NodesToProbe(FilterPlan::kScan, stats, costs);
   EXPECT_GT(nodes, kProbeNodesMin);
   EXPECT_LE(static_cast<double>(nodes) * costs.expand,
             CostOf(FilterPlan::kScan, stats, costs) / 16);
-  stats.linked = 100'000'000;
+  stats.node_count = 100'000'000;
   EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), stats.ef);
-  stats.linked = 20'000;
+  stats.node_count = 20'000;
   stats.matches = 200;
   EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), 0u);
   // Scanning this bitmap takes no longer than a graph search.
-  stats.linked = 1'000'000;
+  stats.node_count = 1'000'000;
   stats.has_bitmap_filter = true;
   EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), 0u);
   stats.matches = 30'000;
@@ -207,7 +210,7 @@ TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
   EXPECT_EQ(NodesToProbe(FilterPlan::kInline, stats, costs), kProbeNodesMin);
 }
 
-TEST(FilterPlanner, InterpolatesRowCostByFootprint) {
+TEST(FilterPlanner, InterpolatesScanCostByWorkingSetSize) {
   const PlanCosts costs{.scan_row = {4, 8}, .uncached_scan_row = 20};
   EXPECT_EQ(costs.ScanRow(1), 4);
   EXPECT_EQ(costs.ScanRow(512 << 10), 4);
@@ -249,7 +252,7 @@ TEST(FilterPlanner, RemeasuresCostsWhenIndexDoubles) {
   };
   const auto put = [&](size_t count, uint64_t seed) {
     PutAll(*index, ClusteredVectors(count, 8, seed));
-    LinkAll(*index);
+    IndexAll(*index);
   };
   put(1500, 1);
   EXPECT_EQ(clock_reads_per_search(), 0);  // The index is too small to measure costs.
@@ -270,7 +273,7 @@ TEST(FilterPlanner, UsesDefaultCostsIfClockDoesNotAdvance) {
   options.clock = &clock;
   const auto index = MakeIndex(options);
   PutAll(*index, ClusteredVectors(5000, 8, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   const Bitmap bitmap(roaring_bitmap_from_range(0, 5000, 2));
   SearchOptions search;
   search.ef = 16;
@@ -306,7 +309,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
 
   EveryPlan() : vectors_(ClusteredVectors(kCount, 24, 1)), index_(MakeIndex(Options())) {
     PutAll(*index_, vectors_);
-    LinkAll(*index_);
+    IndexAll(*index_);
   }
 
   double Recall(const SearchOptions& filter, const Vectors& queries) const {
@@ -374,7 +377,7 @@ TEST(FilteredSearch, AdaptiveEfImprovesRecallOnLowContrastData) {
   const Vectors vectors = ClusteredVectors(kCount + 100, 96, 1, /*cluster_count=*/1);
   const auto index = MakeIndex({.dimension = 96});
   PutAll(*index, {vectors.begin(), vectors.begin() + kCount});
-  LinkAll(*index);
+  IndexAll(*index);
   const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 2));
   for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kInline}) {
     size_t found = 0;
@@ -387,7 +390,7 @@ TEST(FilteredSearch, AdaptiveEfImprovesRecallOnLowContrastData) {
       const float last = SearchOrDie(*index, vectors[i], options).back().distance;
       for (const Hit& hit : hits) found += hit.distance <= last;
     }
-    // Out of 1,000. Without adaptive ef, the counts are 928 and 885.
+    // There are 1,000 true neighbors. Without adaptive ef, two-hop finds 928 and inline finds 885.
     EXPECT_GE(found, plan == FilterPlan::kTwoHop ? 960u : 910u);
   }
 }
@@ -453,7 +456,7 @@ TEST_P(EveryPlan, FindsUnindexedVectors) {
 }
 
 // Tests a selective predicate whose match count is known.
-class CountedPredicate : public ::testing::Test {
+class PredicateWithKnownCount : public ::testing::Test {
  protected:
   static constexpr size_t kCount = 60'000;
   static constexpr size_t kMatches = 90;
@@ -463,7 +466,7 @@ class CountedPredicate : public ::testing::Test {
     vectors_ = ClusteredVectors(kCount, 24, 1, kClusters);
     index_ = MakeIndex(Options());
     PutAll(*index_, vectors_);
-    LinkAll(*index_);
+    IndexAll(*index_);
   }
   static void TearDownTestSuite() { index_.reset(); }
 
@@ -501,21 +504,21 @@ class CountedPredicate : public ::testing::Test {
             static_cast<double>(checked) / static_cast<double>(kCount * queries.size())};
   }
 
-  // Built once, because the tests only search.
+  // Built once, because the tests do not modify the index.
   inline static Vectors vectors_;
   inline static std::unique_ptr<VectorIndex> index_;
 
   std::set<Slot> matches_;
 };
 
-TEST_F(CountedPredicate, FindsClusteredMatchesWithoutFullScan) {
+TEST_F(PredicateWithKnownCount, FindsClusteredMatchesWithoutFullScan) {
   AddMatchesAround(77, kMatches);
   const Outcome outcome = Search(kMatches);
   EXPECT_GE(outcome.recall, 0.98);
   EXPECT_LT(outcome.checked_fraction, 0.8);
 }
 
-TEST_F(CountedPredicate, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
+TEST_F(PredicateWithKnownCount, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
   constexpr size_t kClustered = 39;
   AddMatchesAround(77, kClustered);
   matches_.insert(SlotsByDistance(vectors_, vectors_[77])[600]);
@@ -525,7 +528,7 @@ TEST_F(CountedPredicate, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
 }
 
 // The few matches outside the cluster may be the nearest ones.
-TEST_F(CountedPredicate, FindsMatchesOutsideCluster) {
+TEST_F(PredicateWithKnownCount, FindsMatchesOutsideCluster) {
   const Vectors queries = ClusteredVectors(20, 24, 2);
   AddMatchesAround(77, kMatches - 2);
   matches_.insert(SlotsByDistance(vectors_, queries[0])[500]);
@@ -533,7 +536,7 @@ TEST_F(CountedPredicate, FindsMatchesOutsideCluster) {
   EXPECT_EQ(Search(kMatches).recall, 1);
 }
 
-TEST_F(CountedPredicate, ScatteredMatchesAreAllFound) {
+TEST_F(PredicateWithKnownCount, ScatteredMatchesAreAllFound) {
   for (size_t i = 0; i < kMatches; ++i) matches_.insert(static_cast<Slot>(i * 211));
   const Outcome outcome = Search(kMatches);
   EXPECT_EQ(outcome.recall, 1);
@@ -541,7 +544,7 @@ TEST_F(CountedPredicate, ScatteredMatchesAreAllFound) {
 }
 
 // Nearly all matches are in the cluster, but the remaining ones are the nearest.
-TEST_F(CountedPredicate, InexactCountDoesNotReduceRecall) {
+TEST_F(PredicateWithKnownCount, InexactCountDoesNotReduceRecall) {
   constexpr size_t kOutsideCluster = 10;
   const Vectors queries = ClusteredVectors(20, 24, 2);
   AddMatchesAround(77, 290);
@@ -554,7 +557,7 @@ TEST_F(CountedPredicate, InexactCountDoesNotReduceRecall) {
   }
 }
 
-TEST_F(CountedPredicate, TooSmallCountDoesNotReduceRecall) {
+TEST_F(PredicateWithKnownCount, TooSmallCountDoesNotReduceRecall) {
   AddMatchesAround(77, kMatches / 2);
   AddMatchesAround(78, kMatches / 2);
   EXPECT_GE(Search(kMatches / 2).recall, 0.98);
@@ -562,7 +565,7 @@ TEST_F(CountedPredicate, TooSmallCountDoesNotReduceRecall) {
 }
 
 // There are so few matches that sampling rarely finds one.
-TEST_F(CountedPredicate, ZeroCountDoesNotReduceRecall) {
+TEST_F(PredicateWithKnownCount, ZeroCountDoesNotReduceRecall) {
   for (Slot shift = 0; shift < 5; ++shift) {
     matches_.clear();
     for (Slot i = 0; i < 12; ++i) matches_.insert(i * 1'500 + shift);
@@ -578,7 +581,7 @@ TEST(Predicate, FindsNearbyMatchesWithFewPredicateCalls) {
   const auto index = MakeIndex({.dimension = kDimension, .m = 8, .ef_construction = 32});
   const Vectors vectors = ClusteredVectors(kCount, kDimension, 1);
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
 
   for (Slot pivot = 0; pivot < 5; ++pivot) {
     const std::vector<Slot> order = SlotsByDistance(vectors, vectors[pivot]);

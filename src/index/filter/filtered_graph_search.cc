@@ -14,8 +14,8 @@ constexpr size_t kPassRateDivisor = 5;  // The minimum pass rate is 1/5.
 // If fewer than this many matches lie within two hops of the start node, the matches are considered
 // far from the query.
 constexpr size_t kNearbyMatchesMin = 4;
-// Number of sampled matches that seed TwoHop. For far matches, up to 1/kSeedSampleDivisor of the
-// slots are tested, so that the seeds also cover smaller clusters.
+// Number of sampled matches that seed TwoHop. If the matches are far from the query, up to
+// 1/kSeedSampleDivisor of the slots are tested, so that the seeds also cover smaller clusters.
 constexpr size_t kSeeds = 16;
 constexpr size_t kSeedsFar = 256;
 constexpr uint64_t kSeedSampleDivisor = 16;
@@ -26,21 +26,23 @@ static_assert(kSeedsFar < GraphSearchScratch::kDegreeMax);
 constexpr size_t kFloodSeeds = 16;
 constexpr uint64_t kFloodSampleDivisor = 32;
 // FloodFill succeeds if the ratio of found to expected matches is in this range.
-constexpr double kFloodedRatioMin = 0.994;
-constexpr double kFloodedRatioMax = 1.1;
-// If FloodFill finds too few matches but the ratio is at least kBorderSearchMin, SearchBorder looks
-// for the remaining matches, provided that it reads at most one link per kBorderDivisor slots.
-constexpr double kBorderSearchMin = 0.97;
+constexpr double kReachedRatioMin = 0.994;
+constexpr double kReachedRatioMax = 1.1;
+// If FloodFill finds too few matches but the ratio is at least kBorderSearchRatioMin, SearchBorder
+// looks for the remaining matches, unless it would have to read more links than 1/kBorderDivisor of
+// the number of slots.
+constexpr double kBorderSearchRatioMin = 0.97;
 constexpr uint64_t kBorderDivisor = 3;
-// The LossyVisitedSet of tested slots is sized like that of a search with ef = node count / 4, up
-// to a limit. It has 64 entries per unit of ef, which gives 16 per expanded node.
+// FloodFill records the tested slots in a LossyVisitedSet, whose size is specified as an ef value,
+// with 64 entries per unit of ef. Passing ef = node count / 4 (at most kVisitedEfMax) gives 16
+// entries per expanded node.
 constexpr size_t kNodesPerVisitedEf = 4;
 constexpr size_t kVisitedEfMax = 16'384;
 constexpr size_t kBatch = 32;  // Number of rows prefetched together.
 
 }  // namespace
 
-// Computes the distances to the first `count` rows in the scratch.
+// Computes the distances to the first `count` vectors in `scratch_.rows`.
 void FilteredGraphSearch::ComputeDistances(const PreparedQuery& query, size_t count) {
   SearchTrace::AddCompared(count);
   scorer_.Distances(query, scratch_.rows.data(), count, scratch_.distances.data());
@@ -139,7 +141,7 @@ TraversalResult FilteredGraphSearch::TwoHop(const PreparedQuery& query, Slot sta
     filter_.Sample(slot_limit_, kSeeds, &seeds_);
   }
   for (const Slot seed : seeds_) {
-    if (graph_.State(seed) & Graph::kLinked && visited.Insert(seed)) Gather(seed, &count);
+    if (graph_.State(seed) & Graph::kIndexed && visited.Insert(seed)) Gather(seed, &count);
   }
   ScoreAndInsert(query, count);
   return ExpandTwoHops(query, beam);
@@ -149,69 +151,72 @@ TraversalResult FilteredGraphSearch::FloodFill(const PreparedQuery& query, uint6
                                                size_t ef, const std::vector<Slot>& flood_seeds) {
   scratch_.visited.Reset(slot_limit_);
   scratch_.lossy_visited.Reset(std::min<size_t>(matches / kNodesPerVisitedEf, kVisitedEfMax));
-  flooded_.clear();
+  reached_.clear();
   const double expected = static_cast<double>(matches);
-  const auto flooded_max = static_cast<size_t>(expected * kFloodedRatioMax);
-  const auto flooded = [&] { return static_cast<double>(flooded_.size()); };
-  if (!FloodFrom(flood_seeds, flooded_max)) return TraversalResult::kAborted;
-  if (flooded() < kFloodedRatioMin * expected) {
+  const auto reached_max = static_cast<size_t>(expected * kReachedRatioMax);
+  const auto reached_count = [&] { return static_cast<double>(reached_.size()); };
+  if (!FloodFrom(flood_seeds, reached_max)) return TraversalResult::kAborted;
+  if (reached_count() < kReachedRatioMin * expected) {
     filter_.Sample(slot_limit_, kFloodSeeds, slot_limit_ / kFloodSampleDivisor, &seeds_);
-    if (!FloodFrom(seeds_, flooded_max)) return TraversalResult::kAborted;
+    if (!FloodFrom(seeds_, reached_max)) return TraversalResult::kAborted;
   }
-  if (flooded() >= kBorderSearchMin * expected && flooded() < kFloodedRatioMin * expected) {
-    const size_t first = flooded_.size();
-    if (!SearchBorder() || !ContinueFlood(first, flooded_max)) return TraversalResult::kAborted;
+  if (reached_count() >= kBorderSearchRatioMin * expected &&
+      reached_count() < kReachedRatioMin * expected) {
+    const size_t first = reached_.size();
+    if (!SearchBorder() || !ContinueFlood(first, reached_max)) return TraversalResult::kAborted;
   }
-  if (flooded() < kFloodedRatioMin * expected || flooded_.size() > flooded_max)
+  if (reached_count() < kReachedRatioMin * expected || reached_.size() > reached_max)
     return TraversalResult::kNeedsFallback;
 
   scratch_.pool.Reset(ef);
-  for (size_t first = 0; first < flooded_.size(); first += kBatch) {
-    const size_t end = std::min(first + kBatch, flooded_.size());
+  for (size_t first = 0; first < reached_.size(); first += kBatch) {
+    const size_t end = std::min(first + kBatch, reached_.size());
     size_t candidate_count = 0;
-    for (size_t i = first; i < end; ++i) Gather(flooded_[i], &candidate_count);
+    for (size_t i = first; i < end; ++i) Gather(reached_[i], &candidate_count);
     ScoreAndInsert(query, candidate_count);
   }
   return ExpandTwoHops(query, {.width = ef});
 }
 
-// Appends the matching neighbors of `node` to flooded_.
+// Appends the matching neighbors of `node` to reached_.
 void FilteredGraphSearch::FloodNeighbors(Slot node) {
   graph_.ForEachLink(node, 0, [&](Slot neighbor) {
     // Most neighbors were already tested and do not match.
     if (neighbor >= slot_limit_ || !scratch_.lossy_visited.Insert(neighbor)) return;
     if (scratch_.visited.Contains(neighbor) || !filter_.Passes(neighbor)) return;
     scratch_.visited.Insert(neighbor);
-    flooded_.push_back(neighbor);
+    reached_.push_back(neighbor);
     PrefetchLinks(graph_, neighbor);
   });
 }
 
-bool FilteredGraphSearch::FloodFrom(const std::vector<Slot>& flood_seeds, size_t flooded_max) {
-  const size_t first = flooded_.size();
+bool FilteredGraphSearch::FloodFrom(const std::vector<Slot>& flood_seeds, size_t reached_max) {
+  const size_t first = reached_.size();
   for (const Slot slot : flood_seeds) {
-    if (graph_.State(slot) & Graph::kLinked && scratch_.visited.Insert(slot)) {
-      flooded_.push_back(slot);
+    if (graph_.State(slot) & Graph::kIndexed && scratch_.visited.Insert(slot)) {
+      reached_.push_back(slot);
     }
   }
-  return ContinueFlood(first, flooded_max);
+  return ContinueFlood(first, reached_max);
 }
 
-// Expands flooded_[first] onward until no new matches appear or there are more than `flooded_max`.
-bool FilteredGraphSearch::ContinueFlood(size_t first, size_t flooded_max) {
-  for (size_t next = first; next < flooded_.size() && flooded_.size() <= flooded_max; ++next) {
+// Expands the nodes in reached_, starting at index `first`, until no new matches appear or more
+// than `reached_max` have been found.
+bool FilteredGraphSearch::ContinueFlood(size_t first, size_t reached_max) {
+  for (size_t next = first; next < reached_.size() && reached_.size() <= reached_max; ++next) {
     if (!ChargeWork(work::kRecord)) return false;
-    FloodNeighbors(flooded_[next]);
+    FloodNeighbors(reached_[next]);
   }
   return true;
 }
 
 // A match that no other match links to lies on the border of the cluster. Searches for such matches
-// among the links of all non-matching neighbors, unless there are too many.
+// by following the links of the cluster's non-matching neighbors. Does nothing if there are too
+// many of those neighbors.
 bool FilteredGraphSearch::SearchBorder() {
   std::vector<Slot>& border = seeds_;
   border.clear();
-  for (const Slot node : flooded_) {
+  for (const Slot node : reached_) {
     graph_.ForEachLink(node, 0, [&](Slot neighbor) {
       if (neighbor < slot_limit_ && scratch_.visited.Insert(neighbor)) {
         border.push_back(neighbor);
@@ -241,8 +246,8 @@ TraversalResult FilteredGraphSearch::ExpandTwoHops(const PreparedQuery& query, c
   return TraversalResult::kFinished;
 }
 
-// A non-matching node is marked visited once its links have been followed. One that is two hops
-// away is not marked, because it may be a direct neighbor of another node.
+// A non-matching node is marked visited once its links have been followed. A non-matching node that
+// is two hops away is not marked, because it may be a direct neighbor of another node.
 size_t FilteredGraphSearch::GatherTwoHops(Slot node) {
   VisitedSet& visited = scratch_.visited;
   const uint32_t degree = graph_.degree_max(0);
@@ -260,7 +265,8 @@ size_t FilteredGraphSearch::GatherTwoHops(Slot node) {
   });
   for (size_t b = 0; b < intermediate_count && count < degree; ++b) {
     visited.Insert(scratch_.intermediates[b]);
-    // One matching duplicate represents the whole chain, since all have the same vector.
+    // Nodes with identical vectors form a chain of duplicates. It is enough to gather the first one
+    // that matches.
     Slot duplicate = graph_.NextDuplicate(scratch_.intermediates[b]);
     while (duplicate != kNoSlot && !filter_.Passes(duplicate))
       duplicate = graph_.NextDuplicate(duplicate);

@@ -11,14 +11,14 @@ namespace vectron::index {
 
 enum class TraversalResult {
   kFinished,
-  kAborted,  // This thread's budget is exhausted.
+  kAborted,  // The request exhausted its work budget, timed out or was cancelled.
   // The caller needs another plan. InlineFilter saw too few matches, FloodFill did not reach the
   // expected number, or TwoHop was given a beam of width 0.
   kNeedsFallback,
 };
 
-// The graph traversals for filtered searches. Like GraphSearcher, this is a view for one operation
-// under one epoch guard.
+// The graph traversals for filtered searches. Like GraphSearcher, an instance only holds references
+// and is created for a single operation, during which the caller must hold an epoch guard.
 class FilteredGraphSearch {
  public:
   FilteredGraphSearch(const Graph& graph, const Scorer& scorer, SlotFilter& filter,
@@ -36,21 +36,23 @@ class FilteredGraphSearch {
     size_t matches_min;    // Matches required to continue despite a low pass rate.
   };
   // Traverses all nodes from `start` and collects the matches in `found`, until they are all nearer
-  // than every unexpanded candidate. Returns kNeedsFallback if the pass rate is low, unless
-  // `bounds.matches_min` matches were already found. Those are accepted if they are nearer than all
-  // remaining candidates after as many expansions as an unfiltered search would make.
+  // than every unexpanded candidate. Returns kNeedsFallback if few candidates pass the filter,
+  // unless `bounds.matches_min` matches were already found. In that case, the search continues for
+  // as many expansions as an unfiltered search would make, and succeeds if those matches are then
+  // nearer than all remaining candidates.
   TraversalResult InlineFilter(const PreparedQuery& query, Candidate start,
                                const InlineFilterBounds& bounds, CandidatePool* found);
 
-  // Traverses only matching nodes. The neighbors of a node are its matching links and the matching
-  // links of its non-matching links (ACORN-1: Patel et al., "ACORN: Performant and
+  // Traverses only matching nodes. Expanding a node visits its matching neighbors and the matching
+  // neighbors of its non-matching neighbors (ACORN-1: Patel et al., "ACORN: Performant and
   // Predicate-Agnostic Search Over Vector Embeddings and Structured Data", SIGMOD 2024, section 5).
-  // Starts around `start`, which need not match, and at sampled matches. Leaves the results in the
-  // scratch pool.
+  // Starts around `start`, which need not match, and at sampled matches. Leaves the results in
+  // `scratch->pool`.
   //
   // `choose_beam` is called with `far` set if there are almost no matches within two hops of
   // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
-  // beam gets stuck in local minima. If it returns a width of 0, the result is kNeedsFallback.
+  // beam gets stuck in local minima. If `choose_beam` returns a width of 0, the result is
+  // kNeedsFallback.
   using BeamChooser = std::function<Beam(bool far)>;
   TraversalResult TwoHop(const PreparedQuery& query, Slot start, const BeamChooser& choose_beam);
 
@@ -59,28 +61,28 @@ class FilteredGraphSearch {
   //
   // The search starts at `flood_seeds`, which must match. If matches are still missing, it
   // continues from sampled matches, and then checks nodes two hops from those it has found. Finally
-  // it runs a two-hop search from the best `ef`, because matches on the cluster's boundary have the
-  // fewest incoming links and may be the nearest.
+  // it runs a two-hop search from the `ef` nearest matches, because matches on the cluster's
+  // boundary have the fewest incoming links and may be the nearest to the query.
   //
-  // Returns kNeedsFallback unless it found close to `matches` nodes. Leaves the results in the
-  // scratch pool.
+  // Returns kNeedsFallback unless the number of nodes found is close to `matches`. Leaves the
+  // results in `scratch->pool`.
   TraversalResult FloodFill(const PreparedQuery& query, uint64_t matches, size_t ef,
                             const std::vector<Slot>& flood_seeds);
 
  private:
   void ComputeDistances(const PreparedQuery& query, size_t count);
-  // Gathers the unvisited matches within two hops of `node` into the scratch and returns their
+  // Gathers the unvisited matches within two hops of `node` into `scratch_` and returns their
   // number.
   size_t GatherTwoHops(Slot node);
-  // Appends `slot` to the scratch batch at position `*count`, prefetches its row and increments
-  // `*count`.
+  // Appends `slot` to the batch in `scratch_` at position `*count`, prefetches its vector and
+  // increments `*count`.
   void Gather(Slot slot, size_t* count);
   void ScoreAndInsert(const PreparedQuery& query, size_t count);
   TraversalResult ExpandTwoHops(const PreparedQuery& query, const Beam& beam);
   void FloodNeighbors(Slot node);
-  // These return false if the budget is exhausted.
-  bool FloodFrom(const std::vector<Slot>& flood_seeds, size_t flooded_max);
-  bool ContinueFlood(size_t first, size_t flooded_max);
+  // These return false if the search must stop (see TraversalResult::kAborted).
+  bool FloodFrom(const std::vector<Slot>& flood_seeds, size_t reached_max);
+  bool ContinueFlood(size_t first, size_t reached_max);
   bool SearchBorder();
 
   const Graph& graph_;
@@ -89,7 +91,7 @@ class FilteredGraphSearch {
   const uint64_t slot_limit_;
   GraphSearchScratch& scratch_;
   std::vector<Slot> seeds_;
-  std::vector<Slot> flooded_;  // The matches that FloodFill has found, in breadth-first order.
+  std::vector<Slot> reached_;  // The matches that FloodFill has found, in breadth-first order.
 };
 
 }  // namespace vectron::index

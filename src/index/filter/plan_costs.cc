@@ -12,8 +12,9 @@ namespace {
 
 // Costs are measured only for graphs with at least this many nodes. In smaller ones, every plan
 // takes only microseconds.
-constexpr uint64_t kLinkedMin = 4096;
+constexpr uint64_t kNodeCountMin = 4096;
 
+// A row is one stored vector or its quantized code.
 constexpr size_t kRowsPerBatch = 32;
 constexpr size_t kRowsPerChunk = 256;  // Rows per timing sample.
 constexpr size_t kSampleSearches = 7;
@@ -57,7 +58,7 @@ std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
   Random random(sample.slot_count);
   for (size_t i = 0; i < count * kTriesFactor && nodes.size() < count; ++i) {
     const auto slot = static_cast<Slot>(random.Below(sample.slot_count));
-    if (sample.live.Test(slot) && sample.graph.State(slot) & Graph::kLinked) nodes.push_back(slot);
+    if (sample.live.Test(slot) && sample.graph.State(slot) & Graph::kIndexed) nodes.push_back(slot);
   }
   return nodes;
 }
@@ -89,8 +90,8 @@ double ScanOnce(const CostSample& sample, const PreparedQuery& query,
     }
     return kRowsPerChunk - kRowsPerBatch;
   });
-  best->Insert(
-      0, static_cast<Slot>(live_count));  // Keeps the compiler from optimizing the count away.
+  // Keeps the compiler from optimizing the count away.
+  best->Insert(0, static_cast<Slot>(live_count));
   return cost;
 }
 
@@ -160,9 +161,9 @@ double PlanCosts::ScanRow(double footprint_bytes) const {
     const auto high_bytes = static_cast<double>(last ? kUncachedFootprint : kFootprints[i]);
     const double high = last ? uncached_scan_row : scan_row[i];
     if (footprint_bytes < high_bytes) {
-      const double part =
+      const double fraction =
           std::max(std::log(footprint_bytes / low_bytes) / std::log(high_bytes / low_bytes), 0.0);
-      return low + part * (high - low);
+      return low + fraction * (high - low);
     }
     low_bytes = high_bytes;
     low = high;
@@ -189,11 +190,11 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
   sample.scorer.PrepareSlot(nodes[0], &query);
   MeasureScans(sample, query, &scratch->pool, &measured);
   measured.expand = MeasureExpansion(sample, nodes, scratch);
-  std::vector<Slot> near;
+  std::vector<Slot> nearby_nodes;
   for (size_t i = 0; i < std::min(scratch->pool.size(), kFilterCheckNodes); ++i) {
-    near.push_back(scratch->pool[i].slot);
+    nearby_nodes.push_back(scratch->pool[i].slot);
   }
-  measured.filter_check = MeasureFilterCheck(sample, near, scratch);
+  measured.filter_check = MeasureFilterCheck(sample, nearby_nodes, scratch);
   if (!ChargeWork(work::kLookup)) return std::nullopt;
   const bool is_complete = measured.uncached_scan_row > 0 && measured.scan_row[0] > 0 &&
                            measured.scan_row[1] > 0 && measured.expand > 0 &&
@@ -201,19 +202,19 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
   return is_complete ? measured : costs;
 }
 
-bool PlanCostCache::IsUpToDate(uint64_t linked, uint64_t row_bytes) const {
-  const uint64_t measured_linked = linked_.load(std::memory_order_relaxed);
-  return linked < 2 * measured_linked && measured_linked < 2 * linked &&
+bool PlanCostCache::IsUpToDate(uint64_t node_count, uint64_t row_bytes) const {
+  const uint64_t measured_node_count = node_count_.load(std::memory_order_relaxed);
+  return node_count < 2 * measured_node_count && measured_node_count < 2 * node_count &&
          row_bytes == row_bytes_.load(std::memory_order_relaxed);
 }
 
-PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t linked,
+PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t node_count,
                              GraphSearchScratch* scratch) const {
   const uint64_t row_bytes = sample.scorer.row_bytes();
-  if (linked < kLinkedMin) return DefaultCosts(row_bytes, sample.graph.degree_max(0));
-  if (!IsUpToDate(linked, row_bytes) && measuring_.TryLock()) {
+  if (node_count < kNodeCountMin) return DefaultCosts(row_bytes, sample.graph.degree_max(0));
+  if (!IsUpToDate(node_count, row_bytes) && measuring_.TryLock()) {
     const std::optional<PlanCosts> costs =
-        IsUpToDate(linked, row_bytes) ? std::nullopt : MeasureCosts(sample, scratch);
+        IsUpToDate(node_count, row_bytes) ? std::nullopt : MeasureCosts(sample, scratch);
     if (costs.has_value()) {
       for (size_t i = 0; i < scan_row_.size(); ++i) {
         scan_row_[i].store(costs->scan_row[i], std::memory_order_relaxed);
@@ -222,7 +223,7 @@ PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t linked,
       expand_.store(costs->expand, std::memory_order_relaxed);
       filter_check_.store(costs->filter_check, std::memory_order_relaxed);
       row_bytes_.store(row_bytes, std::memory_order_relaxed);
-      linked_.store(linked, std::memory_order_relaxed);
+      node_count_.store(node_count, std::memory_order_relaxed);
     }
     measuring_.Unlock();
   }

@@ -46,7 +46,7 @@ struct CostSample {
 };
 
 // Measures all costs, which takes a few milliseconds. Requires an epoch guard. Returns the default
-// costs if measuring is impossible (the clock does not advance), and nullopt if this thread's
+// costs if measuring is impossible (the clock does not advance), and nullopt if the request's work
 // budget is exhausted.
 std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScratch* scratch);
 
@@ -56,14 +56,13 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
 // costs in the meantime. Thread-safe.
 class PlanCostCache {
  public:
-  // `linked` is the number of nodes in the graph.
-  PlanCosts For(const CostSample& sample, uint64_t linked, GraphSearchScratch* scratch) const;
+  PlanCosts For(const CostSample& sample, uint64_t node_count, GraphSearchScratch* scratch) const;
 
  private:
-  bool IsUpToDate(uint64_t linked, uint64_t row_bytes) const;
+  bool IsUpToDate(uint64_t node_count, uint64_t row_bytes) const;
 
   mutable Mutex measuring_;  // Held by the thread that is measuring.
-  mutable std::atomic<uint64_t> linked_{0};
+  mutable std::atomic<uint64_t> node_count_{0};
   mutable std::atomic<uint64_t> row_bytes_{0};
   // Readers may see a mix of old and new measurements, which is harmless.
   mutable std::array<std::atomic<double>, PlanCosts::kFootprints.size()> scan_row_ = {};

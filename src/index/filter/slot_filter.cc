@@ -7,7 +7,7 @@ namespace vectron::index {
 namespace {
 
 // Number of matches sampled to estimate the selectivity.
-constexpr size_t kEstimateSample = 32;
+constexpr size_t kSelectivitySampleSize = 32;
 
 }  // namespace
 
@@ -81,10 +81,10 @@ uint64_t SlotFilter::EstimateCount(uint64_t slot_count, uint64_t live_count) {
       match_count_ = all;
     } else {
       std::vector<Slot> passed;
-      constexpr uint64_t kTries = kEstimateSample * kTriesFactor;
-      const size_t checked_count = bitmap_ != nullptr
-                                       ? SampleBitmap(slot_count, kEstimateSample, kTries, &passed)
-                                       : SampleLive(slot_count, kEstimateSample, kTries, &passed);
+      constexpr uint64_t kTries = kSelectivitySampleSize * kTriesPerSample;
+      const size_t checked_count =
+          bitmap_ != nullptr ? SampleBitmap(slot_count, kSelectivitySampleSize, kTries, &passed)
+                             : SampleLive(slot_count, kSelectivitySampleSize, kTries, &passed);
       match_count_ = checked_count > 0 ? all * passed.size() / checked_count : 0;
     }
   }

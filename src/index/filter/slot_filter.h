@@ -15,8 +15,9 @@
 
 namespace vectron::index {
 
-// Decides which slots a search may return: live slots that are in its bitmap and satisfy its
-// predicate. Created for one search or one batch of searches.
+// Decides which slots (positions of vectors in the index) a search may return: live slots that are
+// in the bitmap and satisfy the predicate given in the SearchOptions. Created for one search or one
+// batch of searches.
 //
 // A graph search tests tens of thousands of slots, so the Roaring containers are indexed by a
 // direct lookup table instead of being found by binary search. Array and run containers are
@@ -61,19 +62,19 @@ class SlotFilter {
     uint64_t word_ = 0;       // Remaining bits of the current word.
   };
 
-  // Returns the approximate number of matches. Uses the caller's count if there is one, and
-  // otherwise estimates it on the first call.
+  // Returns the approximate number of matches. Uses SearchOptions::filter_count if it is set, and
+  // otherwise estimates the number on the first call.
   uint64_t EstimateCount(uint64_t slot_count, uint64_t live_count);
   // Samples up to `count` matching slots below `slot_count`, possibly with repeats. Returns fewer
-  // if `tries` attempts (by default 16 per slot) or this thread's budget are exhausted.
+  // if `tries` attempts (by default 16 * `count`) or the request's work budget are exhausted.
   void Sample(uint64_t slot_count, size_t count, std::vector<Slot>* slots) {
-    Sample(slot_count, count, count * kTriesFactor, slots);
+    Sample(slot_count, count, count * kTriesPerSample, slots);
   }
   void Sample(uint64_t slot_count, size_t count, uint64_t tries, std::vector<Slot>* slots);
 
  private:
   static constexpr uint8_t kLookupsBeforeConversion = 100;
-  static constexpr size_t kTriesFactor = 16;
+  static constexpr size_t kTriesPerSample = 16;
 
   struct BitsetDeleter {
     void operator()(bitset_container_t* bitset) const { bitset_container_free(bitset); }

@@ -8,8 +8,9 @@ namespace {
 
 // A pass starts when 1/kDeadDivisor of the nodes are deleted.
 constexpr uint64_t kDeadDivisor = 10;
-// A pass also starts when its cost (about 100 ns per list) roughly equals the time lost by
-// obstructed searches, whose results were mostly deleted nodes (about 300 us each).
+// A search is called obstructed if its results were mostly deleted nodes, which wastes about
+// 300 us. A pass also starts when the time wasted by such searches roughly equals the cost of the
+// pass, which is about 100 ns per neighbor list.
 constexpr uint64_t kListsPerObstructedSearch = 4096;
 // Maximum number of slots examined and repaired per step of a sweep.
 constexpr uint64_t kSlotsPerStep = 8192;
@@ -27,7 +28,7 @@ void Consolidator::AddDead(Slot slot, uint64_t sequence) {
 bool Consolidator::Step(std::vector<Slot>* freed) {
   if (!mutex_.TryLock()) return false;
   RequeueDeferred();
-  const bool freed_unlinked = FreeUnlinked(freed);
+  const bool freed_never_indexed = FreeNeverIndexed(freed);
   bool made_progress = true;
   switch (phase_) {
     case Phase::kIdle:
@@ -64,12 +65,12 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
       break;
   }
   mutex_.Unlock();
-  return made_progress || freed_unlinked;
+  return made_progress || freed_never_indexed;
 }
 
 bool Consolidator::RequestPurge(uint64_t sequence) {
   MutexLock lock(mutex_);
-  if (oldest_removing_sequence_ < sequence || !unlinked_.empty()) return false;
+  if (oldest_removing_sequence_ < sequence || !never_indexed_.empty()) return false;
   const auto is_older = [sequence](const Tombstone& dead) { return dead.sequence < sequence; };
   if (std::any_of(deferred_.begin(), deferred_.end(), is_older)) return false;
   MutexLock dead_lock(dead_mutex_);
@@ -80,8 +81,8 @@ bool Consolidator::RequestPurge(uint64_t sequence) {
 bool Consolidator::MaybeStartPass() {
   const uint64_t indexed_vector_count =
       context_.indexed_vector_count.load(std::memory_order_relaxed);
-  const uint64_t dead =
-      context_.dead_count.load(std::memory_order_relaxed) - deferred_.size() - unlinked_.size();
+  const uint64_t dead = context_.dead_count.load(std::memory_order_relaxed) - deferred_.size() -
+                        never_indexed_.size();
   const uint64_t obstructed = context_.obstructed_count.load(std::memory_order_relaxed);
   const bool is_obstructed =
       obstructed > 0 && obstructed * kListsPerObstructedSearch >= indexed_vector_count;
@@ -98,29 +99,29 @@ bool Consolidator::MaybeStartPass() {
   return true;
 }
 
-std::vector<Consolidator::Tombstone> Consolidator::DrainDead(InSnapshots* in_snapshots) {
+std::vector<Consolidator::Tombstone> Consolidator::DrainDead(SnapshotPinCheck* is_pinned) {
   std::vector<Tombstone> dead;
   MutexLock lock(dead_mutex_);
   dead.swap(dead_);
   // Query the snapshots under the lock. A snapshot is registered before any later deletion reaches
   // dead_, so each entry here either predates a snapshot or is correctly seen as pinned by it.
   const uint64_t oldest_snapshot = context_.oldest_snapshot();
-  *in_snapshots = context_.in_snapshots();
+  *is_pinned = context_.make_pin_check();
   if (deferred_.empty()) deferred_snapshot_ = oldest_snapshot;
   return dead;
 }
 
 void Consolidator::PutBack(const std::vector<Tombstone>& remaining) {
-  unlinked_scan_threshold_ = kUnlinkedMin + 2 * remaining.size();
+  tombstone_scan_threshold_ = kTombstoneScanThresholdMin + 2 * remaining.size();
   MutexLock lock(dead_mutex_);
   dead_.insert(dead_.end(), remaining.begin(), remaining.end());
 }
 
 void Consolidator::SelectSlotsToRemove() {
-  InSnapshots in_snapshots;
+  SnapshotPinCheck is_pinned;
   std::vector<Tombstone> remaining;
-  for (const Tombstone& dead : DrainDead(&in_snapshots)) {
-    if (in_snapshots(dead.slot, dead.sequence)) {
+  for (const Tombstone& dead : DrainDead(&is_pinned)) {
+    if (is_pinned(dead.slot, dead.sequence)) {
       deferred_.push_back(dead);
     } else if (context_.graph.State(dead.slot) & Graph::kDequeued) {
       removing_slots_.push_back(dead.slot);
@@ -132,34 +133,35 @@ void Consolidator::SelectSlotsToRemove() {
   PutBack(remaining);
 }
 
-// When vectors are replaced faster than they are linked, most deleted vectors were never linked.
-bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
-  if (!unlinked_.empty()) {
-    if (!context_.epochs.Passed(unlinked_epoch_)) return false;
-    context_.dead_count.fetch_sub(unlinked_.size(), std::memory_order_relaxed);
-    freed->insert(freed->end(), unlinked_.begin(), unlinked_.end());
-    unlinked_.clear();
+// When vectors are replaced faster than they are indexed, most deleted vectors were never added to
+// the graph, so they can be freed without a pass.
+bool Consolidator::FreeNeverIndexed(std::vector<Slot>* freed) {
+  if (!never_indexed_.empty()) {
+    if (!context_.epochs.Passed(never_indexed_epoch_)) return false;
+    context_.dead_count.fetch_sub(never_indexed_.size(), std::memory_order_relaxed);
+    freed->insert(freed->end(), never_indexed_.begin(), never_indexed_.end());
+    never_indexed_.clear();
     return true;
   }
   {
     MutexLock lock(dead_mutex_);
-    if (dead_.size() < unlinked_scan_threshold_) return false;
+    if (dead_.size() < tombstone_scan_threshold_) return false;
   }
-  InSnapshots in_snapshots;
+  SnapshotPinCheck is_pinned;
   std::vector<Tombstone> remaining;
-  for (const Tombstone& dead : DrainDead(&in_snapshots)) {
+  for (const Tombstone& dead : DrainDead(&is_pinned)) {
     const uint8_t state = context_.graph.State(dead.slot);
-    if ((state & Graph::kLinked) || !(state & Graph::kDequeued)) {
+    if ((state & Graph::kIndexed) || !(state & Graph::kDequeued)) {
       remaining.push_back(dead);
-    } else if (in_snapshots(dead.slot, dead.sequence)) {
+    } else if (is_pinned(dead.slot, dead.sequence)) {
       deferred_.push_back(dead);
     } else {
       context_.graph.ClearState(dead.slot);
-      unlinked_.push_back(dead.slot);
+      never_indexed_.push_back(dead.slot);
     }
   }
   PutBack(remaining);
-  unlinked_epoch_ = context_.epochs.Advance();
+  never_indexed_epoch_ = context_.epochs.Advance();
   return true;
 }
 
@@ -183,7 +185,7 @@ void Consolidator::MoveEntryPoint() {
     const uint64_t slot_count = context_.slot_count.load(std::memory_order_acquire);
     for (uint64_t i = 0; i < slot_count; ++i) {
       const auto slot = static_cast<Slot>(i);
-      if ((graph.State(slot) & (Graph::kLinked | Graph::kDuplicate)) != Graph::kLinked) continue;
+      if ((graph.State(slot) & (Graph::kIndexed | Graph::kDuplicate)) != Graph::kIndexed) continue;
       if (context_.removing.Test(slot)) continue;
       const bool is_live = context_.live.Test(slot);
       const int level = graph.LevelOf(slot);
@@ -201,12 +203,12 @@ void Consolidator::MoveEntryPoint() {
 // No links to the removed nodes remain. Clearing their state also hides them from code that
 // iterates over slots.
 void Consolidator::ClearRemovedStates() {
-  uint64_t linked = 0;
+  uint64_t indexed_count = 0;
   for (const Slot slot : removing_slots_) {
-    linked += (context_.graph.State(slot) & Graph::kLinked) != 0;
+    indexed_count += (context_.graph.State(slot) & Graph::kIndexed) != 0;
     context_.graph.ClearState(slot);
   }
-  context_.indexed_vector_count.fetch_sub(linked, std::memory_order_relaxed);
+  context_.indexed_vector_count.fetch_sub(indexed_count, std::memory_order_relaxed);
 }
 
 void Consolidator::Free(std::vector<Slot>* freed) {
@@ -226,7 +228,7 @@ void Consolidator::Sweep() {
   const uint64_t end = std::min(end_slot_, next_slot_ + kSlotsPerStep);
   while (next_slot_ < end && repairs < kRepairsPerStep) {
     const auto slot = static_cast<Slot>(next_slot_++);
-    if (!(context_.graph.State(slot) & Graph::kLinked) || context_.removing.Test(slot)) continue;
+    if (!(context_.graph.State(slot) & Graph::kIndexed) || context_.removing.Test(slot)) continue;
     repairs += phase_ == Phase::kReparent ? context_.builder.Reparent(scorer, slot, scratch_.get())
                                           : context_.builder.Repair(scorer, slot, scratch_.get());
   }

@@ -23,14 +23,15 @@ namespace vectron::index {
 // 6. Free the slots.
 //
 // Each Step does a bounded part of this work: it repairs a few hundred lists or makes one pass over
-// the tombstones. A vector that was deleted before being linked is in no list and only has to wait
-// for readers. A slot that is live in an open snapshot is not removed, because the checkpoint may
-// need it. Slots filled after the snapshot are not affected.
+// the tombstones. A vector that was deleted before it was added to the graph is in no neighbor
+// list, so its slot is freed as soon as concurrent readers have finished. A slot that is live in an
+// open snapshot is not removed, because a checkpoint written from that snapshot may need it. Slots
+// filled after the snapshot was taken can be removed as usual.
 //
 // Thread-safe. Only one Step runs at a time; concurrent calls return immediately.
 class Consolidator {
  public:
-  using InSnapshots = std::function<bool(Slot slot, uint64_t sequence)>;
+  using SnapshotPinCheck = std::function<bool(Slot slot, uint64_t sequence)>;
 
   struct Context {
     EpochManager& epochs;
@@ -44,7 +45,7 @@ class Consolidator {
     std::function<uint64_t()> oldest_snapshot;
     // Returns a function that tests whether a slot deleted at `sequence` is live in any currently
     // open snapshot.
-    std::function<InSnapshots()> in_snapshots;
+    std::function<SnapshotPinCheck()> make_pin_check;
     const std::atomic<uint64_t>& slot_count;
     std::atomic<uint64_t>& indexed_vector_count;  // Number of nodes in the graph.
     // Deleted slots that are not free yet. The caller increments it before calling AddDead.
@@ -58,7 +59,7 @@ class Consolidator {
   explicit Consolidator(Context context);
 
   // Registers a deleted slot. `sequence` orders deletions and snapshots and must not decrease
-  // between calls. Apply thread only.
+  // between calls. Call only from the apply thread (the index's single writer).
   void AddDead(Slot slot, uint64_t sequence);
   // Returns true if it did any work. Appends freed slots to `freed`.
   bool Step(std::vector<Slot>* freed);
@@ -68,8 +69,8 @@ class Consolidator {
   bool RequestPurge(uint64_t sequence);
 
  private:
-  // Minimum number of tombstones before FreeUnlinked scans them.
-  static constexpr uint64_t kUnlinkedMin = 4096;
+  // Minimum number of tombstones before FreeNeverIndexed scans them.
+  static constexpr uint64_t kTombstoneScanThresholdMin = 4096;
 
   enum class Phase { kIdle, kWaitForBuilders, kReparent, kRepair, kWaitForReaders };
   struct Tombstone {
@@ -78,14 +79,15 @@ class Consolidator {
   };
 
   bool MaybeStartPass() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Takes all entries from dead_ and sets `in_snapshots`. The caller passes the entries that it
+  // Takes all entries from dead_ and sets `is_pinned`. The caller passes the entries that it
   // does not consume to PutBack.
-  std::vector<Tombstone> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::vector<Tombstone> DrainDead(SnapshotPinCheck* is_pinned)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void PutBack(const std::vector<Tombstone>& remaining) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots that can be freed from dead_ to removing_slots_.
   void SelectSlotsToRemove() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Frees deleted slots that were never linked. Returns true if it did any work.
-  bool FreeUnlinked(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Frees deleted slots that were never added to the graph. Returns true if it did any work.
+  bool FreeNeverIndexed(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots in deferred_ back to dead_ once the oldest snapshot has been released.
   void RequeueDeferred() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void MoveEntryPoint() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -113,11 +115,12 @@ class Consolidator {
   uint64_t next_slot_ ABSL_GUARDED_BY(mutex_) = 0;  // Position of the sweep.
   uint64_t end_slot_ ABSL_GUARDED_BY(mutex_) = 0;
   std::unique_ptr<LinkScratch> scratch_ ABSL_GUARDED_BY(mutex_);  // Allocated only during a pass.
-  // FreeUnlinked scans dead_ when it reaches this size.
-  uint64_t unlinked_scan_threshold_ ABSL_GUARDED_BY(mutex_) = kUnlinkedMin;
-  // Deleted slots that were never linked. They are freed once unlinked_epoch_ has passed.
-  std::vector<Slot> unlinked_ ABSL_GUARDED_BY(mutex_);
-  uint64_t unlinked_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
+  // FreeNeverIndexed scans dead_ when it reaches this size.
+  uint64_t tombstone_scan_threshold_ ABSL_GUARDED_BY(mutex_) = kTombstoneScanThresholdMin;
+  // Deleted slots that were never added to the graph. They are freed once never_indexed_epoch_ has
+  // passed.
+  std::vector<Slot> never_indexed_ ABSL_GUARDED_BY(mutex_);
+  uint64_t never_indexed_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace vectron::index

@@ -11,9 +11,10 @@
 
 namespace vectron::index {
 
-// A bounded set of the nodes with the highest values of some measure, in descending order. Searches
-// use them as extra entry points into regions that greedy traversal would not reach. See
-// Graph::extra_entry_points() and Graph::max_norm_nodes().
+// A bounded set of the nodes with the highest scores, in descending order of score. Searches
+// use them as extra entry points into regions that greedy traversal would not reach. The score is
+// a node's distance to its parent in Graph::extra_entry_points(), and a node's norm in
+// Graph::max_norm_nodes().
 //
 // Thread-safe. Readers take no lock, and may see a node twice or miss it during a concurrent
 // update.
@@ -21,8 +22,8 @@ class EntryPointSet {
  public:
   static constexpr size_t kCountMax = 4096;
 
-  // Adds `node` if its measure, `node.distance`, is among the highest and memory is available. If
-  // the node is already present, keeps the higher value.
+  // Adds `node` if its score, `node.distance`, is among the highest and memory is available. If
+  // the node is already present, keeps the higher score.
   void Offer(Candidate node);
   void Remove(const SlotBitmap& removing);
 

@@ -8,12 +8,12 @@
 namespace vectron::index {
 namespace {
 
-// A node that has fewer links than this after a repair is relinked.
+// A node that has fewer links than this after a repair is inserted again to find new neighbors.
 constexpr size_t kLinksMin = 4;
 // Number of a removed node's neighbors that are considered as replacements. They are taken
-// alternately from both ends of its list. The front has its nearest neighbors, so a long link is
-// replaced by another long link. The back has its farther neighbors and later reverse links, which
-// keep clusters connected.
+// alternately from both ends of the removed node's list. The front holds its nearest neighbors, so
+// a long link to the removed node is replaced by a similar long link. The back holds its farther
+// neighbors and the reverse links added by later insertions, which keep clusters connected.
 constexpr size_t kRepairCandidatesMax = 12;
 // Number of a new node's nearest candidates that are checked for being duplicates.
 constexpr size_t kDuplicateCandidatesMax = 4;
@@ -25,8 +25,8 @@ constexpr size_t kSlackDivisor = 8;
 constexpr size_t kEfGrowth = 4;
 constexpr size_t kEfGrowthMax = kEfGrowth * kEfGrowth;
 // If fewer neighbors than this survive pruning, the search probably ended far from the node. Closer
-// nodes may exist that are hard to reach. Linking without them would create a second cluster in the
-// same region, and later searches would find only one of the two.
+// nodes may exist that are hard to reach. Inserting the node without links to them would start a
+// second cluster in the same region, and later searches would find only one of the two clusters.
 constexpr size_t kSelectedMin = 3;
 
 // Appends the slots of `additions` that are not in `list` yet.
@@ -89,7 +89,7 @@ void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch
         graph_.Parent(static_cast<Slot>(std::min(i + kPrefetchDistance, count - 1)));
     if (prefetch_slot < count) scorer.Prefetch(scorer.Row(prefetch_slot));
     const auto slot = static_cast<Slot>(i);
-    if (graph_.State(slot) & Graph::kLinked) OfferAsEntryPoint(scorer, slot, scratch);
+    if (graph_.State(slot) & Graph::kIndexed) OfferAsEntryPoint(scorer, slot, scratch);
   }
 }
 
@@ -100,9 +100,9 @@ bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::En
   if (!FindNeighbors(graph_searcher, scorer, slot, level, entry, scratch)) {
     const Scorer floats = scorer.WithFloats();
     floats.PrepareNode(slot, &scratch->node);
-    const bool linked = TryLink(floats, slot, level, entry, scratch);
-    if (!linked) scorer.PrepareNode(slot, &scratch->node);  // Restore for the retry.
-    return linked;
+    const bool inserted = TryLink(floats, slot, level, entry, scratch);
+    if (!inserted) scorer.PrepareNode(slot, &scratch->node);  // Restore for the retry.
+    return inserted;
   }
   const bool is_orphan = graph_.Parent(slot) == kNoSlot && graph_.root() != slot;
   if (is_orphan && graph_.NextDuplicate(slot) == kNoSlot) {
@@ -185,8 +185,8 @@ bool GraphBuilder::FindNeighbors(const GraphSearcher& graph_searcher, const Scor
   return true;
 }
 
-// Sets the node's list to the selected neighbors, preceded by any tree edges that a relinked node
-// must keep.
+// Sets the node's list to the selected neighbors, preceded by its spanning tree edges, which must
+// be kept if the node is being inserted again.
 void GraphBuilder::SetOutgoingLinks(Slot slot, int level, LinkScratch* scratch) {
   std::vector<Slot>& list = scratch->neighbors;
   Graph::NodeLock lock(graph_, slot);
@@ -282,12 +282,12 @@ void GraphBuilder::ReplaceParent(const Scorer& scorer, Slot slot, LinkScratch* s
   AttachToParent(scorer, slot, scratch);
 }
 
-// Returns true if `from` is an ancestor of `slot`, or if the path is too long to rule that out.
-bool GraphBuilder::IsDescendant(Slot slot, Slot from) const {
+// Returns true if `slot` is a descendant of `ancestor`, or if the path is too long to tell.
+bool GraphBuilder::IsDescendant(Slot slot, Slot ancestor) const {
   constexpr int kAncestorsMax = 256;
   for (int i = 0; i < kAncestorsMax; ++i) {
     if (slot == kNoSlot) return false;
-    if (slot == from) return true;
+    if (slot == ancestor) return true;
     slot = graph_.Parent(slot);
   }
   return true;
@@ -322,17 +322,17 @@ Slot GraphBuilder::FindDuplicate(const Scorer& scorer, Slot slot,
   return kNoSlot;
 }
 
-// Inserts `slot` into the duplicate chain directly after `first`. Returns false if `first` is being
+// Inserts `slot` into the duplicate chain directly after `head`. Returns false if `head` is being
 // removed or is no longer a chain head.
-bool GraphBuilder::ChainDuplicate(const Scorer& scorer, Slot first, Slot slot,
+bool GraphBuilder::ChainDuplicate(const Scorer& scorer, Slot head, Slot slot,
                                   LinkScratch* scratch) {
-  Graph::NodeLock lock(graph_, first);
-  if (removing_.Test(first) || graph_.IsDuplicate(first)) return false;
-  const Slot next = NextSurvivingDuplicate(first);
+  Graph::NodeLock lock(graph_, head);
+  if (removing_.Test(head) || graph_.IsDuplicate(head)) return false;
+  const Slot next = NextSurvivingDuplicate(head);
   graph_.MarkDuplicate(slot);
-  graph_.SetParent(slot, first);
-  graph_.SetLinks(slot, 0, next != kNoSlot ? std::vector<Slot>{next, first} : std::vector{first});
-  ReplaceNextDuplicate(scorer, first, slot, scratch);
+  graph_.SetParent(slot, head);
+  graph_.SetLinks(slot, 0, next != kNoSlot ? std::vector<Slot>{next, head} : std::vector{head});
+  ReplaceNextDuplicate(scorer, head, slot, scratch);
   return true;
 }
 
@@ -357,9 +357,9 @@ Slot GraphBuilder::NextSurvivingDuplicate(Slot slot) const {
   return slot;
 }
 
-// Promotes the next surviving duplicate to chain head in place of `first`, which is being removed.
-void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot first, LinkScratch* scratch) {
-  const Slot promoted = NextSurvivingDuplicate(first);
+// Promotes the next surviving duplicate to chain head. `old_head` is being removed.
+void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot old_head, LinkScratch* scratch) {
+  const Slot promoted = NextSurvivingDuplicate(old_head);
   // Clear the flag before linking to the new head. Otherwise those links would be marked as
   // duplicate links and the chain would form a cycle.
   graph_.UnmarkDuplicate(promoted);

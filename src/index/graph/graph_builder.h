@@ -10,7 +10,7 @@ namespace vectron::index {
 // nodes (FreshDiskANN: Singh et al., 2021, section 4.2).
 //
 // Pruning by distance alone could drop the last link to a node or cluster. To keep layer 0 strongly
-// connected, the builder maintains a spanning tree: every linked node except the root has a parent
+// connected, the builder maintains a spanning tree: every node except the root has a parent
 // (Graph::Parent), and the links between the two are never pruned. A new node becomes the child of
 // a neighbor. When a parent is removed, consolidation picks a new one that is not a descendant of
 // the node. Nothing else changes parents, so there are no cycles.
@@ -28,7 +28,7 @@ class GraphBuilder {
   GraphBuilder(Graph& graph, const SlotBitmap& live, const SlotBitmap& removing,
                const std::atomic<uint64_t>& slot_count, uint32_t ef_construction);
 
-  // Selects neighbors for `slot` and makes it reachable. The caller then marks it as linked.
+  // Selects neighbors for `slot` and makes it reachable. The caller then marks it as indexed.
   void Link(const Scorer& scorer, Slot slot, LinkScratch* scratch);
 
   // If the parent of `slot` is being removed, assigns a new one so that `slot` stays reachable, and
@@ -51,7 +51,7 @@ class GraphBuilder {
                         LinkScratch* scratch);
   void SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
                        LinkScratch* scratch);
-  // Returns false if the scorer's codes are too noisy to rank the candidates.
+  // Returns false if the quantization error of the scorer's codes is too large to rank candidates.
   bool FindNeighbors(const GraphSearcher& graph_searcher, const Scorer& scorer, Slot slot,
                      int level, Graph::EntryPoint entry, LinkScratch* scratch);
   void SetOutgoingLinks(Slot slot, int level, LinkScratch* scratch);
@@ -62,8 +62,8 @@ class GraphBuilder {
 
   Slot FindDuplicate(const Scorer& scorer, Slot slot,
                      const std::vector<Candidate>& candidates) const;
-  bool ChainDuplicate(const Scorer& scorer, Slot first, Slot slot, LinkScratch* scratch);
-  void PromoteDuplicate(const Scorer& scorer, Slot first, LinkScratch* scratch);
+  bool ChainDuplicate(const Scorer& scorer, Slot head, Slot slot, LinkScratch* scratch);
+  void PromoteDuplicate(const Scorer& scorer, Slot old_head, LinkScratch* scratch);
   Slot NextSurvivingDuplicate(Slot slot) const;
   void ReplaceNextDuplicate(const Scorer& scorer, Slot slot, Slot next, LinkScratch* scratch);
   bool UnlinkRemovedDuplicates(const Scorer& scorer, Slot slot, LinkScratch* scratch);
@@ -71,7 +71,7 @@ class GraphBuilder {
   bool AttachToParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
   bool TrySetParent(const Scorer& scorer, Slot parent, Slot slot, LinkScratch* scratch);
   void ReplaceParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
-  bool IsDescendant(Slot slot, Slot from) const;
+  bool IsDescendant(Slot slot, Slot ancestor) const;
   Slot SurvivingAncestor(Slot slot);
 
   Graph& graph_;

@@ -13,14 +13,15 @@ namespace {
 // In benchmarks, speculatively prefetching the next node's rows helped only for short rows.
 constexpr size_t kPrefetchRowBytesMax = 256;
 
-// A greedy descent can get stuck in an isolated cluster and miss the target in the next one, so
+// A greedy descent can get stuck in one cluster and miss nearer nodes in an adjacent cluster, so
 // searches with a large ef descend with an ef above 1. Searches with a small ef descend greedily,
 // because a wider descent would dominate their cost.
 constexpr size_t kDescentEfMax = 8;
 constexpr size_t kDescentEfDivisor = 8;
 
 // Visiting the extra entry points roughly doubles the cost of a search. They are limited to a small
-// fraction of the nodes, so that few in-distribution queries visit them.
+// fraction of the nodes, so that only those with unusually long parent edges are used. A typical
+// query ends at a shorter distance than that, and skips them (see VisitEntryPoints).
 constexpr size_t kEntryPointsPerEf = 16;
 constexpr uint64_t kNodesPerEntryPoint = 32;
 
@@ -48,7 +49,7 @@ void GraphSearcher::VisitEntryPoints(const PreparedQuery& query, Candidate neare
 
 Candidate GraphSearcher::ChooseStart(const PreparedQuery& query, Candidate start, size_t ef) const {
   // Use fewer entry points here. A start node is farther from the query than a search result, so it
-  // triggers the check more often.
+  // passes the distance test in VisitEntryPoints more often.
   VisitEntryPoints(query, start, ef * kEntryPointsPerEf / 4, [&](Candidate candidate) {
     if (Nearer(candidate, start)) start = candidate;
   });
@@ -102,8 +103,8 @@ bool GraphSearcher::SearchLayer(const PreparedQuery& query, int level, const Bea
 }
 
 template <typename Visited, typename Rows>
-size_t GraphSearcher::Gather(Slot node, int level, const Rows& rows, Visited* visited,
-                             GraphSearchScratch* scratch) const {
+size_t GraphSearcher::GatherNeighbors(Slot node, int level, const Rows& rows, Visited* visited,
+                                      GraphSearchScratch* scratch) const {
   size_t count = 0;
   graph_.ForEachMarkedLink(node, level, [&](Slot neighbor) {
     const bool is_below_limit = neighbor < slot_limit_;
@@ -123,8 +124,8 @@ size_t GraphSearcher::Gather(Slot node, int level, const Rows& rows, Visited* vi
   return count;
 }
 
-// Prefetches the neighbors' rows of the node most likely to be expanded next, most of which are
-// unvisited. The loads overlap with the current distance computations.
+// Prefetches the rows of all neighbors of the node most likely to be expanded next. Most of them
+// are unvisited and will be needed. The loads overlap with the current distance computations.
 template <typename Rows>
 void GraphSearcher::PrefetchNextRows(const CandidatePool& pool, const Rows& rows) const {
   Slot next = kNoSlot;
@@ -165,7 +166,7 @@ bool GraphSearcher::BestFirstSearch(const PreparedQuery& query, int level, const
     }
     if (expanded % kNodesPerBudgetCheck == 0 && !ChargeWork(kNodesPerBudgetCheck * work::kRecord))
       return false;
-    const size_t count = Gather(node, kIsBaseLayer ? 0 : level, rows, visited, scratch);
+    const size_t count = GatherNeighbors(node, kIsBaseLayer ? 0 : level, rows, visited, scratch);
     compared_count += count;
     if (prefetch_next_rows) PrefetchNextRows(pool, rows);
     scorer_.Distances(query, scratch->rows.data(), count, scratch->distances.data());

@@ -74,15 +74,15 @@ class GraphSearcher {
       : graph_(graph), scorer_(scorer), slot_limit_(slot_limit) {}
 
   // Descends from `entry` through the layers above `level` and sets scratch->starts for a search of
-  // width `ef`. The starts are the best node found and, for the inner product metric, the
-  // largest-norm nodes. Returns the best start.
+  // width `ef`. The start nodes are the best node found and, for the inner product metric, the
+  // largest-norm nodes. Returns the best start node.
   Candidate Descend(const PreparedQuery& query, Graph::EntryPoint entry, int level, size_t ef,
                     GraphSearchScratch* scratch) const;
 
   // Runs a best-first search of `level` from scratch->starts. On layer 0, a search that ends far
   // from the query continues from the extra entry points. Leaves the results in scratch->pool,
-  // which is full unless fewer nodes than the beam width were found. Returns false if this
-  // thread's budget is exhausted.
+  // which is full unless fewer nodes than the beam width were found. Returns false if the
+  // request's work budget is exhausted (see base/budget.h).
   bool SearchLayer(const PreparedQuery& query, int level, const Beam& beam,
                    GraphSearchScratch* scratch) const;
   // Makes the results of the last search the start nodes of the next one.
@@ -96,15 +96,16 @@ class GraphSearcher {
   void AddMaxNormStarts(const PreparedQuery& query, size_t count_max,
                         std::vector<Candidate>* starts) const;
   // Calls visit(candidate) for up to `count_max` extra entry points, but only if the distance from
-  // the query to `nearest` exceeds the shortest parent edge among those entry points.
+  // the query to `nearest` exceeds the smallest distance between any of those entry points and its
+  // spanning tree parent.
   template <typename Visit>
   void VisitEntryPoints(const PreparedQuery& query, Candidate nearest, size_t count_max,
                         Visit&& visit) const;
-  // Stores the unvisited neighbors of `node` and their rows in the scratch, and returns their
-  // number.
+  // Stores the unvisited neighbors of `node` and pointers to their rows (vectors or codes) in
+  // `scratch`, and returns their number.
   template <typename Visited, typename Rows>
-  size_t Gather(Slot node, int level, const Rows& rows, Visited* visited,
-                GraphSearchScratch* scratch) const;
+  size_t GatherNeighbors(Slot node, int level, const Rows& rows, Visited* visited,
+                         GraphSearchScratch* scratch) const;
   template <typename Rows>
   void PrefetchNextRows(const CandidatePool& pool, const Rows& rows) const;
   template <bool kIsBaseLayer, typename Visited, typename Rows>

@@ -11,8 +11,8 @@ namespace vectron::index {
 // A visited set implemented as a direct-mapped hash table in which a collision evicts the
 // previous slot. An evicted slot is reported as new again, so the search must tolerate revisits.
 //
-// Its size depends on ef rather than the index size, and is typically a few KB, which
-// fit in the L1 cache. Not thread-safe.
+// Its size depends on ef rather than the index size. It is typically a few KB, so the table
+// fits in the L1 cache. Not thread-safe.
 class LossyVisitedSet {
  public:
   // Returns the table size in bytes for the given ef.

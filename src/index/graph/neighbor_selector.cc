@@ -50,18 +50,19 @@ void NeighborSelector::PreferLive(std::vector<Candidate>* candidates) const {
 
 bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
                                         LinkScratch* scratch) const {
-  constexpr size_t kCompared = 16;
-  // A missed candidate costs little, because the next one is nearly as good a neighbor.
+  constexpr size_t kSampleSize = 16;
+  // Tolerated fraction of missed candidates. A miss costs little, because the next candidate is
+  // nearly as good a neighbor.
   const double loss_max = scorer.low_bit() ? 0.1 : 0.02;
   if (scorer.exact() || scorer.LosslessRows()) return false;
   const std::vector<Candidate>& candidates = scratch->candidates;
-  const size_t count = std::min(candidates.size(), kCompared);
+  const size_t count = std::min(candidates.size(), kSampleSize);
   if (count == 0) return false;
   const Scorer floats = scorer.WithFloats();
-  std::array<const std::byte*, kCompared> rows;
-  std::array<float, kCompared> quantized;
-  std::array<float, kCompared> exact;
-  std::array<Slot, kCompared> slots;
+  std::array<const std::byte*, kSampleSize> rows;
+  std::array<float, kSampleSize> quantized;
+  std::array<float, kSampleSize> exact;
+  std::array<Slot, kSampleSize> slots;
   for (size_t i = 0; i < count; ++i) {
     rows[i] = floats.Row(candidates[i].slot);
     floats.Prefetch(rows[i]);
@@ -86,8 +87,8 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
 }
 
 bool NeighborSelector::IsDuplicate(const Scorer& scorer, const Candidate& candidate) const {
-  const bool is_rounded = scorer.space().metric() == Metric::kCosine && scorer.exact();
-  return candidate.distance <= (is_rounded ? 1e-6f : 0.0f);
+  const bool has_rounding_error = scorer.space().metric() == Metric::kCosine && scorer.exact();
+  return candidate.distance <= (has_rounding_error ? 1e-6f : 0.0f);
 }
 
 // Keeps a random `duplicates_max` of the candidates that equal the node. Such candidates sort first

@@ -32,7 +32,7 @@ struct LinkScratch {
 // It uses the heuristic of the HNSW paper (algorithm 4), relaxed by alpha as in Vamana's
 // RobustPrune (Subramanya et al., "DiskANN", NeurIPS 2019). A candidate is occluded, and dropped,
 // if a selected neighbor is closer to it than the node is by a factor of alpha. With alpha > 1, the
-// graph keeps enough long links to withstand replacements.
+// graph keeps enough long links to maintain recall as vectors are deleted and inserted.
 //
 // The input is scratch->candidates, nearest first, and the output is scratch->selected. Thread-safe
 // if each thread uses its own scratch.
@@ -66,8 +66,9 @@ class NeighborSelector {
   // Adds candidates in order until `count_max` are selected. Keeps only a random subset of the
   // candidates that equal the node.
   void Select(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
-  // Like Select, but then examines a few more candidates. One that is closer to the node than to
-  // any selected neighbor covers a new direction, and replaces the farthest dominated neighbor.
+  // Like Select, but then examines a few more candidates. A candidate that is closer to the node
+  // than to any selected neighbor covers a new direction, and replaces the farthest dominated
+  // neighbor (see LinkScratch::dominated).
   void SelectWithReplacement(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
   // Like Select, but does not limit duplicates.
   void Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;

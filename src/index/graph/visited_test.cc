@@ -88,7 +88,7 @@ TEST(LossyVisitedSet, SearchReturnsNoDuplicatesDespiteEvictions) {
   // Add identical vectors, which cannot be distinguished by distance.
   for (size_t i = 0; i + 1 < kCount; i += 10) vectors[i + 1] = vectors[i];
   testing::PutAll(*index, vectors);
-  testing::LinkAll(*index);
+  testing::IndexAll(*index);
   const testing::Vectors queries = testing::ClusteredVectors(100, options.dimension, 2);
   for (const auto& query : queries) {
     const auto hits = testing::SearchOrDie(*index, query, {.k = kEf, .ef = kEf});

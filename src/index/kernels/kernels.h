@@ -12,7 +12,9 @@ namespace vectron::index {
 // Kernels::dot_packed reads rows in units of this size.
 inline constexpr size_t kPackedUnitBytes = 32;
 
-// The result of Kernels::sum_scaled_query. A query's factors are query[d] * step[d].
+// The result of Kernels::sum_scaled_query. The scalar quantizer decodes dimension d as
+// low[d] + step[d] * code[d], so an inner product multiplies code[d] by the factor
+// query[d] * step[d].
 struct ScaledQuerySums {
   float largest;  // Largest absolute factor.
   float total;    // Sum of the absolute factors.
@@ -104,7 +106,7 @@ const Kernels& BestKernels();
 
 // Each kernel table is defined in its own source file.
 extern const Kernels kScalarKernels;
-// Kernels that several instruction sets share. Compilers vectorize the portable one.
+// Kernels that several instruction sets share. DotPackedPortable is auto-vectorized.
 void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t count,
                        size_t bytes, uint32_t bits, int32_t* sums);
 #if defined(__x86_64__)

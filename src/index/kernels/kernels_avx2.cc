@@ -111,7 +111,8 @@ void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::by
   CodeSums<CodeMetric::kL1Weighted>(query, weights, rows, count, padded, sums);
 }
 
-// The SAD instruction gives one 64-bit sum per 8 bytes, which fits in 32 bits.
+// The SAD (sum of absolute differences) instruction gives one 64-bit sum per 8 bytes. The sums fit
+// in 32 bits, so they are accumulated with 32-bit additions.
 void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, size_t padded,
              uint32_t* sums) {
   for (size_t first = 0; first < count; first += 4) {

@@ -128,7 +128,7 @@ enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
                       size_t dimension, float* sums, float* squares) {
-  // Summing in blocks limits the rounding error at up to 65,535 dimensions.
+  // Summing in blocks keeps the rounding error small even with 65,535 dimensions.
   constexpr size_t kBlockDimension = 4096;
   for (size_t first = 0; first < count; first += 4) {
     const FourRows four(rows, first, count);

@@ -65,8 +65,8 @@ void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::by
   }
 }
 
-// Returns term(0) + term(1) + ... using several accumulators. This limits the rounding error at up
-// to 65,535 dimensions and lets the compiler vectorize the loop.
+// Returns term(0) + term(1) + ... using several accumulators. This keeps the rounding error small
+// even with 65,535 dimensions, and lets the compiler vectorize the loop.
 template <typename Term>
 float Sum(size_t dimension, Term term) {
   constexpr size_t kParts = 16;

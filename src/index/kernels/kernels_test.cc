@@ -12,8 +12,8 @@
 
 #include "base/random.h"
 
-// These tests run on every instruction set that the CPU supports, including scalar; the others are
-// reported as skipped. scripts/check-neon runs this file for ARM.
+// These tests run on every instruction set that the CPU supports, including scalar. Unsupported
+// ones are reported as skipped. scripts/check-neon runs this file for ARM.
 
 namespace vectron::index {
 namespace {
@@ -27,7 +27,7 @@ constexpr uint32_t kUntouched = 12'345;
 
 size_t Padded(size_t dimension) { return (dimension + 63) / 64 * 64; }
 
-class EveryIsa : public ::testing::TestWithParam<Isa> {
+class KernelsTest : public ::testing::TestWithParam<Isa> {
  protected:
   void SetUp() override {
     if (!IsaSupported(GetParam())) GTEST_SKIP() << "not supported by this processor";
@@ -35,7 +35,7 @@ class EveryIsa : public ::testing::TestWithParam<Isa> {
   const Kernels& kernels() const { return KernelsFor(GetParam()); }
 };
 
-INSTANTIATE_TEST_SUITE_P(Kernels, EveryIsa, ::testing::ValuesIn(kIsas),
+INSTANTIATE_TEST_SUITE_P(Kernels, KernelsTest, ::testing::ValuesIn(kIsas),
                          [](const auto& info) { return std::string(IsaName(info.param)); });
 
 // Generators for the components of a code row (0..255) and of a query (0..`limit`).
@@ -140,7 +140,7 @@ std::vector<Values<int16_t>> WeightsOf(size_t dimension, size_t sum_max, int wei
 
 int64_t Square(int64_t x) { return x * x; }
 
-TEST_P(EveryIsa, L2OfCodesIsExact) {
+TEST_P(KernelsTest, L2OfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     ForEachPattern<int16_t>(dimension, 255, [&](const char* name, const auto& codes, auto& query) {
       ExpectSums<uint32_t>(
@@ -153,7 +153,7 @@ TEST_P(EveryIsa, L2OfCodesIsExact) {
   }
 }
 
-TEST_P(EveryIsa, WeightedL2OfCodesIsExact) {
+TEST_P(KernelsTest, WeightedL2OfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     ForEachPattern<int16_t>(dimension, 255, [&](const char* name, const auto& codes, auto& query) {
       for (const auto& weights : WeightsOf(dimension, 66'051, 127)) {
@@ -169,7 +169,7 @@ TEST_P(EveryIsa, WeightedL2OfCodesIsExact) {
   }
 }
 
-TEST_P(EveryIsa, L1OfCodesIsExact) {
+TEST_P(KernelsTest, L1OfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     ForEachPattern<uint8_t>(dimension, 255, [&](const char* name, const auto& codes, auto& query) {
       ExpectSums<uint32_t>(
@@ -182,7 +182,7 @@ TEST_P(EveryIsa, L1OfCodesIsExact) {
   }
 }
 
-TEST_P(EveryIsa, WeightedL1OfCodesIsExact) {
+TEST_P(KernelsTest, WeightedL1OfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     ForEachPattern<int16_t>(dimension, 255, [&](const char* name, const auto& codes, auto& query) {
       for (const auto& weights : WeightsOf(dimension, 16'843'009, 32'767)) {
@@ -200,7 +200,7 @@ TEST_P(EveryIsa, WeightedL1OfCodesIsExact) {
   }
 }
 
-TEST_P(EveryIsa, ProductsOfCodesAreExact) {
+TEST_P(KernelsTest, DotProductOfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     const int limit = static_cast<int>(std::min<size_t>(32'767, 8'421'504 / dimension));
     for (const int sign : {1, -1, 0}) {
@@ -302,7 +302,7 @@ void ExpectFloatKernels(const Kernels& kernels, const FloatRows& floats, size_t 
   }
 }
 
-TEST_P(EveryIsa, FloatKernelsAgreeWithDoubles) {
+TEST_P(KernelsTest, FloatKernelsAgreeWithDoubles) {
   Random random(4);
   for (const size_t dimension : kDimensions) {
     const auto number = [&] { return static_cast<float>(random.Uniform() * 20 - 10); };
@@ -310,8 +310,8 @@ TEST_P(EveryIsa, FloatKernelsAgreeWithDoubles) {
   }
 }
 
-// A single accumulator would lose much of each term near the end of the sum.
-TEST_P(EveryIsa, LongSumsStayAccurate) {
+// With a single float accumulator, the sum would grow so large that later terms lose precision.
+TEST_P(KernelsTest, LongSumsStayAccurate) {
   constexpr size_t kDimension = 65'535;
   constexpr double kErrorMax = 1e-4;
   const FloatRows floats(kDimension, [] { return 0.123f; });
@@ -323,7 +323,7 @@ TEST_P(EveryIsa, LongSumsStayAccurate) {
   for (const float sum : {dot, norm[0], norm[1]}) EXPECT_NEAR(sum, product, product * kErrorMax);
 }
 
-TEST_P(EveryIsa, FloatKernelsOverflowWhenExactSumExceedsFloatRange) {
+TEST_P(KernelsTest, FloatKernelsOverflowWhenExactSumExceedsFloatRange) {
   constexpr float kExtremes[] = {FLT_MAX, -FLT_MAX, 1e19f, -1e19f, 0.0f, -0.0f, FLT_MIN, 1e-45f, 1};
   Random random(6);
   for (const size_t dimension : kDimensions) {
@@ -336,7 +336,7 @@ TEST_P(EveryIsa, FloatKernelsOverflowWhenExactSumExceedsFloatRange) {
 }
 
 // Includes out-of-range inputs such as extreme floats and empty ranges.
-TEST_P(EveryIsa, EncodeMatchesScalarKernel) {
+TEST_P(KernelsTest, EncodeMatchesScalarKernel) {
   constexpr float kLargest = 3.4e38f;
   Random random(5);
   for (const size_t dimension : kDimensions) {
@@ -373,7 +373,7 @@ TEST_P(EveryIsa, EncodeMatchesScalarKernel) {
   }
 }
 
-TEST_P(EveryIsa, ScaledQueryIsSummedAndQuantized) {
+TEST_P(KernelsTest, ScaledQueryIsSummedAndQuantized) {
   Random random(7);
   for (const size_t dimension : kDimensions) {
     const auto number = [&] { return static_cast<float>(random.Uniform() * 20 - 10); };
@@ -409,7 +409,7 @@ TEST_P(EveryIsa, ScaledQueryIsSummedAndQuantized) {
   }
 }
 
-TEST_P(EveryIsa, OverflowingScaledQueryGivesInfiniteSums) {
+TEST_P(KernelsTest, OverflowingScaledQueryGivesInfiniteSums) {
   for (const size_t dimension : {1u, 8u, 17u, 100u}) {
     std::vector<float> query(dimension, 0.0f);
     query.back() = FLT_MAX;

@@ -15,8 +15,8 @@ size_t ThreadStartIndex() {
 
 // A full memory fence. Readers call it between publishing a guard and reading, and writers between
 // unlinking an object and checking for guards. So either the writer sees the guard or the reader
-// sees the unlinking, even though the reader uses only acquire loads. TSan does not support fences
-// and accepts the ordering of the surrounding atomics.
+// sees that the object is unlinked, even though the reader uses only acquire loads. TSan builds
+// omit the fence: TSan does not support fences, and the surrounding atomics satisfy its checks.
 void Fence() {
 #ifndef VECTRON_THREAD_SANITIZER
   std::atomic_thread_fence(std::memory_order_seq_cst);
@@ -42,7 +42,8 @@ EpochManager::Guard EpochManager::Enter() const {
       if (entry.load(std::memory_order_relaxed) != 0) continue;
       // A stale epoch is safe; it only delays reclamation.
       if (!entry.compare_exchange_strong(expected, epoch_.load())) continue;
-      // Either Passed sees this entry, or all subsequent reads see the state after the unlinking.
+      // After the fence, either a writer calling Passed sees this entry, or this thread sees that
+      // the writer's object is already unlinked.
       Fence();
       return Guard(&entry);
     }

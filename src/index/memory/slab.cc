@@ -12,7 +12,7 @@ uint32_t SlabShift(size_t stride_bytes) {
 }
 
 uint64_t FootprintBytes(uint64_t bytes) {
-  return RoundUp(bytes, bytes > kSmallBytesMax ? kHugePageBytes : kPageBytes) + kPageBytes;
+  return RoundUp(bytes, bytes > kSmallArrayBytesMax ? kHugePageBytes : kPageBytes) + kPageBytes;
 }
 
 uint64_t Discard(std::byte* start, size_t bytes) {
@@ -24,9 +24,9 @@ uint64_t Discard(std::byte* start, size_t bytes) {
   return aligned_bytes;
 }
 
-// The padding is not unmapped and sizes are multiples of the huge page size, so the kernel can
-// merge adjacent slabs into one mapping. A process is limited to about 65,000 mappings, and even a
-// small index has 16 slabs.
+// The alignment padding stays mapped and sizes are multiples of the huge page size, so the kernel
+// can merge adjacent slabs into one mapping. A process is limited to about 65,000 mappings, and
+// even a small index has 16 slabs.
 Slab::Slab(size_t bytes)
     : bytes_(RoundUp(bytes, kPageBytes)),
       mapped_bytes_(RoundUp(bytes_, kHugePageBytes) + kHugePageBytes) {

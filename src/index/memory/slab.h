@@ -5,9 +5,9 @@
 
 namespace vectron::index {
 
-// Arrays up to this size use normal pages. They would waste much of their last huge page, and the
-// TLB covers about this much (2,048 normal pages).
-inline constexpr size_t kSmallBytesMax = size_t{8} << 20;
+// Arrays up to this size use normal pages. With huge pages they would waste much of the last page
+// and gain little, because the TLB can cover about this much memory in normal pages (2,048).
+inline constexpr size_t kSmallArrayBytesMax = size_t{8} << 20;
 inline constexpr size_t kHugePageBytes = size_t{2} << 20;
 inline constexpr size_t kPageBytes = 4096;
 // Approximate size of a slab.

@@ -27,7 +27,7 @@ bool SlabArray::Reserve(uint64_t count) {
   while (slabs_.size() << shift_ < count) {
     if (!AddSlab()) return false;
   }
-  if (!uses_huge_pages_ && count * stride_ > kSmallBytesMax) {
+  if (!uses_huge_pages_ && count * stride_ > kSmallArrayBytesMax) {
     uses_huge_pages_ = true;
     // The first slab was mapped without huge pages, in case the array stayed small.
     slabs_.front()->EnableHugePages();

@@ -9,9 +9,9 @@
 
 namespace vectron::index {
 
-// A bitmap with one bit per slot that grows in place. One thread at a time may write or reserve,
-// and any thread may read. A reader that sees a bit's new value also sees all of the writer's
-// earlier writes.
+// A bitmap with one bit per slot (position of a vector in the index). It grows in place. One thread
+// at a time may write or reserve, and any thread may read. A reader that sees a bit's new value
+// also sees all of the writer's earlier writes.
 class SlotBitmap {
  public:
   [[nodiscard]] bool Reserve(uint64_t slots) { return words_.Reserve((slots + 63) / 64); }

@@ -81,12 +81,12 @@ void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
   const auto bytes_of = [](const DocumentPtr& doc) {
     return doc == nullptr ? 0 : sizeof(Document) + doc->values.capacity() * sizeof(float);
   };
-  // After the swap below, `other` holds the old chunk, which is destroyed outside the lock.
-  std::shared_ptr<const Chunk> other = std::move(new_chunk);
+  // After the swap below, `chunk` holds the old chunk, which is destroyed outside the lock.
+  std::shared_ptr<const Chunk> chunk = std::move(new_chunk);
   MutexLock lock(mutex_);
   if (chunk_index >= chunks_.size()) chunks_.resize(chunk_index + 1);
   if (!exists) stats_.memory_bytes += sizeof(Chunk);
-  std::swap(chunks_[chunk_index], other);
+  std::swap(chunks_[chunk_index], chunk);
   stats_.memory_bytes += bytes_of(document);
   stats_.memory_bytes -= bytes_of(old_document);
   stats_.live_count += document == nullptr ? 0 : 1;

@@ -24,12 +24,12 @@ MultiIndexOptions Options(Metric metric) { return {.dimension = 2, .metric = met
 
 TEST(MultiIndexTest, ScoresByMaxSim) {
   MultiIndex index(Options(Metric::kDot));
-  const std::vector<float> both = {1, 0, 0, 1};
-  const std::vector<float> one = {3, 0};
-  const std::vector<float> none = {-1, -1};
-  ASSERT_TRUE(index.Put(both, 10).ok());
-  ASSERT_TRUE(index.Put(one, 20).ok());
-  ASSERT_TRUE(index.Put(none, 30).ok());
+  const std::vector<float> matches_both = {1, 0, 0, 1};
+  const std::vector<float> matches_one = {3, 0};
+  const std::vector<float> matches_none = {-1, -1};
+  ASSERT_TRUE(index.Put(matches_both, 10).ok());
+  ASSERT_TRUE(index.Put(matches_one, 20).ok());
+  ASSERT_TRUE(index.Put(matches_none, 30).ok());
   const std::vector<float> query = {1, 0, 0, 4};
   const auto hits = index.Search(query, {.k = 3});
   EXPECT_EQ(LabelsOf(hits), (std::vector<uint64_t>{10, 20, 30}));

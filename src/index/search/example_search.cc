@@ -40,8 +40,8 @@ constexpr size_t kSeedPoolMin = 24;
 constexpr size_t kSeedPoolMax = 256;
 // Random seeds are used because the best results may be far from all examples.
 constexpr int kRandomSeeds = 8;
-// Maximum k of SearchNearTarget, and the factor by which it increases k in each iteration. It looks
-// for points that are closer to the positive than to the negative example of every context pair.
+// SearchNearTarget looks for points that are closer to the positive than to the negative example of
+// every context pair. These are its maximum k and the factor by which it increases k per iteration.
 constexpr uint32_t kTargetSearchKMax = 4'096;
 constexpr uint32_t kTargetSearchKGrowth = 4;
 
@@ -120,20 +120,20 @@ class ExampleSearch {
     filtered_options.k = count_max;
     filtered_options.after.reset();
     filtered_options.label_less = nullptr;
-    const size_t width = query_.vectors().size();
+    const size_t example_count = query_.vectors().size();
     absl::flat_hash_map<Slot, size_t> index_of_slot;
     std::vector<ScoredCandidate> found;
-    std::vector<float> distances;         // `width` distances per candidate.
+    std::vector<float> distances;         // `example_count` distances per candidate.
     std::vector<size_t> distance_counts;  // Number of distances computed per candidate.
     MemoryCharge memory;
-    for (size_t i = 0; i < width; ++i) {
+    for (size_t i = 0; i < example_count; ++i) {
       VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits,
                                index_.Search(query_.vectors()[i], filtered_options));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       if (i == 0) {
         VECTRON_RETURN_IF_ERROR(
-            memory.Add(hits.size() * (kCandidateBytes + width * sizeof(float))));
-        distances.resize(hits.size() * width);
+            memory.Add(hits.size() * (kCandidateBytes + example_count * sizeof(float))));
+        distances.resize(hits.size() * example_count);
       }
       for (const Hit& hit : hits) {
         if (i == 0) {
@@ -144,15 +144,16 @@ class ExampleSearch {
         const auto it = index_of_slot.find(hit.slot);
         // Skip vectors that were added or replaced since the first search.
         if (it == index_of_slot.end() || found[it->second].label != hit.label) continue;
-        distances[it->second * width + i] = hit.distance;
+        distances[it->second * example_count + i] = hit.distance;
         ++distance_counts[it->second];
       }
     }
     const Metric metric = index_.options().metric;
     for (size_t i = 0; i < found.size(); ++i) {
-      if (distance_counts[i] != width) continue;
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(width * work::kStep));
-      found[i].score = query_.Score(metric, std::span(distances).subspan(i * width, width));
+      if (distance_counts[i] != example_count) continue;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(example_count * work::kStep));
+      found[i].score =
+          query_.Score(metric, std::span(distances).subspan(i * example_count, example_count));
       scored_.push_back(found[i]);
     }
     return OkStatus();
@@ -265,7 +266,7 @@ ExampleQuery::ExampleQuery(std::span<const float> target, const ExampleScoring& 
 std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) const {
   const size_t dimension = vectors_[0].size();
   // Adds `scale` times the vector, which is normalized for cosine.
-  const auto add_one = [&](const QueryVector& vector, float scale, std::vector<float>* sum) {
+  const auto add_vector = [&](const QueryVector& vector, float scale, std::vector<float>* sum) {
     double square = 0;
     for (const float value : vector.values) square += double{value} * value;
     const float factor = metric == Metric::kCosine && square > 0
@@ -275,7 +276,7 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
   };
   const auto add = [&](const std::vector<QueryVector>& group, float scale,
                        std::vector<float>* sum) {
-    for (const QueryVector& vector : group) add_one(vector, scale, sum);
+    for (const QueryVector& vector : group) add_vector(vector, scale, sum);
   };
   const auto mean_scale = [](const std::vector<QueryVector>& group) {
     return 1.0f / static_cast<float>(std::max<size_t>(group.size(), 1));
@@ -288,7 +289,7 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
     const float total = std::abs(std::accumulate(weights.begin(), weights.end(), 0.0f));
     probes.emplace_back(dimension);
     for (size_t i = 0; i < weights.size(); ++i) {
-      add_one(scoring_.positives[i], weights[i] / total, &probes.back());
+      add_vector(scoring_.positives[i], weights[i] / total, &probes.back());
     }
   } else if (!IsSmallerScoreBetter(metric)) {
     // A sum of inner products equals the inner product with the sum of the vectors.
@@ -386,7 +387,7 @@ StatusOr<std::vector<ScoredCandidate>> ScoreAllHits(uint64_t live_count, Metric 
   all.after.reset();
   all.label_less = nullptr;
   const size_t example_count = query.vectors().size();
-  // Missing distances default to 0, the product of sparse vectors that share no term.
+  // Missing distances default to 0, the dot product of sparse vectors that share no term.
   absl::flat_hash_map<std::pair<Slot, uint64_t>, std::vector<float>> distances;
   MemoryCharge memory;
   for (size_t i = 0; i < example_count; ++i) {
@@ -411,7 +412,7 @@ StatusOr<std::vector<ScoredCandidate>> ScoreAllHits(uint64_t live_count, Metric 
 }
 
 // Adds up to k vectors that share no term with any example. They all have the same score, which can
-// beat that of vectors near a negative example.
+// be higher than the score of vectors near a negative example.
 void AddNonOverlappingVectors(const SparseIndex& index, const ExampleQuery& query,
                               const SearchOptions& options, std::vector<ScoredCandidate>* scored) {
   const ScoredOrder order(options);

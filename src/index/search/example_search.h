@@ -21,9 +21,9 @@ class ExampleQuery {
   const std::vector<std::span<const float>>& vectors() const { return vectors_; }
   // Returns additional vectors near which high-scoring points are likely.
   std::vector<std::vector<float>> MakeProbeVectors(Metric metric) const;
-  // Whether the query has both a target and context pairs. Points are then ranked by the number of
-  // pairs whose positive example is closer than the negative one, and then by their distance to the
-  // target.
+  // Whether the query has both a target and context pairs (one positive and one negative example
+  // each). Points are then ranked first by the number of pairs whose positive example is closer
+  // than the negative one, and second by their distance to the target.
   bool HasTargetAndPairs() const { return has_target_ && !scoring_.positives.empty(); }
   // Returns the best possible score of a vector that is at least `distance` from the target.
   float ScoreUpperBound(Metric metric, float distance) const;
@@ -44,10 +44,10 @@ struct ScoredHit {
 // Returns up to k hits with the best scores under `query`, best first and with unique labels. Ties
 // are broken by options.label_less.
 //
-// If few vectors match the filter, all are scored. Otherwise candidates come from searches near the
-// examples and in the direction from the negative to the positive examples, and then near the best
-// candidates until no new ones appear. All scores are exact. Returns the same errors as
-// VectorIndex::Search.
+// If few vectors match the filter, all are scored. Otherwise the first candidates come from
+// searches near the examples and along the direction from the negative to the positive examples.
+// The neighbors of the best candidates are then searched until no new candidates appear. All scores
+// are exact. Returns the same errors as VectorIndex::Search.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);

@@ -36,11 +36,11 @@ struct Examples {
 double TrueScore(Metric metric, const Examples& examples, const std::vector<float>& vector) {
   std::vector<double> positives;
   std::vector<double> negatives;
-  for (const QueryVector& one : examples.scoring.positives) {
-    positives.push_back(SimilarityOf(metric, one.values, vector));
+  for (const QueryVector& example : examples.scoring.positives) {
+    positives.push_back(SimilarityOf(metric, example.values, vector));
   }
-  for (const QueryVector& one : examples.scoring.negatives) {
-    negatives.push_back(SimilarityOf(metric, one.values, vector));
+  for (const QueryVector& example : examples.scoring.negatives) {
+    negatives.push_back(SimilarityOf(metric, example.values, vector));
   }
   double score = 0;
   switch (examples.scoring.kind) {
@@ -51,8 +51,8 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
       return best != positives.end() && *best > *worst ? FastSigmoid(*best) : -FastSigmoid(*worst);
     }
     case Kind::kSumScores:
-      for (const double one : positives) score += one;
-      for (const double one : negatives) score -= one;
+      for (const double similarity : positives) score += similarity;
+      for (const double similarity : negatives) score -= similarity;
       return score;
     case Kind::kWeightedSum:
       for (size_t i = 0; i < positives.size(); ++i)
@@ -81,7 +81,7 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
     index_ = testing::CreateOrDie(options);
     vectors_ = testing::ClusteredVectors(kPointCount, kExampleDimension, 1);
     testing::PutAll(*index_, vectors_);
-    testing::LinkAll(*index_);
+    testing::IndexAll(*index_);
   }
   Examples RandomExamples(Random* random) const {
     Examples examples;
@@ -126,7 +126,7 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
   std::unique_ptr<VectorIndex> index_;
 };
 
-TEST_P(ExampleSearchTest, SmallIndexesAreScoredCompletely) {
+TEST_P(ExampleSearchTest, ScoresEveryVectorOfASmallIndex) {
   Fill(kScannedComponentsMax);
   Random random(2);
   for (int i = 0; i < 10; ++i) {

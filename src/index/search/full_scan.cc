@@ -15,8 +15,8 @@ namespace {
 // Number of candidates buffered before rescoring, so that the nearest can be rescored first.
 constexpr size_t kCandidateBufferMin = 256;
 constexpr size_t kCandidateBufferMax = 16'384;
-// The buffer is larger for low-bit codes, because their early results prune fewer candidates and
-// the full vectors are usually on disk.
+// The buffer is larger for low-bit (RaBitQ) codes, because the first rescored hits then prune fewer
+// candidates, and rescoring usually has to read the full vectors from disk.
 constexpr size_t kLowBitCandidateBufferMin = 1024;
 constexpr size_t kRescoreBatch = 16;
 // Width of the confidence interval of a low-bit code, in standard deviations.
@@ -146,7 +146,7 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
         accuracy_ == CodeAccuracy::kUnused || accuracy_ == CodeAccuracy::kEstimated ||
         (accuracy_ == CodeAccuracy::kLossless && batch[i].distance < Scorer::kLosslessMax);
     if (is_final) {
-      Offer(static_cast<float>(scorer.ToMetric(batch[i].distance)), batch[i].slot);
+      MaybeAddHit(static_cast<float>(scorer.ToMetric(batch[i].distance)), batch[i].slot);
       continue;
     }
     rows[passed++] = core_.vectors.Row(batch[i].slot);
@@ -154,11 +154,11 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
   SearchTrace::AddRescored(passed);
   core_.vectors.PrefetchRows(rows.data(), passed);
   core_.space.Distances(scratch_.exact_query, rows.data(), passed, distances.data());
-  for (size_t i = 0; i < passed; ++i) Offer(distances[i], slots[i]);
+  for (size_t i = 0; i < passed; ++i) MaybeAddHit(distances[i], slots[i]);
   return true;
 }
 
-void FullScan::Offer(float distance, Slot slot) {
+void FullScan::MaybeAddHit(float distance, Slot slot) {
   const Hit hit{slot, distance, core_.labels[slot]};
   if (!order_.IsAfterCursor(hit)) return;
   if (best_.size() == k_) {

@@ -21,14 +21,14 @@ struct SearchScratch {
   std::vector<float> scaled_query;  // Scaled copy of a tiny query; see DotProductScale.
 };
 
-// An exact, exhaustive search over all vectors that pass a filter. If codes exist, it scans them
-// and reads the full vectors only of candidates that could be in the top k, since a code gives a
-// lower bound on the distance (Weber, Schek and Blott, "A Quantitative Analysis and Performance
+// An exact, exhaustive search over all vectors that pass a filter. If the index has quantized
+// codes, the search scans them to get a lower bound on each distance, and reads a full vector only
+// if it could be in the top k (Weber, Schek and Blott, "A Quantitative Analysis and Performance
 // Study for Similarity-Search Methods in High-Dimensional Spaces", VLDB 1998, section 4). If the
 // bounds prune nothing, all vectors are read.
 //
-// The bounds of low-bit codes are probabilistic, and each of the top k is missed with a probability
-// of at most about 0.1%. They are therefore not used if SearchOptions::exact is set.
+// The bounds of low-bit (RaBitQ) codes are probabilistic: each of the top k is missed with a
+// probability of at most about 0.1%. These codes are not used if SearchOptions::exact is set.
 //
 // Create one per search and use it under the search's epoch guard. A concurrently added vector may
 // or may not be found. For a concurrently replaced vector, at least one version is found.
@@ -39,7 +39,8 @@ class FullScan {
            SlotFilter& filter, SearchScratch* scratch)
       : core_(core), options_(options), order_(order), filter_(filter), scratch_(*scratch) {}
 
-  // Stores up to k best hits in `hits`. Returns false if the budget is exhausted.
+  // Stores up to k best hits in `hits`. Returns false if the request has exhausted its work budget,
+  // timed out or been cancelled (see base/budget.h).
   bool Run(std::span<const float> query, std::vector<Hit>* hits);
 
  private:
@@ -52,11 +53,11 @@ class FullScan {
   bool AccuracyStillHolds(const Scorer& scorer) const;
   // Returns false if the code of `candidate` shows that it is not in the top k.
   bool MayBeInTopK(const Scorer& scorer, Candidate candidate) const;
-  // These return false if the budget is exhausted.
+  // These two functions return false in the same cases as Run.
   bool RescoreCandidates(const Scorer& scorer);
   bool RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t count);
   // Adds a hit to best_ if it is in the top k so far and after the pagination cursor.
-  void Offer(float distance, Slot slot);
+  void MaybeAddHit(float distance, Slot slot);
 
   const IndexCore& core_;
   const SearchOptions& options_;

@@ -1,5 +1,5 @@
-// Tests that small indexes return exact results for any data, with or without a filter, on every
-// page.
+// Tests that small indexes return exact results for any data, including with filters and
+// pagination.
 
 #include <gtest/gtest.h>
 #include <roaring/roaring.h>
@@ -15,7 +15,7 @@ namespace vectron::index {
 namespace {
 
 using testing::CreateOrDie;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::SearchOrDie;
 using testing::SyntheticDataset;
 using testing::Vectors;
@@ -76,7 +76,7 @@ TEST_P(SmallIndex, ReturnsExactResults) {
   // Label order differs from slot order, and the last vectors are unindexed.
   for (size_t i = 0; i < data.count(); ++i) {
     ASSERT_TRUE(index->Put(data.Row(i), i * 997 % 2000).ok());
-    if (i == 1800) LinkAll(*index);
+    if (i == 1800) IndexAll(*index);
   }
   for (Slot slot = 0; slot < 2000; slot += 7) index->Delete(slot);
   const auto passes = [](Slot slot) { return slot % 10 < 3; };
@@ -112,7 +112,7 @@ TEST_P(SmallIndex, PaginatesAfterLastHit) {
   for (size_t i = 0; i < data.count(); ++i) {
     ASSERT_TRUE(index->Put(data.Row(i), i * 97 % 500).ok());
   }
-  LinkAll(*index);
+  IndexAll(*index);
   const std::vector<float> query(data.Query(0).begin(), data.Query(0).end());
   SearchOptions options = OptionsWithLabelOrder(70);
   std::vector<Hit> all;
@@ -133,7 +133,7 @@ TEST(FullScan, FindsVectorsWithClippedCodes) {
     Vectors vectors = testing::ClusteredVectors(1500, 24, 1);
     const auto index = CreateOrDie({.dimension = 24, .metric = metric});
     testing::PutAll(*index, vectors);
-    LinkAll(*index);
+    IndexAll(*index);
     Random random(3);
     for (size_t i = 0; i < 200; ++i) {
       for (float& x : vectors[i]) x *= static_cast<float>(std::exp(3 * random.Uniform()));
@@ -150,7 +150,7 @@ TEST(FullScan, FindsVectorsWithClippedCodes) {
 TEST(FullScan, EvaluatesPredicateOnlyForNearestCandidates) {
   const auto index = CreateOrDie({.dimension = 16});
   testing::PutAll(*index, testing::ClusteredVectors(5000, 16, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   size_t checked = 0;
   SearchOptions options = OptionsWithLabelOrder(10);
   options.filter = [&](Slot slot) {
@@ -169,7 +169,7 @@ TEST(FullScan, ScansIndexOfTwentyThousandVectors) {
                                   .m = 4,
                                   .ef_construction = 8});
   for (size_t i = 0; i < data.count(); ++i) ASSERT_TRUE(index->Put(data.Row(i), i).ok());
-  LinkAll(*index);
+  IndexAll(*index);
   for (const uint32_t row : data.outliers) {
     const std::vector<float> vector(data.Row(row).begin(), data.Row(row).end());
     EXPECT_EQ(SearchOrDie(*index, vector, {.k = 1})[0].label, row);
@@ -185,7 +185,7 @@ TEST(NumericRange, RanksCorrectlyAtExtremeMagnitudes) {
         const auto x = static_cast<float>(i * 7 % kCount + 1);
         ASSERT_TRUE(index->Put(std::vector<float>{x * size, 0, -x * size}, i * 7 % kCount).ok());
       }
-      LinkAll(*index);
+      IndexAll(*index);
       const auto hits = SearchOrDie(*index, {0, 0, 0}, {.k = 20, .ef = 100});
       ASSERT_EQ(hits.size(), 20u);
       for (size_t i = 0; i < hits.size(); ++i) {

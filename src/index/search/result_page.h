@@ -10,8 +10,8 @@ namespace vectron::index {
 
 // The parameters of the search for the first page. With offset pagination each page is a separate
 // search. A later page uses a wider beam and may find hits that the first one missed, which would
-// push first-page hits onto the later page and show them twice. To prevent this, the first search
-// is repeated and its results are used as the prefix.
+// push first-page hits onto the later page and show them twice. To prevent this, a later page
+// repeats the first search and uses its results as the start of the ranking.
 struct FirstPage {
   uint32_t k = 0;   // Number of hits on the first page.
   uint32_t ef = 0;  // Beam width of its search.

@@ -13,8 +13,9 @@ namespace vectron::index {
 // (grouping, post-filtering) and need more.
 //
 // The cursor repeats the search, doubling k each time, and skips hits that it has already returned.
-// Fetching n hits therefore costs about twice as much as one search with k = n. It pins
-// nothing in the index between calls, and each new search sees concurrent puts and deletions.
+// Fetching n hits therefore costs about twice as much as one search with k = n. Between calls, the
+// cursor does not keep the index from reclaiming deleted vectors, and each new search sees
+// concurrent puts and deletions.
 //
 // Each call returns its hits nearest first. A later call may return a nearer hit than an earlier
 // one, if the hit is new or a narrower beam missed it. Each label is returned at most once, even if

@@ -19,7 +19,7 @@ namespace {
 
 using testing::ByteVectors;
 using testing::ClusteredVectors;
-using testing::LinkAll;
+using testing::IndexAll;
 using testing::MakeIndex;
 using testing::PutAll;
 using testing::SearchOrDie;
@@ -33,7 +33,7 @@ class Search : public ::testing::Test {
  protected:
   Search() : index_(MakeIndex(Options())) {
     PutAll(*index_, ClusteredVectors(kCount, kDimension, 1));
-    LinkAll(*index_);
+    IndexAll(*index_);
   }
 
   static IndexOptions Options() {
@@ -103,7 +103,7 @@ TEST(Pagination, OffsetPagesDoNotRepeatFirstPage) {
   constexpr uint32_t kPages = 6;
   const auto index = MakeIndex({.dimension = 64, .m = 8, .ef_construction = 40});
   PutAll(*index, ClusteredVectors(8000, 64, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   size_t found = 0;
   size_t naive_repeat_count = 0;
   const Vectors queries = ClusteredVectors(40, 64, 2);
@@ -135,8 +135,8 @@ TEST(Pagination, OffsetPagesDoNotRepeatFirstPage) {
   EXPECT_GE(found * 100, queries.size() * kPage * kPages * 90);
 }
 
-// There are few distinct scores, most shared by thousands of vectors. A tied hit that one page
-// skips would never be returned.
+// There are few distinct scores, and thousands of vectors share each one. If a page skipped one of
+// these tied hits, no later page would return it.
 TEST(Pagination, CursorPagesReturnEveryHitOnceInOrder) {
   constexpr uint32_t kCount = 20'000;
   Vectors vectors = ClusteredVectors(kCount, 3, 1);
@@ -146,7 +146,7 @@ TEST(Pagination, CursorPagesReturnEveryHitOnceInOrder) {
   const auto index =
       MakeIndex({.dimension = 3, .metric = Metric::kDot, .m = 4, .ef_construction = 16});
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   SearchOptions options{.k = kCount, .exact = true};
   options.label_less = std::less<>();
   const std::vector<float> query = {1, 0, 0};
@@ -173,18 +173,18 @@ TEST(Pagination, CursorPagesReturnAllIdenticalVectors) {
   constexpr uint32_t kCount = 12'000;
   constexpr uint32_t kPage = 50;
   Vectors vectors = ClusteredVectors(kCount, 2, 1);
-  const std::vector<float> one = vectors[0];
+  const std::vector<float> repeated = vectors[0];
   for (uint32_t i = 0; i < kCount; ++i) {
-    if (i % 3 == 0) vectors[i] = one;
-    if (i % 3 == 1) vectors[i] = {one[0] + 1e-6f * static_cast<float>(i), one[1]};
+    if (i % 3 == 0) vectors[i] = repeated;
+    if (i % 3 == 1) vectors[i] = {repeated[0] + 1e-6f * static_cast<float>(i), repeated[1]};
   }
   const auto index = MakeIndex({.dimension = 2, .m = 4, .ef_construction = 16});
   PutAll(*index, vectors);
-  LinkAll(*index);
+  IndexAll(*index);
   SearchOptions options{.k = kPage};
   options.label_less = std::less<>();
   for (uint32_t returned = 0; returned < kCount / 3; returned += kPage) {
-    const auto page = SearchOrDie(*index, one, options);
+    const auto page = SearchOrDie(*index, repeated, options);
     ASSERT_EQ(page.size(), kPage);
     for (uint32_t i = 0; i < kPage; ++i) {
       ASSERT_EQ(page[i].label, testing::LabelOf(3 * (returned + i)));
@@ -240,7 +240,7 @@ TEST(ExactSearch, LosslessCodesMatchFloats) {
   for (size_t i = 0; i < kPoints; i += 3) points[i].assign(kDimension, i % 2 == 0 ? 0.0f : 255.0f);
   for (size_t i = 0; i < kPoints; i += 3) points[i][i % kDimension] = 101;
   PutAll(*quantized, points);
-  LinkAll(*quantized);  // Trains the quantizer.
+  IndexAll(*quantized);  // Trains the quantizer.
   PutAll(*unquantized, points);
   const auto compare = [&](const std::vector<float>& query) {
     for (const uint32_t k : {10u, 1000u}) {
@@ -278,12 +278,12 @@ TEST_F(Search, RangeSearchReportsErrors) {
   EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, {}).status()), Reason::kDeadlineExceeded);
 }
 
-TEST(SearchLimits, EveryTraversalCountsWorkAndStopsWhenBudgetIsExhausted) {
+TEST(SearchLimits, EveryTraversalCountsWorkAndStopsWhenWorkBudgetIsExhausted) {
   IndexOptions options;
   options.dimension = kDimension;
   const auto index = MakeIndex(options);
   PutAll(*index, ClusteredVectors(kCount, kDimension, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   const auto query = ClusteredVectors(1, kDimension, 2)[0];
   const auto search_with = [&](Budget* budget, FilterPlan plan) {
     SearchOptions search;
@@ -309,7 +309,7 @@ TEST(SearchLimits, CancellationAbortsWholeBatch) {
   options.dimension = kDimension;
   const auto index = MakeIndex(options);
   PutAll(*index, ClusteredVectors(kCount, kDimension, 1));
-  LinkAll(*index);
+  IndexAll(*index);
   std::vector<float> queries(20 * kDimension, 0.5f);
   std::atomic<bool> cancelled = false;
   uint64_t checked = 0;
@@ -354,7 +354,7 @@ TEST_F(Search, BatchMatchesIndividualSearches) {
   roaring_bitmap_free(slots);
 }
 
-TEST_F(Search, BatchErrorNamesInvalidQuery) {
+TEST_F(Search, BatchErrorIdentifiesTheInvalidQuery) {
   std::vector<float> all(3 * kDimension, 1.0f);
   all[2 * kDimension + 5] = kInfinity;
   const Status status = index_->SearchBatch(all, {}).status();
@@ -385,7 +385,7 @@ TEST_F(Search, CursorReturnsEveryVectorOnce) {
   EXPECT_TRUE(cursor.Next(10)->empty());
 }
 
-TEST_F(Search, CursorSeesDeletionsAndPinsNothing) {
+TEST_F(Search, CursorSeesDeletionsAndDoesNotBlockConsolidation) {
   SearchOptions options;
   options.filter = [](Slot slot) { return slot % 2 == 0; };
   SearchCursor cursor(*index_, queries_[0], options);

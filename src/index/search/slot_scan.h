@@ -11,12 +11,12 @@
 namespace vectron::index {
 
 // Computes the distances to a sequence of slots. next(count_max, slots) supplies the next batch and
-// returns its size, or 0 at the end. take(distance, slot) is called for each slot. Returns false if
-// this thread's budget is exhausted.
+// returns its size, or 0 at the end. visit(distance, slot) is called for each slot. Returns false
+// if the request has exhausted its work budget, timed out or been cancelled (see base/budget.h).
 //
 // The scan is double-buffered: it prefetches one batch while computing the distances of the other.
-template <typename Next, typename Take>
-bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Take&& take) {
+template <typename Next, typename Visit>
+bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Visit&& visit) {
   constexpr size_t kBatch = 32;
   // The work budget is charged after at most this many row bytes or this many batches.
   constexpr size_t kBytesPerCheck = size_t{2} << 20;
@@ -49,7 +49,7 @@ bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Ta
       for (size_t i = 0; i < count; ++i) rows.Prefetch(prefetched->rows[i]);
     });
     scorer.Distances(query, current->rows.data(), current->count, current->distances.data());
-    for (size_t i = 0; i < current->count; ++i) take(current->distances[i], current->slots[i]);
+    for (size_t i = 0; i < current->count; ++i) visit(current->distances[i], current->slots[i]);
     compared_count += current->count;
     if (prefetched->count == 0) {
       SearchTrace::AddCompared(compared_count);

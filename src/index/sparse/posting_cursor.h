@@ -23,8 +23,8 @@ class PostingCursor {
   struct BlockBounds {
     float weight_min = 0;
     float weight_max = 0;
-    uint32_t block_count = 0;  // Number of blocks that may overlap the range.
-    uint64_t until = kEnd;     // The bounds are valid up to this slot.
+    uint32_t block_count = 0;     // Number of blocks that may overlap the range.
+    uint64_t valid_until = kEnd;  // The bounds are valid up to this slot.
   };
 
   // Advances to the first posting at or after `slot`. Cannot move backward.
@@ -41,7 +41,7 @@ class PostingCursor {
     for (uint32_t i = block_index_; i < block_count_; ++i) {
       const BlockInfo& info = list_->block_info(i);
       if (i > block_index_ && info.first >= end) {
-        bounds.until = info.first;
+        bounds.valid_until = info.first;
         break;
       }
       const float block_min = info.weight_min.load(std::memory_order_relaxed);

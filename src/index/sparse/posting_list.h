@@ -57,7 +57,8 @@ class PostingBlock {
 struct BlockInfo {
   explicit BlockInfo(Slot first_slot) : first(first_slot) {}
 
-  // Writer only. SetBlock recomputes the bounds, and Widen extends them to cover `weight`.
+  // Only the writer thread may call these. SetBlock recomputes the weight bounds, and Widen extends
+  // them to cover `weight`.
   void SetBlock(PostingBlock* new_block);
   void Widen(float weight);
 

@@ -11,7 +11,8 @@
 
 namespace vectron::index {
 
-// Writes and fsyncs the state of the index as of `version`, for which the caller must hold a view.
+// Writes and fsyncs the state of the index as of `version`. The caller must hold a SparseCore::View
+// of that version.
 Status WriteSparseCheckpoint(const SparseCore& core, uint64_t version, uint64_t slot_count,
                              RateLimitedFile* file);
 

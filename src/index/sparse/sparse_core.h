@@ -37,18 +37,18 @@ struct SparseCore {
     uint64_t version = 0;
   };
   View AcquireView() const {
-    // Enter the guard first, so that a writer that deletes a vector visible at this version sees
-    // the guard.
+    // Enter the epoch before reading the version. If the writer then deletes a vector that is
+    // visible at this version, it sees this reader and does not reclaim the vector yet.
     EpochManager::Guard guard = epochs.Enter();
     return {std::move(guard), version.load(std::memory_order_acquire)};
   }
 
   SlotState& State(Slot slot) const { return *slots.At<SlotState>(slot); }
-  bool IsVisible(Slot slot, uint64_t at) const {
+  bool IsVisible(Slot slot, uint64_t read_version) const {
     const SlotState& state = State(slot);
     // Load deleted_at first, because reusing a slot writes created_at before deleted_at.
-    return state.deleted_at.load(std::memory_order_acquire) > at &&
-           state.created_at.load(std::memory_order_relaxed) <= at;
+    return state.deleted_at.load(std::memory_order_acquire) > read_version &&
+           state.created_at.load(std::memory_order_relaxed) <= read_version;
   }
 
   EpochManager epochs;

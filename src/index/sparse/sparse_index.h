@@ -27,8 +27,9 @@ struct SparseIndexOptions {
 // share at least one term with the query are considered. Each posting takes 8 bytes, plus 1 to 5
 // bytes for its term in the vector's term list.
 //
-// Thread safety: Put and Delete must be called by one thread at a time (the apply thread). All
-// other methods may run concurrently on any number of threads. Readers take no locks.
+// Thread safety: Put and Delete must be called by one thread at a time (the apply thread, which
+// applies Raft log entries). All other methods may run concurrently on any number of threads.
+// Readers take no locks.
 //
 // A search sees the index as it was when the search started. During a replacement (Put of the new
 // vector, then Delete of the old one), it sees at least one of the two.
@@ -58,7 +59,8 @@ class SparseIndex {
 
   // Returns up to k live vectors with the largest inner products, among those that share a term
   // with the query. Hit::distance is the negated product. Ignores `ef`, `exact` and the filter
-  // planning options. Returns INVALID_ARGUMENT or the error of this thread's budget on failure.
+  // planning options. Returns INVALID_ARGUMENT for an invalid query. Also fails if the request has
+  // exhausted its work budget, timed out or been cancelled (see base/budget.h).
   StatusOr<std::vector<Hit>> Search(SparseView query, const SearchOptions& options) const;
   // Returns a bit-exact copy of the stored vector, or POINT_NOT_FOUND if `slot` is not live.
   StatusOr<std::vector<TermWeight>> GetVector(Slot slot) const;
@@ -69,7 +71,8 @@ class SparseIndex {
   };
   // Counts the live vectors that contain each term and pass the filter. Uses only the filter from
   // `options`. Without a filter it reads no postings, and the counts may be mutually inconsistent
-  // under concurrent writes. Fails only if this thread's budget is exhausted.
+  // under concurrent writes. Fails only if the request has exhausted its work budget, timed out or
+  // been cancelled.
   StatusOr<TermCounts> CountTerms(std::span<const uint32_t> terms,
                                   const SearchOptions& options) const;
 

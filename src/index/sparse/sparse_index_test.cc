@@ -220,7 +220,7 @@ TEST(SparseIndexTest, ClampsOverflowingScores) {
   EXPECT_EQ((*hits)[1].distance, huge);
 }
 
-TEST(SparseIndexTest, RejectsInvalidInputAndPutWhenFull) {
+TEST(SparseIndexTest, RejectsInvalidInputAndRejectsPutWhenFull) {
   SparseIndex index({.slots_max = 1});
   const SparseVector invalid_vectors[] = {
       {{2, 1}, {1, 1}}, {{1, 1}, {1, 2}}, {{1, std::numeric_limits<float>::quiet_NaN()}}};

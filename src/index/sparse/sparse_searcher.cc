@@ -15,8 +15,8 @@ namespace vectron::index {
 namespace {
 
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
-// If a window has at most this many allowed slots per block, looking up each slot is cheaper than
-// iterating over the lists.
+// If the filter allows at most this many slots of a window per posting block, looking up each slot
+// is cheaper than iterating over the posting lists.
 constexpr uint64_t kLookupsPerBlock = 16;
 
 }  // namespace
@@ -56,10 +56,10 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     }
     first = next_allowed_.current_value;
   }
-  const uint64_t until = UpdateBounds(first);
+  const uint64_t valid_until = UpdateBounds(first);
   size_t non_essential_count = CountNonEssential();
-  if (non_essential_count == terms_.size()) return until;
-  uint64_t next = first + kWindow;
+  if (non_essential_count == terms_.size()) return valid_until;
+  uint64_t next = first + kWindowSlots;
   if (options_.filter_slots != nullptr) {
     const uint64_t allowed_count = FillAllowedSlots(first);
     uint64_t block_count = 0;
@@ -76,26 +76,26 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     }
   }
   if (non_essential_count < terms_.size()) {
-    // The next window can start at the next essential posting, but not after `until`, where the
-    // bounds change and a non-essential term may become essential.
+    // The next window can start at the next essential posting, but not after `valid_until`, where
+    // the bounds change and a non-essential term may become essential.
     const uint64_t next_essential = Accumulate(first, non_essential_count);
-    next = non_essential_count == 0 ? next_essential : std::min(next_essential, until);
+    next = non_essential_count == 0 ? next_essential : std::min(next_essential, valid_until);
   }
   SearchTrace::AddCompared(candidates_.size());
   AddNonEssential(non_essential_count);
   for (const Candidate& candidate : candidates_) {
-    if (candidate.has_term && !CanPrune(candidate.sum)) Offer(candidate);
+    if (candidate.has_term && !CanPrune(candidate.sum)) MaybeAddHit(candidate);
   }
   return next;
 }
 
 uint64_t SparseSearcher::UpdateBounds(uint64_t first) {
-  uint64_t until = PostingCursor::kEnd;
+  uint64_t valid_until = PostingCursor::kEnd;
   double magnitude_sum = 0;
   for (Term& term : terms_) {
     term.cursor.Seek(static_cast<Slot>(first));
-    const PostingCursor::BlockBounds bounds = term.cursor.BoundsUpTo(first + kWindow);
-    until = std::min(until, bounds.until);
+    const PostingCursor::BlockBounds bounds = term.cursor.BoundsUpTo(first + kWindowSlots);
+    valid_until = std::min(valid_until, bounds.valid_until);
     term.block_count = bounds.block_count;
     const double a = term.weight * double{bounds.weight_min};
     const double b = term.weight * double{bounds.weight_max};
@@ -103,15 +103,15 @@ uint64_t SparseSearcher::UpdateBounds(uint64_t first) {
     magnitude_sum += std::max(std::abs(a), std::abs(b));
   }
   // Four times the error bound of n additions (Higham, "Accuracy and Stability of Numerical
-  // Algorithms", section 4.2). This covers the difference between two sums, and bounds that are
-  // added and later subtracted.
+  // Algorithms", section 4.2). The factor covers the difference between two summation orders, and
+  // the rounding error of score bounds that are added and later subtracted.
   error_ = 2 * magnitude_sum * static_cast<double>(terms_.size() + 1) *
            std::numeric_limits<double>::epsilon();
   UpdateThreshold();
-  if (best_.size() < options_.k) return until;
+  if (best_.size() < options_.k) return valid_until;
   std::sort(terms_.begin(), terms_.end(),
             [](const Term& a, const Term& b) { return a.max_score < b.max_score; });
-  return until;
+  return valid_until;
 }
 
 size_t SparseSearcher::CountNonEssential() const {
@@ -127,7 +127,7 @@ size_t SparseSearcher::CountNonEssential() const {
 uint64_t SparseSearcher::FillAllowedSlots(uint64_t first) {
   allowed_.fill(0);
   uint64_t count = 0;
-  for (; next_allowed_.has_value && next_allowed_.current_value < first + kWindow;
+  for (; next_allowed_.has_value && next_allowed_.current_value < first + kWindowSlots;
        roaring_advance_uint32_iterator(&next_allowed_)) {
     const uint64_t offset = next_allowed_.current_value - first;
     allowed_[offset / 64] |= uint64_t{1} << (offset % 64);
@@ -142,7 +142,7 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
     Term& term = terms_[i];
     if (!ChargeWork(term.block_count * work::kLookup)) break;
     const double weight = term.weight;
-    next = std::min(next, term.cursor.VisitUpTo(first + kWindow, [&](const Posting& posting) {
+    next = std::min(next, term.cursor.VisitUpTo(first + kWindowSlots, [&](const Posting& posting) {
       const uint64_t offset = posting.slot - first;
       sums_[offset] += weight * double{posting.weight};
       touched_[offset / 64] |= uint64_t{1} << (offset % 64);
@@ -197,7 +197,7 @@ void SparseSearcher::UpdateThreshold() {
   threshold_ = std::midpoint(double{score}, double{below}) - error_;
 }
 
-void SparseSearcher::Offer(const Candidate& candidate) {
+void SparseSearcher::MaybeAddHit(const Candidate& candidate) {
   if (!core_.IsVisible(candidate.slot, version_)) return;
   float score = SparseScore(candidate.sum - error_);
   if (score != SparseScore(candidate.sum + error_)) score = SparseScore(SumInOrder(candidate.slot));

@@ -18,9 +18,10 @@ namespace vectron::index {
 // of slots at a time.
 //
 // In each window, the score bounds split the terms into essential and non-essential ones. The
-// non-essential terms together cannot produce a hit, so every hit contains an essential term. The
-// essential lists are accumulated term at a time, and the others are probed only for vectors that
-// can still become hits. A window without essential terms is skipped without reading its postings.
+// non-essential terms together cannot score high enough for the top k, so every hit contains an
+// essential term. The posting lists of the essential terms are summed one term at a time. The other
+// lists are probed only for vectors that can still reach the top k. A window without essential
+// terms is skipped without reading its postings.
 class SparseSearcher {
  public:
   // Searches the index as of `version`. The caller must hold a SparseCore::View of that version.
@@ -29,8 +30,8 @@ class SparseSearcher {
   StatusOr<std::vector<Hit>> Run(SparseView query);
 
  private:
-  static constexpr uint64_t kWindow = 4096;
-  using Bits = std::array<uint64_t, kWindow / 64>;
+  static constexpr uint64_t kWindowSlots = 4096;
+  using Bits = std::array<uint64_t, kWindowSlots / 64>;
 
   struct Term {
     PostingCursor cursor;
@@ -46,7 +47,7 @@ class SparseSearcher {
     double sum = 0;
   };
 
-  // Searches [first, first + kWindow) and returns the start of the next window.
+  // Searches [first, first + kWindowSlots) and returns the start of the next window.
   uint64_t SearchWindow(uint64_t first);
   // Computes each term's score bound for the window. Returns the slot up to which the bounds are
   // valid.
@@ -68,7 +69,7 @@ class SparseSearcher {
   bool CanPrune(double max_score) const { return max_score < threshold_; }
   void UpdateThreshold();
   // Adds `candidate` to best_ if it is visible, passes the filter and is in the top k so far.
-  void Offer(const Candidate& candidate);
+  void MaybeAddHit(const Candidate& candidate);
   // Returns the score summed in term order, independent of the order in which the search processed
   // the terms.
   double SumInOrder(Slot slot) const;
@@ -83,7 +84,7 @@ class SparseSearcher {
   // Bound on how much a score in the current window can vary with the order of summation.
   double error_ = 0;
   double threshold_ = 0;  // Scores below this are pruned.
-  std::array<double, kWindow> sums_{};
+  std::array<double, kWindowSlots> sums_{};
   Bits touched_{};  // Slots that have an entry in sums_.
   Bits allowed_{};  // Slots in the filter bitmap, if there is one.
   roaring_uint32_iterator_t next_allowed_{};

@@ -11,8 +11,8 @@
 #include "index/sparse/testing/sparse_model.h"
 #include "index/testing/fixtures.h"
 
-// Runs all operations concurrently. This test is intended for ThreadSanitizer as much as for its
-// assertions.
+// Runs all operations concurrently. Besides checking its assertions, this test lets ThreadSanitizer
+// find data races.
 
 namespace vectron::index {
 namespace {

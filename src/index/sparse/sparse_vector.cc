@@ -9,20 +9,20 @@
 namespace vectron::index {
 namespace {
 
-template <typename Take>
-void ForEachVarintByte(uint64_t value, Take&& take) {
-  for (; value >= 0x80; value >>= 7) take(static_cast<uint8_t>(value | 0x80));
-  take(static_cast<uint8_t>(value));
+template <typename Emit>
+void ForEachVarintByte(uint64_t value, Emit&& emit) {
+  for (; value >= 0x80; value >>= 7) emit(static_cast<uint8_t>(value | 0x80));
+  emit(static_cast<uint8_t>(value));
 }
 
 // The encoding is the term count, the first term, and then the difference of each term from the
 // previous one.
-template <typename Take>
-void ForEachEncodedByte(std::span<const uint32_t> terms, Take&& take) {
-  ForEachVarintByte(terms.size(), take);
+template <typename Emit>
+void ForEachEncodedByte(std::span<const uint32_t> terms, Emit&& emit) {
+  ForEachVarintByte(terms.size(), emit);
   uint32_t previous = 0;
   for (const uint32_t term : terms) {
-    ForEachVarintByte(term - previous, take);
+    ForEachVarintByte(term - previous, emit);
     previous = term;
   }
 }

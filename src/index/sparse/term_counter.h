@@ -9,8 +9,8 @@
 
 namespace vectron::index {
 
-// Implements SparseIndex::CountTerms with a filter, as of `version`, for which the caller must hold
-// a view.
+// Implements SparseIndex::CountTerms with a filter, as of `version`. The caller must hold a
+// SparseCore::View of that version.
 StatusOr<SparseIndex::TermCounts> CountTermsWithFilter(const SparseCore& core, uint64_t version,
                                                        std::span<const uint32_t> terms,
                                                        const SearchOptions& options);

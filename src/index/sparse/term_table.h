@@ -14,8 +14,8 @@ namespace vectron::index {
 // document frequency.
 //
 // One thread at a time may modify it, while any thread reads it under an epoch guard. A reader may
-// still use a table that was replaced after it started; that table leads to every posting visible
-// to the reader.
+// still use a table that a rehash replaced after the reader started. Every posting that is visible
+// to that reader can still be reached through the old table.
 class TermTable {
  public:
   struct Entry {
@@ -37,7 +37,7 @@ class TermTable {
   // Returns the postings of `term`, or PostingList::Empty().
   const PostingList* PostingsOf(uint32_t term) const;
 
-  // Writer only. The entry is valid until the next call.
+  // Only the writer thread may call these. The entry is valid until the next call to FindOrAdd.
   Entry* FindOrAdd(uint32_t term);
   Entry* Find(uint32_t term) { return const_cast<Entry*>(std::as_const(*this).Find(term)); }
 

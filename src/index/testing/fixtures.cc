@@ -91,8 +91,8 @@ void Replace(VectorIndex& index, Slot* slot, const std::vector<float>& vector, u
   *slot = *added;
 }
 
-void LinkAll(VectorIndex& index) {
-  while (index.LinkPending(1000) > 0) {
+void IndexAll(VectorIndex& index) {
+  while (index.IndexPending(1000) > 0) {
   }
 }
 
@@ -106,15 +106,15 @@ size_t CountUnreachable(const VectorIndex& index) {
   const auto slots = static_cast<Slot>(core.SlotCount());
   std::vector<std::vector<Slot>> out_edges(slots);
   std::vector<std::vector<Slot>> in_edges(slots);
-  size_t linked = 0;
+  size_t indexed_count = 0;
   for (Slot slot = 0; slot < slots; ++slot) {
-    if (!(core.graph.State(slot) & Graph::kLinked)) continue;
-    ++linked;
+    if (!(core.graph.State(slot) & Graph::kIndexed)) continue;
+    ++indexed_count;
     core.graph.CopyLinks(slot, 0, &out_edges[slot]);
     for (const Slot to : out_edges[slot]) in_edges[to].push_back(slot);
   }
-  if (linked == 0) return 0;
-  size_t reached_min = linked;
+  if (indexed_count == 0) return 0;
+  size_t reached_min = indexed_count;
   for (const auto* links : {&out_edges, &in_edges}) {
     std::vector<bool> seen(slots);
     std::vector<Slot> reached = {core.graph.entry_point().slot};
@@ -127,7 +127,7 @@ size_t CountUnreachable(const VectorIndex& index) {
     }
     reached_min = std::min(reached_min, reached.size());
   }
-  return linked - reached_min;
+  return indexed_count - reached_min;
 }
 
 std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>& query,

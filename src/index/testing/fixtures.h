@@ -21,8 +21,8 @@ Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t c
 // Like ClusteredVectors, but rounded to integers in 0..255.
 Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed);
 
-// Locate and read files of the TEXMEX corpora, which are in the directory $VECTRON_DATA. Tests are
-// skipped if the files are missing.
+// Locate and read files of the TEXMEX datasets (such as SIFT1M), which are in the directory
+// $VECTRON_DATA. Tests are skipped if the files are missing.
 std::string DataPath(const std::string& name);
 StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max);
 
@@ -36,7 +36,7 @@ std::vector<Slot> PutAll(VectorIndex& index, const Vectors& vectors);
 // Replaces the vector in `*slot` with `vector` and updates `*slot` to the new slot.
 void Replace(VectorIndex& index, Slot* slot, const std::vector<float>& vector, uint64_t label);
 // Inserts all unindexed vectors into the graph.
-void LinkAll(VectorIndex& index);
+void IndexAll(VectorIndex& index);
 // Calls Consolidate until there is no work left, at most `steps_max` times.
 void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);
 

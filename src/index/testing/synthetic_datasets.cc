@@ -77,7 +77,7 @@ SyntheticDataset Recommender(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-SyntheticDataset Groups(size_t count, size_t query_count, Random& random) {
+SyntheticDataset ExactDuplicates(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   constexpr uint32_t kGroupSize = 70;
   const size_t groups = (count + kGroupSize - 1) / kGroupSize;
@@ -118,8 +118,9 @@ SyntheticDataset Outliers(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-// The queries are new points drawn from the small clusters.
-SyntheticDataset Islands(size_t count, size_t query_count, Random& random) {
+// Small clusters that lie outside one large cluster. The queries are new points drawn from the
+// small clusters.
+SyntheticDataset IsolatedClusters(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   constexpr size_t kOutlierPeriod = 20;
   constexpr size_t kGroupSize = 40;
@@ -144,7 +145,7 @@ SyntheticDataset OffTopic(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-// Nearly all inner products are negative, so short vectors score best.
+// Nearly all inner products are negative, so the vectors with the smallest norms score best.
 SyntheticDataset NegativeProducts(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 48;
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
@@ -158,7 +159,7 @@ SyntheticDataset NegativeProducts(size_t count, size_t query_count, Random& rand
   return data;
 }
 
-SyntheticDataset FewLong(size_t count, size_t query_count, Random& random) {
+SyntheticDataset FewLargeNorms(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 32;
   constexpr size_t kOutlierPeriod = 200;
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
@@ -188,7 +189,7 @@ SyntheticDataset Clusters(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-SyntheticDataset Tiny(size_t count, size_t query_count, Random& random) {
+SyntheticDataset TinyComponents(size_t count, size_t query_count, Random& random) {
   SyntheticDataset data = Clusters(count, query_count, random);
   for (float& x : data.base) x *= 1e-25f;
   for (float& x : data.queries) x *= 1e-25f;
@@ -196,7 +197,7 @@ SyntheticDataset Tiny(size_t count, size_t query_count, Random& random) {
 }
 
 // Most points in a town share the same 8-bit code.
-SyntheticDataset Places(size_t count, size_t query_count, Random& random) {
+SyntheticDataset GeoCoordinates(size_t count, size_t query_count, Random& random) {
   constexpr size_t kTowns = 12;
   Rows towns;
   for (size_t i = 0; i < kTowns; ++i) {
@@ -209,7 +210,7 @@ SyntheticDataset Places(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-SyntheticDataset Versions(size_t count, size_t query_count, Random& random) {
+SyntheticDataset NearDuplicates(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 16;
   constexpr size_t kGroupSize = 750;
   const Rows first = NormalRows((count + kGroupSize - 1) / kGroupSize, kDimension, 1, random);
@@ -222,18 +223,22 @@ SyntheticDataset Versions(size_t count, size_t query_count, Random& random) {
 constexpr DatasetGenerator kGenerators[] = {
     {"one-hot", "bags of one to three words from a vocabulary of 256", OneHot},
     {"recommender", "30 latent factors and a popularity term, inner product", Recommender},
-    {"groups", "70 copies of each vector, inner product", Groups},
+    {"groups", "70 copies of each vector, inner product", ExactDuplicates},
     {"rare-topic", "one vector in 200 belongs to a second topic, cosine", RareTopic},
     {"outliers", "one vector in 1,000 is an outlier", Outliers},
     {"off-topic", "one vector in 200 belongs to no topic, cosine", OffTopic},
-    {"islands", "clusters of 40 outside a large cloud, with queries near the clusters", Islands},
-    {"averse", "queries point away from nearly all vectors, inner product", NegativeProducts},
-    {"few-long", "one vector in 200 has ten times the norm of the others, inner product", FewLong},
+    {"islands", "clusters of 40 outside a large cloud, with queries near the clusters",
+     IsolatedClusters},
+    {"negative-products", "queries point away from nearly all vectors, inner product",
+     NegativeProducts},
+    {"few-long", "one vector in 200 has ten times the norm of the others, inner product",
+     FewLargeNorms},
     {"lognormal", "norms span orders of magnitude, inner product", LogNormal},
     {"clusters", "300 Gaussian clusters", Clusters},
-    {"tiny", "like clusters, with components of about 1e-25", Tiny},
-    {"places", "latitude and longitude in 12 towns", Places},
-    {"versions", "750 near-duplicates of each vector, differing in the third decimal", Versions},
+    {"tiny", "like clusters, with components of about 1e-25", TinyComponents},
+    {"places", "latitude and longitude in 12 towns", GeoCoordinates},
+    {"versions", "750 near-duplicates of each vector, differing in the third decimal",
+     NearDuplicates},
 };
 
 }  // namespace

@@ -10,7 +10,7 @@
 #include "base/random.h"
 #include "model/collection.h"
 
-// A seeded synthetic dataset that imitates a real workload. Used by tests and by bench/.
+// Seeded synthetic datasets that imitate real workloads. Used by tests and by bench/.
 
 namespace vectron::index::testing {
 

@@ -8,8 +8,9 @@ namespace {
 
 constexpr int64_t kSecondUs = 1'000'000;
 
-// Parses in a single pass without allocations, because every string of a filtered field is tried as
-// a datetime. absl::ParseTime would need one attempt for each combination of the optional parts.
+// Parses in a single pass without allocations, because this runs on every string in a payload field
+// that a filter uses. absl::ParseTime would need one attempt for each combination of the optional
+// parts.
 class DatetimeParser {
  public:
   explicit DatetimeParser(std::string_view text) : rest_(text) {}

@@ -6,8 +6,8 @@
 
 namespace vectron {
 
-// Parses RFC 3339 and its common relaxations into microseconds since 1970-01-01 UTC. Further
-// fractional digits are truncated. Returns nullopt if `text` is not a valid datetime.
+// Parses RFC 3339 and its common variants into microseconds since 1970-01-01 UTC. Fractional digits
+// after the sixth are ignored. Returns nullopt if `text` is not a valid datetime.
 //
 //   datetime = date [("T" | " ") time [zone]]        letters in either case
 //   date     = YYYY "-" M[M] "-" D[D]                a signed year may have five digits

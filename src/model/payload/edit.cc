@@ -28,13 +28,14 @@ struct EditRange {
   size_t begin = 0;
   size_t end = 0;
   size_t steps_taken = 0;  // Number of leading path steps that exist in the payload.
-  // If true, the range is empty: the object that ends here lacks the next step's key.
+  // True if an object on the path lacks the next step's key. The range is then empty, and lies just
+  // before that object's closing brace.
   bool is_missing_key = false;
   bool follows_member = false;  // Whether a member inserted here needs a leading comma.
 };
 
-// Finds the range that a path refers to in one pass over the text. The last duplicate key wins.
-// Single use.
+// Finds the range that a path refers to in one pass over the text. If a key appears more than once,
+// its last occurrence is used. An instance can be used only once.
 class EditRangeFinder {
  public:
   EditRangeFinder(std::string_view text, std::span<const Step> steps)
@@ -125,7 +126,7 @@ std::string MakeValue(std::span<const Step> steps, std::string_view innermost) {
   return text;
 }
 
-// Merges a patch into the objects at a path within a value. Single use.
+// Merges a patch into the objects at a path within a value. An instance can be used only once.
 class PayloadMerger {
  public:
   PayloadMerger(std::string_view patch, NullMember null_member, size_t bytes_max)
@@ -203,7 +204,8 @@ class PayloadMerger {
   size_t patched_bytes_ = 0;  // Total size of the patches applied so far.
 };
 
-// Copies a payload, keeping or dropping the values at a set of paths. Single use.
+// Copies a payload, keeping or dropping the values at a set of paths. An instance can be used only
+// once.
 class PayloadPruner {
  public:
   enum class Keep { kListed, kOthers };

@@ -58,7 +58,7 @@ class FilterCompiler {
   }
 
   Status SetOptions(const model::IndexOptions& options) {
-    // Each index can appear twice, as "a" and as "a[]".
+    // Each payload index can appear twice, under the paths "a" and "a[]".
     if (options.text_fields_size() > static_cast<int>(2 * kPayloadIndexesMax)) {
       return MakeError(Reason::kLimitExceeded, "filter: too many index options");
     }
@@ -296,7 +296,7 @@ class FilterCompiler {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
                                                            Format(at), kFilterTokensMax));
     }
-    // Version 1 keeps a phrase in `tokens`, so they must stay unsorted.
+    // FilterVersion::kV1 stores a phrase in `tokens`, so their order must be preserved.
     if (source_.version == FilterVersion::kV1) return OkStatus();
     value_count_ += std::max(match->tokens.size(), match->phrase.size());
     if (value_count_ > kFilterValuesMax) {

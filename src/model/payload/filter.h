@@ -25,10 +25,11 @@ class TextAnalyzer;
 
 // The semantics of a filter. Conditional writes are evaluated when their Raft log entry is applied,
 // so any change to what matches needs a new version and a new shard command format (ADR 52).
+// Versions before kV4 can be evaluated only by Matches(), not by the payload indexes.
 enum class FilterVersion : uint8_t {
-  kV1 = 1,  // see filter_v1.h; supported by Matches only
-  kV2 = 2,  // uses TextVersion::kV2 and accepts a negative radius; supported by Matches only
-  kV3 = 3,  // matches locations with out-of-range coordinates; supported by Matches only
+  kV1 = 1,  // see filter_v1.h
+  kV2 = 2,  // uses TextVersion::kV2 and accepts a negative geo radius
+  kV3 = 3,  // matches locations with out-of-range coordinates
   kV4 = 4,
   kCurrent = kV4,
 };
@@ -181,16 +182,16 @@ Status CheckFilterShape(const FilterRef::Shape& shape);
 // Extra input to CompileFilter for a message that was converted from JSON.
 struct FilterSource {
   FilterVersion version = FilterVersion::kCurrent;
-  bool work_already_charged = false;  // Whether parsing already counted toward the budget.
+  bool work_already_charged = false;  // Whether parsing already counted toward the work budget.
   // Locations of the clauses that the JSON gave as a single condition instead of an array. Error
   // messages omit "[0]" for them.
   std::vector<std::string> single_conditions = {};
 };
 
 // Validates an untrusted filter and prepares it for evaluation. Fails with LIMIT_EXCEEDED, or with
-// INVALID_ARGUMENT and the location of the error. The amount of work that it charges to this
-// thread's budget (base/budget.h) can make a replicated write fail, so changing the amount requires
-// a new shard command format.
+// INVALID_ARGUMENT and the location of the error. Compiling counts toward the current request's
+// work budget (base/budget.h). A replicated write fails if it exceeds that budget, and all replicas
+// must reach the same result, so changing the amount counted requires a new shard command format.
 StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source = {});
 
 // Parses the path of a nested condition. "a" means "a[]".
@@ -242,7 +243,7 @@ struct FilterInput {
   const IdSets* id_sets = nullptr;  // If null, filters that reference an id set fail.
 };
 // Returns whether `input` matches `filter`. Fails with CORRUPTION if the payload is not valid
-// JSON, and propagates errors from `id_sets` and from this thread's budget.
+// JSON. Also fails if an `id_sets` lookup fails or the current request's work budget is exceeded.
 StatusOr<bool> Matches(const Filter& filter, const FilterInput& input);
 
 }  // namespace vectron

@@ -28,7 +28,8 @@ struct NeededOptions {
   std::set<std::string> uuid_fields;
 };
 
-// `outer` is the path of the enclosing nested conditions. Skips invalid paths.
+// Adds the index options that the conditions of `filter` need to `options`. `outer` is the path of
+// the enclosing nested conditions. Skips invalid paths.
 void CollectOptions(const PayloadSchema& schema, const model::Filter& filter,
                     const std::string& outer, NeededOptions* options) {
   for (const auto* clause :
@@ -85,7 +86,7 @@ bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path) {
   return FindIndex(schema, path.ToString(), PayloadType::kUuid) != nullptr;
 }
 
-FilterRef FilterOverIndexes(const PayloadSchema& schema) {
+FilterRef FilterOnAllIndexedFields(const PayloadSchema& schema) {
   model::Filter message;
   for (const auto& [path, index] : schema) {
     model::FieldCondition* const field = message.add_must()->mutable_field();

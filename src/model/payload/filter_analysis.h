@@ -19,6 +19,6 @@ bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path);
 // Returns a filter that reads every field in `schema`, using a token match for text fields.
 // Evaluating it builds the payload indexes that other filters on those fields use. The filter is
 // empty if the schema is empty.
-FilterRef FilterOverIndexes(const PayloadSchema& schema);
+FilterRef FilterOnAllIndexedFields(const PayloadSchema& schema);
 
 }  // namespace vectron

@@ -124,14 +124,15 @@ TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
       {R"({"must":[{"must":[],"text_analysis":{}}]})", "'text_analysis' is not supported"},
   };
   for (const auto& [filter, what] : invalid_cases) {
-    const auto compiled = CompileLoggedJson(filter, FilterVersion::kV2);
+    const auto compiled = CompileJsonFromLogEntry(filter, FilterVersion::kV2);
     EXPECT_EQ(compiled.status().code(), absl::StatusCode::kInvalidArgument) << filter;
     EXPECT_THAT(std::string(compiled.status().message()), HasSubstr(what));
   }
   std::string fields = R"({"text_analysis":{"a":{})";
   for (int i = 0; i < 300; ++i) fields += fmt::format(R"(,"{}":{{}})", i);
-  EXPECT_THAT(std::string(CompileLoggedJson(fields + "}}", FilterVersion::kV2).status().message()),
-              HasSubstr("too many members"));
+  EXPECT_THAT(
+      std::string(CompileJsonFromLogEntry(fields + "}}", FilterVersion::kV2).status().message()),
+      HasSubstr("too many members"));
   std::string too_many_tokens;
   for (size_t i = 0; i <= kFilterTokensMax; ++i) too_many_tokens += fmt::format("{} ", i);
   EXPECT_FALSE(

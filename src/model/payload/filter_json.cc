@@ -412,7 +412,7 @@ StatusOr<FilterRef> ParseFilterJson(std::string_view json, FilterSyntax syntax) 
   return compiled.empty() ? FilterRef() : filter;
 }
 
-StatusOr<Filter> CompileLoggedJson(std::string_view json, FilterVersion version) {
+StatusOr<Filter> CompileJsonFromLogEntry(std::string_view json, FilterVersion version) {
   FilterJsonReader reader(FilterJsonReader::Origin::kLog, version);
   VECTRON_ASSIGN_OR_RETURN(const FilterRef filter, reader.Read(json, FilterSyntax::kFilter));
   return CompileFilter(filter, reader.source());

@@ -13,7 +13,7 @@ namespace vectron {
 
 enum class FilterSyntax : uint8_t {
   kFilter,     // An object with clauses such as "must", or null.
-  kCondition,  // One condition, as in a formula.
+  kCondition,  // A single condition, as used in a scoring formula.
 };
 
 // Parses and validates a client's filter. The result is empty if it has no conditions. Fails with
@@ -21,10 +21,11 @@ enum class FilterSyntax : uint8_t {
 StatusOr<FilterRef> ParseFilterJson(std::string_view json,
                                     FilterSyntax syntax = FilterSyntax::kFilter);
 
-// Compiles the condition of a log entry from before shard command format 11. It may carry index
-// options: {"text_analysis":{"title":{"tokenizer":"word"}},"uuid_fields":["owner"],"must":[...]}.
-// The amount of work that this charges to the budget must never change: exceeding the budget fails
-// the entry, and replay must reach the same result.
-StatusOr<Filter> CompileLoggedJson(std::string_view json, FilterVersion version);
+// Compiles the JSON filter of a conditional write in a Raft log entry from before shard command
+// format 11. The filter may include index options:
+//   {"text_analysis":{"title":{"tokenizer":"word"}},"uuid_fields":["owner"],"must":[...]}
+// The amount that this counts toward the work budget (base/budget.h) must never change. A write
+// fails if it exceeds the budget, and replaying the entry must give the original result.
+StatusOr<Filter> CompileJsonFromLogEntry(std::string_view json, FilterVersion version);
 
 }  // namespace vectron

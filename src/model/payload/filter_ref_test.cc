@@ -75,7 +75,7 @@ TEST(FilterRefTest, AllOfDoesNotNestOperandsAtTheDepthLimit) {
     payload[payload.find(field)] = 'x';
     EXPECT_FALSE(*Matches(*filter, {.payload = payload})) << field;
   }
-  // Merging these would yield their disjunction.
+  // Two "should" clauses cannot be merged, because that would turn AND into OR.
   EXPECT_EQ(ReasonOf(CompileFilter(AllOf(deepest("should", "a"), deepest("should", "b"))).status()),
             Reason::kLimitExceeded);
 }

@@ -92,11 +92,12 @@ TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
     const std::string filter = fmt::format(R"({{"text_analysis":{{{}}},"must":{{"key":"a",{}}}}})",
                                            test_case.analysis, test_case.predicate);
     const std::string payload = fmt::format(R"({{"a":{}}})", test_case.value);
-    EXPECT_EQ(*Matches(*CompileLoggedJson(filter, FilterVersion::kV1), {.payload = payload}),
+    EXPECT_EQ(*Matches(*CompileJsonFromLogEntry(filter, FilterVersion::kV1), {.payload = payload}),
               test_case.v1)
         << filter;
-    EXPECT_EQ(*Matches(*CompileLoggedJson(filter, FilterVersion::kCurrent), {.payload = payload}),
-              test_case.current)
+    EXPECT_EQ(
+        *Matches(*CompileJsonFromLogEntry(filter, FilterVersion::kCurrent), {.payload = payload}),
+        test_case.current)
         << filter;
   }
 }
@@ -112,14 +113,15 @@ TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
     for (const char* const kind : {"text", "phrase"}) {
       const std::string filter =
           fmt::format(R"({{"must":{{"key":"a","match":{{"{}":"{}"}}}}}})", kind, query);
-      EXPECT_FALSE(*Matches(*CompileLoggedJson(filter, FilterVersion::kV2), {.payload = payload}))
+      EXPECT_FALSE(
+          *Matches(*CompileJsonFromLogEntry(filter, FilterVersion::kV2), {.payload = payload}))
           << filter;
       EXPECT_TRUE(FilterMatches(filter, payload)) << filter;
     }
   }
   const char* const negative =
       R"({"must":{"key":"a","geo_radius":{"center":{"lat":0,"lon":0},"radius":-1}}})";
-  EXPECT_TRUE(CompileLoggedJson(negative, FilterVersion::kV2).ok());
+  EXPECT_TRUE(CompileJsonFromLogEntry(negative, FilterVersion::kV2).ok());
   EXPECT_EQ(ReasonOf(ParseFilterJson(negative).status()), Reason::kInvalidArgument);
 }
 
@@ -173,7 +175,7 @@ TEST(FilterTest, OnlyOldLogEntriesMatchOutOfRangeLocations) {
        {R"({"a":{"lat":10,"lon":370}})", R"({"a":{"lat":-350,"lon":10}})"}) {
     for (const FilterVersion version :
          {FilterVersion::kV1, FilterVersion::kV2, FilterVersion::kV3, FilterVersion::kV4}) {
-      EXPECT_EQ(*Matches(*CompileLoggedJson(filter, version), {.payload = payload}),
+      EXPECT_EQ(*Matches(*CompileJsonFromLogEntry(filter, version), {.payload = payload}),
                 version < FilterVersion::kV4)
           << payload;
     }
@@ -295,7 +297,8 @@ TEST(FilterTest, ErrorsIncludeLocation) {
   }
   EXPECT_THAT(message(R"({"should":{"must":[{},{"key":"a","range":{"lt":"soon"}}]}})"),
               HasSubstr("filter.should.must[1].range.lt: expected a number, or a date"));
-  // Index options could change the meaning of conditions that the gateway adds.
+  // Clients must not send index options, which could change the meaning of the conditions that the
+  // gateway adds.
   EXPECT_THAT(message(R"({"uuid_fields":["a"]})"), HasSubstr("'uuid_fields' is not supported"));
   EXPECT_THAT(message("[]"), HasSubstr("expected an object"));
   EXPECT_THAT(message("{"), HasSubstr("filter"));

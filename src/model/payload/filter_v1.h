@@ -19,8 +19,8 @@ std::optional<int64_t> ParseTimeUs(std::string_view text);
 // Sets `match->tokens`. `match->analyzer` is null if the field has no text index.
 void Tokenize(MatchText* match);
 
-// Tests one value. Ranges round to double, 1.0 does not equal 1, and text conditions without an
-// index search for substrings.
+// Tests one value. Unlike in later versions, ranges compare numbers as doubles, 1.0 does not equal
+// 1, and a text condition on a field with no text index is a substring search.
 bool ValueMatches(const ValuePredicate& predicate, PayloadValue value);
 
 }  // namespace vectron::filter_v1

@@ -52,8 +52,8 @@ struct PayloadIndex {
   std::optional<bool> lookup;  // kInteger only. Supports equality matches. Defaults to true.
   std::optional<bool> range;   // kInteger only. Supports range conditions. Defaults to true.
   TextAnalysis text;           // kText only.
-  // The remaining options are hints that never affect results. `is_tenant` and `is_principal`
-  // indicate that most requests filter on one value or a range of this field.
+  // The remaining options are hints that never affect results. `is_tenant` indicates that most
+  // requests filter on one value of this field, and `is_principal` that most filter on a range.
   std::optional<bool> is_tenant;     // kKeyword and kUuid only.
   std::optional<bool> is_principal;  // kInteger, kFloat and kDatetime only.
   std::optional<bool> enable_hnsw;

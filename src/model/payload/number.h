@@ -11,8 +11,8 @@ namespace vectron {
 using ExactNumber = long double;
 static_assert(std::numeric_limits<ExactNumber>::digits >= 64);
 
-// Whether `number` equals a 64-bit integer, as 2.0 does. Excludes -2^63, because smaller integer
-// literals are rounded to it when they are parsed.
+// Whether `number` equals a 64-bit integer, as 2.0 does. Returns false for -2^63, because integer
+// literals just below the int64_t range are also parsed as that double.
 inline bool IsIntegral(double number) {
   return number > -0x1p63 && number < 0x1p64 && std::trunc(number) == number;
 }

@@ -27,7 +27,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t step_ind
   if (step.kind == Step::Kind::kKey) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return;
-    // The last duplicate key wins.
+    // If the key appears more than once, use its last occurrence.
     const PayloadValue* found = nullptr;
     PayloadValue last;
     for (const auto member : object) {
@@ -262,11 +262,11 @@ std::optional<GeoPoint> GeoPointOf(PayloadValue value, FilterVersion version) {
 }
 
 // Uses the haversine formula.
-double DistanceM(const GeoPoint& a, const GeoPoint& b) {
+double DistanceMeters(const GeoPoint& a, const GeoPoint& b) {
   const double lat = std::sin(Radians(b.lat - a.lat) / 2);
   const double lon = std::sin(Radians(b.lon - a.lon) / 2);
   const double h = lat * lat + std::cos(Radians(a.lat)) * std::cos(Radians(b.lat)) * lon * lon;
-  return 2 * kEarthRadiusM * std::asin(std::min(1.0, std::sqrt(h)));
+  return 2 * kEarthRadiusMeters * std::asin(std::min(1.0, std::sqrt(h)));
 }
 
 bool Contains(const GeoBox& box, const GeoPoint& point) {
@@ -277,7 +277,7 @@ bool Contains(const GeoBox& box, const GeoPoint& point) {
                       : point.lon >= west || point.lon <= east;
 }
 bool Contains(const GeoCircle& circle, const GeoPoint& point) {
-  return DistanceM(circle.center, point) <= circle.radius_m;
+  return DistanceMeters(circle.center, point) <= circle.radius_m;
 }
 bool Contains(const GeoPolygon& polygon, const GeoPoint& point) {
   return IsInside(polygon.exterior, point) &&

@@ -40,8 +40,9 @@ void CollectValues(PayloadValue payload, const PayloadPath& path,
 // Replaces each array by its elements, one level deep.
 void FlattenArrays(std::vector<PayloadValue>* values);
 
-// Returns whether a field with these flattened values satisfies the predicate. A single value must
-// satisfy it, except that the tokens of MatchText::Kind::kAll may be spread over several values.
+// Returns whether a field with these flattened values satisfies the predicate. At least one value
+// must satisfy it on its own, except that the tokens of MatchText::Kind::kAll may be spread over
+// several values.
 bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadValue> values,
                      FilterVersion version);
 // Returns whether `text` contains the prefix, substring or phrase of `predicate`, whose kind must
@@ -59,8 +60,8 @@ std::optional<ExactNumber> IntegerOf(PayloadValue value);
 std::optional<GeoPoint> GeoPointOf(PayloadValue value,
                                    FilterVersion version = FilterVersion::kCurrent);
 // Distances are great-circle distances on a sphere, in meters.
-inline constexpr double kEarthRadiusM = 6'371'008.8;  // Mean radius.
-double DistanceM(const GeoPoint& a, const GeoPoint& b);
+inline constexpr double kEarthRadiusMeters = 6'371'008.8;  // Mean radius.
+double DistanceMeters(const GeoPoint& a, const GeoPoint& b);
 // Whether the point is in the area.
 bool Contains(const GeoBox& box, const GeoPoint& point);
 bool Contains(const GeoCircle& circle, const GeoPoint& point);

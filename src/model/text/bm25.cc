@@ -178,9 +178,10 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   };
   VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV1));
   for (const auto& [index, count] : counts) document_length += count;
-  // The segmenter splits unknown words into short fragments, which min_token_len drops. In that
-  // case, count again with n-grams (kV2). The document length stays as counted with kV1, which
-  // keeps the weights comparable with those of stored vectors.
+  // The multilingual tokenizer splits words that are not in its dictionary into short fragments,
+  // which a min_token_len above 1 drops. With those options, count again with kV2, which adds
+  // n-grams. The document length stays as counted with kV1, which keeps the weights comparable with
+  // those of stored vectors.
   if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
     VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV2));
   }

@@ -38,7 +38,8 @@ enum class Bm25Role : uint8_t { kDocument, kQuery };
 // Encodes `text` as a sparse vector. A token's index is the absolute value of its signed
 // MurmurHash3 (x86, 32 bits, seed 0). This matches fastembed's "Qdrant/bm25" model, so that
 // client-side and server-side embeddings are compatible. Returns INVALID_ARGUMENT if a numeric
-// option is out of range, and also fails if this thread's budget (base/budget.h) is exceeded.
+// option is out of range, and also fails if the current request's work or memory budget
+// (base/budget.h) is exceeded.
 StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& options, Bm25Role role);
 
 }  // namespace vectron

@@ -24,8 +24,9 @@ using VisitNgram = absl::FunctionRef<void(std::string_view)>;
 // The text that the segments cover.
 std::string_view JoinSegments(TextSegments segments);
 
-// Visits the n-grams that overlap a fragment or lie inside a longer ideographic word. N-grams that
-// span two dictionary words are skipped, because they are unlikely to be words.
+// Visits the n-grams to index for a stored text: those that overlap a fragment or lie inside a
+// longer ideographic word. N-grams that span two dictionary words are skipped, because they are
+// unlikely to be words.
 void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
 
 // The dictionary lists a compound as one word. To make its parts searchable, this visits candidate
@@ -35,8 +36,8 @@ void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
 void ForEachCompoundPart(TextSegments segments, VisitNgram visit);
 
 // Visits the n-grams within each run of fragments, a subset of those of ForEachStoredNgram.
-// Function words (Chinese and Japanese stop words) end a run, so that a query does not require the
-// particle that happens to follow its word.
+// Function words (Chinese and Japanese stop words) end a run, so that a text can match even if it
+// lacks the grammatical particle that follows the word in the query.
 void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit);
 
 }  // namespace vectron

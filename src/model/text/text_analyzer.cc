@@ -37,7 +37,7 @@ void Split(std::string_view text, IsPart&& is_part, Visit&& visit) {
 
 bool HasSpacelessScript(std::string_view word) {
   while (!word.empty()) {
-    if (IsOfSpacelessScript(TakeCharacter(&word))) return true;
+    if (IsScriptWithoutSpaces(TakeCharacter(&word))) return true;
   }
   return false;
 }
@@ -125,8 +125,8 @@ class TextAnalyzer::Tokenization {
 
  private:
   // Korean attaches particles to foreign words and numbers too, as in "API를". Such a word is
-  // stored both whole and split by script. Queries keep it whole, so that they require the
-  // particle.
+  // stored both whole and split by script. Queries keep it whole, so that a query with a particle
+  // matches only texts that have the same particle.
   void AnalyzeSpacedWord(std::string_view word) {
     const size_t hangul_count = version_ >= TextVersion::kV3 ? CountHangul(word) : 0;
     if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {

@@ -48,8 +48,8 @@ class TextAnalyzer {
 
   const TextAnalysis& analysis() const { return analysis_; }
 
-  // Visits the tokens in text order, except for n-grams and the parts of compounds. A token is
-  // valid until `visit` returns.
+  // Calls `visit` for each token. Tokens come in text order, but n-grams and the parts of compound
+  // words may come out of order. A token is valid until `visit` returns.
   void ForEachToken(std::string_view text, Role role, Visit visit,
                     TextVersion version = TextVersion::kCurrent) const;
   std::vector<std::string> Tokens(std::string_view text, Role role,

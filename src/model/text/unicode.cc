@@ -25,7 +25,7 @@ constexpr uint32_t kMarks = U_GC_M_MASK;
 
 // Returns the conventional ASCII spelling of a letter that does not decompose into an ASCII letter
 // and accents, or "" if there is none.
-std::string_view AsciiOf(UChar32 character) {
+std::string_view AsciiSpelling(UChar32 character) {
   static constexpr std::pair<UChar32, std::string_view> kLetters[] = {
       {0xC6, "AE"}, {0xD0, "D"},   {0xD8, "O"},   {0xDE, "TH"}, {0xDF, "ss"}, {0xE6, "ae"},
       {0xF0, "d"},  {0xF8, "o"},   {0xFE, "th"},  {0x110, "D"}, {0x111, "d"}, {0x126, "H"},
@@ -95,7 +95,7 @@ bool IsWordCharacter(int32_t character) {
 
 bool IsWhiteSpace(int32_t character) { return character >= 0 && u_isUWhiteSpace(character) != 0; }
 
-bool IsOfSpacelessScript(int32_t character) {
+bool IsScriptWithoutSpaces(int32_t character) {
   if (character < 0xE00) return false;
   UErrorCode error = U_ZERO_ERROR;
   switch (uscript_getScript(character, &error)) {
@@ -129,7 +129,7 @@ size_t CountHangul(std::string_view text) {
 }
 
 std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer) {
-  // The UTF-8 encoding of every such variant starts with 0xEF.
+  // In UTF-8, all full-width and half-width forms and Latin ligatures start with the byte 0xEF.
   if (text.find('\xEF') == std::string_view::npos) return text;
   UErrorCode error = U_ZERO_ERROR;
   const icu::Normalizer2* const normalizer = icu::Normalizer2::getNFKDInstance(error);
@@ -184,7 +184,7 @@ void FoldToAscii(std::string* text) {
     const std::string_view bytes = before.substr(0, before.size() - rest.size());
     // Drop combining accents that have no precomposed form.
     if (character >= 0x300 && character < 0x370) continue;
-    const std::string_view ascii = character < 0x80 ? std::string_view() : AsciiOf(character);
+    const std::string_view ascii = character < 0x80 ? std::string_view() : AsciiSpelling(character);
     if (!ascii.empty()) {
       folded.append(ascii);
     } else if (character < 0x80 || !AppendWithoutAccents(character, &folded)) {

@@ -22,7 +22,7 @@ bool IsWordCharacter(int32_t character);
 bool IsWhiteSpace(int32_t character);
 // Returns true for the Chinese, Japanese, Thai, Lao, Khmer and Burmese scripts, which are written
 // without spaces between words.
-bool IsOfSpacelessScript(int32_t character);
+bool IsScriptWithoutSpaces(int32_t character);
 // Whether all characters are ideographs, such as Chinese characters.
 bool IsIdeographic(std::string_view text);
 // Returns the number of Korean syllables.

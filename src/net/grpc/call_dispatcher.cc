@@ -9,7 +9,7 @@
 namespace vectron::net {
 namespace {
 
-constexpr int kCallEventsPerTurn = 256;
+constexpr int kEventsPerTaskMax = 256;
 // Larger messages are decoded on the thread pool. Decoding runs at about 1 GB/s, so on the loop
 // thread they would delay other calls by tens of microseconds or more.
 constexpr size_t kInlineDecodeBytesMax = 64 << 10;
@@ -36,7 +36,7 @@ void CallDispatcher::Schedule() {
 
 void CallDispatcher::DeliverEvents() {
   // Events that the handlers generate are dispatched too, up to the limit.
-  for (int delivered = 0; delivered < kCallEventsPerTurn && !events_.empty(); ++delivered) {
+  for (int delivered = 0; delivered < kEventsPerTaskMax && !events_.empty(); ++delivered) {
     const CallEvent event = events_.front();
     events_.pop_front();
     DeliverEvent(event);
@@ -84,8 +84,8 @@ void CallDispatcher::DeliverMessages() {
     if (i + 1 < messages_.size()) {
       message.call->DeliverRead(message.ok, /*may_run_inline=*/false);
     } else {
-      // The last handler may do its work inline, so post it to run after the socket flushes that
-      // are already scheduled.
+      // No other message is waiting, so this handler may do its work on the loop thread. Post it,
+      // so that the socket writes that are already scheduled do not wait for that work.
       loop_.Post([message] { message.call->DeliverRead(message.ok, /*may_run_inline=*/true); });
     }
   }

@@ -11,9 +11,10 @@
 
 namespace vectron::net {
 
-// Delivers the call events of one server loop to their handlers. It queues them first, so handlers
-// are never called inline and `may_run_inline` can reflect whether other calls are waiting. Loop
-// thread only.
+// Delivers call events to their handlers on one of the server's event loops. Events are queued
+// first, so a handler is never called from within the operation that caused the event. The queue
+// also shows whether other calls are waiting, which decides the `may_run_inline` argument of
+// CallHandler::OnRead. Loop thread only.
 class CallDispatcher {
  public:
   using Methods = StringMap<const Service::MakeHandler*>;

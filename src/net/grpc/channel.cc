@@ -29,8 +29,8 @@ void LogForGrpc(gpr_log_func_args* line) {
 void SetUpGrpc() {
   static std::once_flag once;
   std::call_once(once, [] {
-    // The distribution's abseil has deadlock detection enabled, which slows down every lock that
-    // gRPC takes.
+    // The Linux distribution's Abseil package has deadlock detection enabled, which slows down
+    // every lock that gRPC takes.
     absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
     gpr_set_log_function(LogForGrpc);
   });
@@ -86,7 +86,7 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 5'000);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                    static_cast<int>(options.reconnect_backoff_max.count()));
-  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, options.own_connection ? 1 : 0);
+  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, options.dedicated_connection ? 1 : 0);
   std::shared_ptr<grpc::ChannelCredentials> credentials = grpc::InsecureChannelCredentials();
   if (!options.trusted_roots.empty()) {
     credentials = grpc::SslCredentials({.pem_root_certs = options.trusted_roots});

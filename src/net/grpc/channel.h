@@ -16,7 +16,7 @@ struct ChannelOptions {
   std::chrono::milliseconds keepalive_timeout{5'000};
   std::chrono::milliseconds reconnect_backoff_max{1'000};
   // Use a dedicated connection instead of the one shared by all channels to the address.
-  bool own_connection = false;
+  bool dedicated_connection = false;
   // Root CA certificates, in PEM, for verifying the server's certificate. If empty, the channel
   // uses plaintext.
   std::string trusted_roots = {};

@@ -72,7 +72,9 @@ TEST(GrpcServerTest, CallsBeyondConnectionLimitFailWithReason) {
       {.listen = "127.0.0.1:0", .connections_max = 2, .on_connection_refused = [&] { ++refused; }},
       {});
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto connect = [&] { return MakeChannel((*server)->address(), {.own_connection = true}); };
+  const auto connect = [&] {
+    return MakeChannel((*server)->address(), {.dedicated_connection = true});
+  };
   auto first = connect();
   auto second = connect();
   EXPECT_TRUE(Check(first).ok());
@@ -99,8 +101,8 @@ TEST(GrpcServerTest, CallsBeyondConnectionLimitFailWithReason) {
 // Holds every call without finishing it, like a handler that is slow to react to cancellation.
 class HoldingService final : public Service {
  public:
-  HoldingService() : Service("test.Keep") {
-    AddMethod("Keep", [this] { return std::make_shared<Handler>(this); });
+  HoldingService() : Service("test.Hold") {
+    AddMethod("Hold", [this] { return std::make_shared<Handler>(this); });
   }
   std::vector<ServerCall*> TakeCalls() {
     MutexLock lock(mutex_);
@@ -135,7 +137,7 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   Http2Peer peer;
   std::string flood;
   for (int i = 0; i < 15'000; ++i) {
-    const int32_t id = peer.Request(Http2Peer::GrpcHeaders("/test.Keep/Keep"), "", true);
+    const int32_t id = peer.Request(Http2Peer::GrpcHeaders("/test.Hold/Hold"), "", true);
     flood += peer.TakeOutput();
     peer.Reset(id);
     flood += peer.TakeOutput();
@@ -145,18 +147,18 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   peer.Receive(ReadAll(fd.get()));
   sender.Join();
   EXPECT_TRUE(peer.goaway_received());
-  EXPECT_TRUE(Check(MakeChannel(server->address(), {.own_connection = true})).ok());
+  EXPECT_TRUE(Check(MakeChannel(server->address(), {.dedicated_connection = true})).ok());
   const std::vector<ServerCall*> calls = service.TakeCalls();
   EXPECT_EQ(calls.size(), 16u);
   for (ServerCall* call : calls) call->Finish(grpc::Status::OK);
 }
 
-TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerBeforeAnyMessage) {
+TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerAddressBeforeAnyMessage) {
   HoldingService service;
   const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0"}, {&service});
   OwnedFd fd = Connect(PortOf(server->address()));
   vectron::testing::Http2Peer peer;
-  auto headers = vectron::testing::Http2Peer::GrpcHeaders("/test.Keep/Keep");
+  auto headers = vectron::testing::Http2Peer::GrpcHeaders("/test.Hold/Hold");
   headers.insert(headers.end(), {{"api-key", "secret"}, {"authorization", "Bearer token"}});
   peer.Request(headers, "", /*keep_open=*/true);
   SendAll(fd, peer.TakeOutput());
@@ -175,13 +177,14 @@ TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerBeforeAnyMessage) {
 TEST(GrpcServerTest, ConnectionChurnLeaksNoFileDescriptors) {
   auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .connections_max = 64}, {});
   ASSERT_TRUE(server.ok()) << server.status();
-  EXPECT_TRUE(Check(MakeChannel((*server)->address(), {.own_connection = true})).ok());
+  EXPECT_TRUE(Check(MakeChannel((*server)->address(), {.dedicated_connection = true})).ok());
   const uint16_t port = PortOf((*server)->address());
   const size_t files_before = OpenFileCount();
   for (int i = 0; i < 3000; ++i) ASSERT_TRUE(Connect(port));
   EXPECT_TRUE(Eventually([&] { return OpenFileCount() <= files_before; }));
-  EXPECT_TRUE(Eventually(
-      [&] { return Check(MakeChannel((*server)->address(), {.own_connection = true})).ok(); }));
+  EXPECT_TRUE(Eventually([&] {
+    return Check(MakeChannel((*server)->address(), {.dedicated_connection = true})).ok();
+  }));
 }
 
 TEST(GrpcServerTest, RedirectsGrpcLogOutput) {
@@ -208,7 +211,7 @@ TEST(GrpcServerTest, ClosesConnectionAfterHandshakeTimeout) {
 TEST(GrpcServerTest, ClosesConnectionAfterIdleTimeout) {
   auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .idle_timeout = milliseconds(300)}, {});
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto channel = MakeChannel((*server)->address(), {.own_connection = true});
+  const auto channel = MakeChannel((*server)->address(), {.dedicated_connection = true});
   ASSERT_TRUE(Check(channel).ok());
   EXPECT_TRUE(Eventually(
       [&] { return channel->GetState(false) != grpc_connectivity_state::GRPC_CHANNEL_READY; }));

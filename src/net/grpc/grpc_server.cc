@@ -54,7 +54,7 @@ GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Servi
         names.push_back(health_.name());
         return names;
       }()),
-      calls_(options.calls_max, options.total_response_bytes_max),
+      call_state_(options.calls_max, options.total_response_bytes_max),
       decode_pool_({.name = "grpc-large", .thread_count = DefaultThreadCount()}) {
   for (const Service* service : services) AddMethods(*service, &methods_);
   AddMethods(health_, &methods_);
@@ -89,7 +89,7 @@ Status GrpcServer::StartLoopsAndListen(const GrpcServerOptions& options) {
                              .idle_timeout = options.idle_timeout,
                              .request_timeout = options.request_timeout,
                              .tls = options.tls,
-                             .calls = &calls_,
+                             .call_state = &call_state_,
                              .pick_dispatcher = pick_dispatcher});
   health_.SetServing(options.serving);
 
@@ -130,19 +130,20 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   for (const auto& loop : loops_) {
     loop->ForEachConnection([](Connection& connection) { connection.Drain(); });
   }
-  if (!calls_.in_flight.WaitUntilDrained(grace)) {
+  if (!call_state_.in_flight.WaitUntilDrained(grace)) {
     const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server is shutting down");
     for (const auto& loop : loops_) {
       loop->ForEachConnection([&](Connection& connection) {
         static_cast<Http2Connection&>(connection).AbortCalls(cause);
       });
     }
-    calls_.in_flight.WaitUntilDrained();
+    call_state_.in_flight.WaitUntilDrained();
   }
   const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
   for (const auto& loop : loops_) loop->WaitForConnections(deadline);
   for (const auto& loop : loops_) loop->Stop();
-  // The accept loop must stop after the loops that its streams moved to. See Stream::MoveTo.
+  // Streams are created on the accept loop and then move to the other loops, so the accept loop
+  // must stop last. See Stream::MoveTo.
   accept_loop_->Stop();
   decode_pool_.Stop();
 }

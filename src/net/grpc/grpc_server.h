@@ -27,8 +27,8 @@ struct GrpcServerOptions {
   // Number of event loop threads. 0 means one per four cores.
   int thread_count = 0;
   // A subset of the services. Clients that set ClientConnectionOptions::is_urgent are served by a
-  // dedicated high-priority thread that offers only these services. Their requests must be cheap to
-  // handle.
+  // dedicated high-priority thread that offers only these services. Requests to these services must
+  // be cheap to handle. Used for Raft messages.
   std::vector<const Service*> urgent_services = {};
   // Connections beyond this limit receive an error and are closed.
   size_t connections_max = 4'096;
@@ -57,9 +57,9 @@ struct GrpcServerOptions {
   std::shared_ptr<TlsContext> tls = nullptr;  // Null means plaintext.
 };
 
-// A gRPC server built on nghttp2 (docs/adr/0019). It includes the standard health service (one
-// status for "" and all services) and server reflection. A small number of event loop threads
-// serve all calls. Thread-safe.
+// A gRPC server built on nghttp2 (docs/adr/0019). It includes the standard health service and
+// server reflection. The server and all of its services share one health status. A small number of
+// event loop threads serve all calls. Thread-safe.
 class GrpcServer {
  public:
   // Starts serving `services`, which must outlive the server. Returns UNAVAILABLE, with the address
@@ -96,8 +96,8 @@ class GrpcServer {
   ReflectionService reflection_;
   Methods methods_;
   Methods urgent_methods_;
-  ServerCall::Shared calls_;
-  // Decodes and serves large requests so that they do not delay small ones.
+  ServerCall::SharedState call_state_;
+  // Decodes and handles large requests so that they do not delay small ones.
   ThreadPool decode_pool_;
 
   std::unique_ptr<Http2ConnectionOptions> connection_options_;

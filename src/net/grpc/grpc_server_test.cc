@@ -87,7 +87,7 @@ class EchoServerTest : public ::testing::Test {
                                     {&echo_});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
-    channel_ = MakeChannel(server_->address(), {.own_connection = true});
+    channel_ = MakeChannel(server_->address(), {.dedicated_connection = true});
   }
 
   template <typename Response, typename Request>
@@ -178,7 +178,7 @@ TEST_F(EchoServerTest, DecompressesMessagesUpToTheLimit) {
   }
 }
 
-TEST_F(EchoServerTest, MethodsWithoutCredentialsAcceptOnlySmallMessages) {
+TEST_F(EchoServerTest, UnauthenticatedMethodsAcceptOnlySmallMessages) {
   HealthCheckRequest request;
   request.set_service(std::string(100'000, 'x'));
   for (const char* method : {"/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch",
@@ -242,7 +242,7 @@ TEST(GrpcServerTest, CancelsCallAfterRequestTimeout) {
   const auto server =
       GrpcServer::Start({.listen = "127.0.0.1:0", .request_timeout = milliseconds(200)}, {&echo});
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto channel = MakeChannel((*server)->address(), {.own_connection = true});
+  const auto channel = MakeChannel((*server)->address(), {.dedicated_connection = true});
   grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRequest> stub(channel);
   grpc::CompletionQueue queue;
   const auto next = [&queue] { return Next(&queue); };
@@ -338,7 +338,7 @@ TEST_F(EchoServerTest, SurvivesClientDisconnectsAtAnyPoint) {
         const OwnedFd fd = Connect(PortOf(server_->address()));
         HealthCheckRequest request;
         request.set_service(std::string(i % 3 == 0 ? 100'000 : 10, 'x'));
-        const std::string message = vectron::testing::Framed(request.SerializeAsString());
+        const std::string message = vectron::testing::WithGrpcPrefix(request.SerializeAsString());
         const auto headers = vectron::testing::Http2Peer::GrpcHeaders("/test.Echo/Echo");
         std::string bytes;
         for (int k = 0; k < 5; ++k) {

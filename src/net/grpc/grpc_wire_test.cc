@@ -13,7 +13,7 @@ using State = MessageAssembler::State;
 using std::chrono::hours;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
-using vectron::testing::Framed;
+using vectron::testing::WithGrpcPrefix;
 
 TEST(GrpcTimeoutTest, RequiresDigitsAndUnit) {
   EXPECT_EQ(ParseGrpcTimeout("1H"), hours(1));
@@ -67,7 +67,7 @@ TEST(BinaryHeaderTest, DecodesWithAndWithoutPadding) {
 }
 
 TEST(OutgoingMessageTest, CanBeCopiedInPiecesOfAnySize) {
-  const std::string framed = Framed("some message");
+  const std::string framed = WithGrpcPrefix("some message");
   for (size_t step = 1; step <= framed.size() + 1; ++step) {
     OutgoingMessage message;
     message.Set("some message");
@@ -80,7 +80,8 @@ TEST(OutgoingMessageTest, CanBeCopiedInPiecesOfAnySize) {
 }
 
 TEST(MessageAssemblerTest, ReassemblesMessagesSplitAtAnyOffset) {
-  const std::string bytes = Framed("first") + Framed("") + Framed(std::string(300, 'x'));
+  const std::string bytes =
+      WithGrpcPrefix("first") + WithGrpcPrefix("") + WithGrpcPrefix(std::string(300, 'x'));
   for (size_t step = 1; step <= bytes.size(); ++step) {
     MessageAssembler assembler(300);
     std::vector<std::string> messages;
@@ -98,7 +99,7 @@ TEST(MessageAssemblerTest, ReassemblesMessagesSplitAtAnyOffset) {
 
 TEST(MessageAssemblerTest, StopsAtEndOfMessage) {
   MessageAssembler assembler(10);
-  EXPECT_EQ(assembler.Feed(Framed("one") + "more"), 8u);
+  EXPECT_EQ(assembler.Feed(WithGrpcPrefix("one") + "more"), 8u);
   EXPECT_EQ(assembler.Feed("more"), 0u);
   EXPECT_EQ(assembler.Take(), "one");
   EXPECT_TRUE(assembler.is_empty());
@@ -108,7 +109,7 @@ TEST(MessageAssemblerTest, StopsAtEndOfMessage) {
 
 TEST(MessageAssemblerTest, StopsAtOversizedOrCompressedMessage) {
   MessageAssembler small(10);
-  EXPECT_EQ(small.Feed(Framed("eleven bytes")), kMessagePrefixBytes);
+  EXPECT_EQ(small.Feed(WithGrpcPrefix("eleven bytes")), kMessagePrefixBytes);
   EXPECT_EQ(small.state(), State::kTooLarge);
   EXPECT_EQ(small.message_bytes(), 12u);
   EXPECT_EQ(small.bytes(), 0u);

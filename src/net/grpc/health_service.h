@@ -12,8 +12,8 @@
 
 namespace vectron::net {
 
-// Implements grpc.health.v1.Health. The server ("") and all of its services share one status, which
-// is initially NOT_SERVING. Thread-safe.
+// Implements grpc.health.v1.Health. The server as a whole (the empty service name) and all of its
+// services share one status, which is initially NOT_SERVING. Thread-safe.
 class HealthService final : public Service {
  public:
   // `services` contains fully qualified service names.

@@ -9,12 +9,12 @@
 namespace vectron::net {
 namespace {
 
-constexpr std::chrono::seconds kLingerTimeMax{1};
+constexpr std::chrono::seconds kLingerTimeout{1};
 // How long a refused connection waits for a request so that it can respond with the error.
-constexpr std::chrono::seconds kRefusedTimeMax{2};
+constexpr std::chrono::seconds kRefusedConnectionTimeout{2};
 
-// The response to a client that does not use HTTP/2. The client can parse it only if its request
-// arrived before the first tick, when the server has not sent any frames yet.
+// The response to a client that does not use HTTP/2. The client can parse it only if the server has
+// not sent any HTTP/2 frames yet, which holds until the first OnTick.
 constexpr std::string_view kHttp1ErrorResponse =
     "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 57\r\n"
     "Connection: close\r\n\r\n"
@@ -28,7 +28,7 @@ Http2Connection::Http2Connection(const Http2ConnectionOptions& options, EventLoo
       options_(options),
       peer_address_(this->stream().PeerAddress()),
       opened_at_(SystemClock().Now()),
-      session_(options.session, &options.calls->received_bytes,
+      session_(options.session, &options.call_state->received_bytes,
                [this](int32_t id, CallHead head) { return Accept(id, std::move(head)); }),
       last_received_at_(opened_at_),
       idle_since_(opened_at_) {}
@@ -38,7 +38,7 @@ void Http2Connection::Start(const Status& admission) {
   Open(std::min({options_.keepalive_interval, options_.keepalive_timeout,
                  options_.handshake_timeout, options_.idle_timeout, options_.request_timeout}));
   stream().Handshake(options_.tls.get(), kAlpnProtocol, /*server_name=*/"",
-                     [self = Shared(this)](const Status& status) {
+                     [self = SharedFromThis(this)](const Status& status) {
                        const bool is_plaintext = ReasonOf(status) == Reason::kInvalidArgument;
                        if (is_plaintext) self->Refuse(status);
                        self->OnHandshake(is_plaintext ? OkStatus() : status);
@@ -49,15 +49,17 @@ void Http2Connection::Refuse(const Status& cause) {
   if (!std::exchange(is_refused_, true)) session_.Refuse(ToGrpcStatus(cause));
 }
 
-// A reset frees its stream at once, but the handler may still be working. Without this limit, a
-// client could use resets to occupy all of the server's calls (CVE-2023-44487).
+// Limits a connection's live calls to twice its stream limit. RST_STREAM frees a stream at once,
+// but the call's handler may still be working. Without this limit, one client could open and reset
+// streams until it exhausts the server-wide call limit (Rapid Reset, CVE-2023-44487).
 Http2Stream* Http2Connection::Accept(int32_t id, CallHead head) {
   if (live_call_count_.load(std::memory_order_relaxed) / 2 >= options_.session.streams_max) {
     return nullptr;
   }
   head.peer_address = peer_address_;
-  Http2Stream* const accepted = ServerCall::Make(
-      Shared(this), id, std::move(head), options_.session.message_bytes_max, options_.calls);
+  Http2Stream* const accepted =
+      ServerCall::Make(SharedFromThis(this), id, std::move(head),
+                       options_.session.message_bytes_max, options_.call_state);
   if (accepted != nullptr) live_call_count_.fetch_add(1, std::memory_order_relaxed);
   return accepted;
 }
@@ -101,7 +103,7 @@ void Http2Connection::OnFlushed(bool is_idle) {
   if (!is_idle || !session_.IsFinished() || linger_until_.has_value()) return;
   // Wait briefly for the client to close, because closing a socket with unread data would discard
   // what was already sent.
-  linger_until_ = SystemClock().Now() + kLingerTimeMax;
+  linger_until_ = SystemClock().Now() + kLingerTimeout;
   stream().ShutdownSend();
 }
 
@@ -115,10 +117,10 @@ void Http2Connection::OnTick(TimePoint now) {
   }
   if (dispatcher_ != nullptr && !CheckKeepalive(now)) return Fail("keepalive timed out");
   WithSession([&](Http2Session& session) {
-    session.AllowPreface();
+    session.AllowEarlyServerPreface();
     session.AbortTimedOut(now, options_.request_timeout);
     if (session.call_count() > 0) idle_since_ = now;
-    if (now - idle_since_ >= (is_refused_ ? kRefusedTimeMax : options_.idle_timeout)) {
+    if (now - idle_since_ >= (is_refused_ ? kRefusedConnectionTimeout : options_.idle_timeout)) {
       session.GoAway();
     }
   });

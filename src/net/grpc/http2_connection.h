@@ -24,7 +24,7 @@ struct Http2ConnectionOptions {
   std::chrono::milliseconds idle_timeout{0};
   std::chrono::milliseconds request_timeout{0};
   std::shared_ptr<TlsContext> tls;
-  ServerCall::Shared* calls = nullptr;
+  ServerCall::SharedState* call_state = nullptr;
   // Picks the dispatcher, and thus the loop, for a connection that has finished its handshake.
   std::function<CallDispatcher*(bool is_urgent)> pick_dispatcher;
 };
@@ -33,7 +33,8 @@ struct Http2ConnectionOptions {
 //
 // It starts on the accept loop, which runs the TLS handshake and receives the client's SETTINGS. It
 // then moves to the loop that serves its calls. Handshakes therefore never delay calls, and a busy
-// loop cannot delay the handshake of an urgent client. Loop thread only, except where noted.
+// loop cannot delay the handshake of an urgent client (one that asks for the server's high-priority
+// thread). Loop thread only, except where noted.
 class Http2Connection final : public Http2Transport {
  public:
   // `options` and `loop` must outlive the connection.

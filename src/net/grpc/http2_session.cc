@@ -83,9 +83,9 @@ struct Http2Session::Callbacks {
     SessionOf(self).OnStreamClosed(id);
     return 0;
   }
-  static ssize_t ReadResponse(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
-                              uint32_t* flags, nghttp2_data_source*, void* self) {
-    return SessionOf(self).ReadResponse(id, out, bytes_max, flags);
+  static ssize_t ProvideResponseData(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
+                                     uint32_t* flags, nghttp2_data_source*, void* self) {
+    return SessionOf(self).ProvideResponseData(id, out, bytes_max, flags);
   }
 
   static const nghttp2_session_callbacks* All() {
@@ -147,8 +147,8 @@ bool Http2Session::Receive(std::string_view bytes) {
     return true;
   }
   if (consumed == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
-  // nghttp2 handles ordinary protocol errors itself. This one is fatal, such as a flood or an
-  // allocation failure.
+  // nghttp2 handles ordinary protocol errors itself. An error that it returns is fatal, such as a
+  // frame flood or an allocation failure.
   nghttp2_session_terminate_session(http_.get(), NGHTTP2_ENHANCE_YOUR_CALM);
   return true;
 }
@@ -308,7 +308,7 @@ void Http2Session::ProcessInput(Http2Stream* stream) {
     case State::kTooLarge:
       if (assembler.message_bytes() <= options_.message_bytes_max) {
         return Fail(stream, MakeError(Reason::kRequestTooLarge,
-                                      "the message exceeds the lower limit of this method"));
+                                      "the message exceeds the size limit of this method"));
       }
       return Fail(stream,
                   MakeError(Reason::kRequestTooLarge,
@@ -318,8 +318,8 @@ void Http2Session::ProcessInput(Http2Stream* stream) {
       return Fail(stream, MakeError(Reason::kUnsupported,
                                     "compressed messages need the grpc-encoding gzip or deflate"));
     case State::kComplete:
-      stream->had_message_ = true;
-      stream->partial_since_ = Http2Stream::kNever;
+      stream->first_message_received_ = true;
+      stream->incomplete_since_ = Http2Stream::kNever;
       if (stream->read_target_ != nullptr) {
         stream->is_read_message_compressed_ = assembler.is_compressed();
         *std::exchange(stream->read_target_, nullptr) = assembler.Take();
@@ -340,7 +340,7 @@ void Http2Session::ProcessInput(Http2Stream* stream) {
 // Input stays buffered until the handler reads it, except for the first message, which every
 // handler reads.
 bool Http2Session::ShouldAssembleInput(const Http2Stream& stream) {
-  return stream.read_target_ != nullptr || !stream.had_message_;
+  return stream.read_target_ != nullptr || !stream.first_message_received_;
 }
 
 void Http2Session::Fail(Http2Stream* stream, const Status& input_error) {
@@ -398,7 +398,7 @@ void Http2Session::SubmitResponse(Http2Stream* stream, std::string message) {
       Header("content-type", "application/grpc"),
   };
   nghttp2_data_provider provider{.source = {.ptr = nullptr},
-                                 .read_callback = Callbacks::ReadResponse};
+                                 .read_callback = Callbacks::ProvideResponseData};
   nghttp2_submit_response(http_.get(), stream->id_, headers.data(), headers.size(), &provider);
 }
 
@@ -441,7 +441,8 @@ void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_
   }
 }
 
-ssize_t Http2Session::ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
+ssize_t Http2Session::ProvideResponseData(int32_t id, uint8_t* out, size_t bytes_max,
+                                          uint32_t* flags) {
   Http2Stream* const stream = Find(id);
   if (stream == nullptr) {
     const auto end = pending_trailers_.find(id);
@@ -515,10 +516,10 @@ void Http2Session::Abort(Http2Stream* stream, const grpc::Status& status) {
 
 bool Http2Session::IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout) {
   if (stream->input_ended_) return false;
-  if (!stream->had_message_) return now - stream->opened_at_ >= request_timeout;
+  if (!stream->first_message_received_) return now - stream->opened_at_ >= request_timeout;
   if (stream->assembler_.is_empty()) return false;
-  if (stream->partial_since_ == Http2Stream::kNever) stream->partial_since_ = now;
-  return now - stream->partial_since_ >= request_timeout;
+  if (stream->incomplete_since_ == Http2Stream::kNever) stream->incomplete_since_ = now;
+  return now - stream->incomplete_since_ >= request_timeout;
 }
 
 void Http2Session::AbortTimedOut(TimePoint now, Duration request_timeout) {

@@ -66,9 +66,9 @@ class Http2Stream {
   bool is_read_message_compressed_ = false;
   bool input_ended_ = false;
   bool discards_input_ = false;
-  bool had_message_ = false;
-  // Time of the first tick that found the current message incomplete.
-  TimePoint partial_since_ = kNever;
+  bool first_message_received_ = false;
+  // When the periodic timeout check first found the current message incomplete.
+  TimePoint incomplete_since_ = kNever;
   std::string_view pending() const { return std::string_view(pending_).substr(pending_begin_); }
 
   // An error in the request stream. It overrides the status that the handler returns.
@@ -132,7 +132,7 @@ class Http2Session {
   // Allows the server preface to be sent before the client preface has arrived. The gRPC C++ client
   // may not send its preface until it next polls the socket, by which time its connect timeout can
   // have expired.
-  void AllowPreface() { may_send_preface_ = true; }
+  void AllowEarlyServerPreface() { may_send_preface_ = true; }
   // Appends pending frames until `out` holds `bytes_max` or slightly more.
   void Send(size_t bytes_max, std::string* out);
   // Returns true if the session has nothing left to receive or send.
@@ -161,7 +161,7 @@ class Http2Session {
   void Ping();
   // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
-  // Makes the first requests fail with `status`, followed by GOAWAY. After a bare GOAWAY, gRPC
+  // Fails the first requests with `status` and then sends GOAWAY. If only GOAWAY were sent, gRPC
   // clients would reconnect in a loop until the call's deadline and never report the reason.
   void Refuse(grpc::Status status) { refusal_ = std::move(status); }
   // Called when the connection is gone. Detaches all streams.
@@ -169,7 +169,7 @@ class Http2Session {
 
   // Returns true once the client's SETTINGS frame has arrived.
   bool settings_received() const { return settings_received_; }
-  // Returns true if the client sent kUrgentSetting.
+  // Returns true if the client sent kUrgentSetting, to ask for the server's high-priority thread.
   bool is_urgent() const { return is_urgent_; }
   size_t call_count() const { return streams_.size(); }
 
@@ -199,7 +199,7 @@ class Http2Session {
   void OnEndStreamSent(int32_t id);
   // Called when nghttp2 failed to send a HEADERS frame.
   void OnHeadersNotSent(int32_t id);
-  ssize_t ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
+  ssize_t ProvideResponseData(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
 
   Http2Stream* Find(int32_t id) const;
   // Assembles buffered input into messages and delivers them to the call.
@@ -214,7 +214,7 @@ class Http2Session {
   void StopInput(Http2Stream* stream);
   void SubmitResponse(Http2Stream* stream, std::string message);
   void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);
-  // Submits the trailers after the last message. Called from ReadResponse.
+  // Submits the trailers after the last message. Called from ProvideResponseData.
   void SubmitTrailers(int32_t id, const grpc::Status& status, uint32_t* flags);
   // Aborts the stream. Sends `status`, or RST_STREAM if a message was partially sent.
   void Abort(Http2Stream* stream, const grpc::Status& status);

@@ -16,8 +16,8 @@ namespace vectron::net {
 namespace {
 
 using ::testing::HasSubstr;
-using vectron::testing::Framed;
 using vectron::testing::Http2Peer;
+using vectron::testing::WithGrpcPrefix;
 using Kind = CallEvent::Kind;
 
 constexpr size_t kMessageBytesMax = 4 << 20;
@@ -67,7 +67,7 @@ class Http2SessionTest : public ::testing::Test {
       if (requests.empty() && responses.empty()) return;
     }
   }
-  Call& Accepted(size_t i = 0) {
+  Call& AcceptedCall(size_t i = 0) {
     EXPECT_LT(i, calls_.size());
     return *calls_.at(i);
   }
@@ -94,9 +94,9 @@ class Http2SessionTest : public ::testing::Test {
 TEST_F(Http2SessionTest, ServesACall) {
   auto headers = Http2Peer::GrpcHeaders(kEcho);
   headers.emplace_back("grpc-timeout", "1500m");
-  const int32_t id = peer_.Request(headers, Framed("hello"));
+  const int32_t id = peer_.Request(headers, WithGrpcPrefix("hello"));
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   EXPECT_EQ(call.head.method, kEcho);
   EXPECT_EQ(call.head.timeout, std::chrono::milliseconds(1500));
   EXPECT_EQ(Read(&call), "hello");
@@ -105,7 +105,7 @@ TEST_F(Http2SessionTest, ServesACall) {
   const Http2Peer::Response& response = peer_.response(id);
   EXPECT_EQ(response.headers.at(":status"), "200");
   EXPECT_EQ(response.headers.at("content-type"), "application/grpc");
-  EXPECT_EQ(response.body, Framed("response"));
+  EXPECT_EQ(response.body, WithGrpcPrefix("response"));
   EXPECT_EQ(response.headers.at("grpc-status"), "0");
   EXPECT_TRUE(response.closed);
   EXPECT_EQ(response.error, 0u);
@@ -115,14 +115,15 @@ TEST_F(Http2SessionTest, ServesACall) {
 
 TEST_F(Http2SessionTest, StreamsMessagesBothWays) {
   const int32_t id =
-      peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("1") + Framed("2") + Framed(""), true);
+      peer_.Request(Http2Peer::GrpcHeaders(kEcho),
+                    WithGrpcPrefix("1") + WithGrpcPrefix("2") + WithGrpcPrefix(""), true);
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   EXPECT_EQ(Read(&call), "1");
   session_.Write(&call.stream, "one");
   Exchange();
   EXPECT_EQ(call.events.back(), Kind::kWritten);
-  EXPECT_EQ(peer_.response(id).body, Framed("one"));
+  EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix("one"));
   EXPECT_EQ(Read(&call), "2");
   EXPECT_EQ(Read(&call), "");
   // The next message has not arrived yet.
@@ -130,7 +131,7 @@ TEST_F(Http2SessionTest, StreamsMessagesBothWays) {
   Exchange();
   EXPECT_EQ(call.events.back(), Kind::kRead);
   const size_t event_count = call.events.size();
-  peer_.Send(id, Framed("three"));
+  peer_.Send(id, WithGrpcPrefix("three"));
   Exchange();
   ASSERT_EQ(call.events.size(), event_count + 1);
   EXPECT_EQ(call.message, "three");
@@ -141,16 +142,16 @@ TEST_F(Http2SessionTest, StreamsMessagesBothWays) {
   Exchange();
   session_.Finish(&call.stream, {grpc::StatusCode::ABORTED, "enough \xc3\xa9"});
   Exchange();
-  EXPECT_EQ(peer_.response(id).body, Framed("one") + Framed("two"));
+  EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix("one") + WithGrpcPrefix("two"));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "10");
   EXPECT_EQ(peer_.response(id).headers.at("grpc-message"), "enough %C3%A9");
   EXPECT_EQ(call.events.back(), Kind::kClosed);
 }
 
 TEST_F(Http2SessionTest, CallCanFinishBeforeRequestEnds) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("1"), true);
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("1"), true);
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   session_.Finish(&call.stream, {grpc::StatusCode::NOT_FOUND, "not found"});
   Exchange();
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "5");
@@ -206,7 +207,7 @@ TEST_F(Http2SessionTest, ReportsInvalidMessages) {
 TEST_F(Http2SessionTest, ReadFailsOnEmptyRequestBody) {
   peer_.Request(Http2Peer::GrpcHeaders(kEcho), "");
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   session_.Read(&call.stream, &call.message);
   CollectEvents();
   EXPECT_EQ(call.events.back(), Kind::kReadFailed);
@@ -214,20 +215,21 @@ TEST_F(Http2SessionTest, ReadFailsOnEmptyRequestBody) {
 
 TEST_F(Http2SessionTest, FlowControlHoldsBackUnreadMessages) {
   std::string body;
-  for (int i = 0; i < 64; ++i) body += Framed(std::string(100'000, static_cast<char>('a' + i)));
+  for (int i = 0; i < 64; ++i)
+    body += WithGrpcPrefix(std::string(100'000, static_cast<char>('a' + i)));
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), body, true);
-  const int32_t other = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("small"));
+  const int32_t other = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("small"));
   Exchange();
   // The server buffers one window plus the assembled first message.
   EXPECT_LT(received_bytes_.load(), 1'400'000u);
   EXPECT_GT(peer_.unsent_bytes(id), 4'000'000u);
   // Other streams are not blocked.
-  EXPECT_EQ(Read(&Accepted(1)), "small");
-  session_.WriteAndFinish(&Accepted(1).stream, "");
+  EXPECT_EQ(Read(&AcceptedCall(1)), "small");
+  session_.WriteAndFinish(&AcceptedCall(1).stream, "");
   Exchange();
   EXPECT_TRUE(peer_.response(other).closed);
   for (int i = 0; i < 64; ++i) {
-    ASSERT_EQ(Read(&Accepted()), std::string(100'000, static_cast<char>('a' + i))) << i;
+    ASSERT_EQ(Read(&AcceptedCall()), std::string(100'000, static_cast<char>('a' + i))) << i;
     Exchange();
   }
   EXPECT_EQ(peer_.unsent_bytes(id), 0u);
@@ -237,28 +239,29 @@ TEST_F(Http2SessionTest, FlowControlHoldsBackUnreadMessages) {
 TEST_F(Http2SessionTest, BuffersManySmallMessages) {
   std::string body;
   constexpr int kCount = 150'000;
-  for (int i = 0; i < kCount; ++i) body += Framed("");
+  for (int i = 0; i < kCount; ++i) body += WithGrpcPrefix("");
   peer_.Request(Http2Peer::GrpcHeaders(kEcho), body);
   Exchange();
   for (int i = 0; i < kCount; ++i) {
-    ASSERT_EQ(Read(&Accepted()), "");
-    Accepted().events.pop_back();
+    ASSERT_EQ(Read(&AcceptedCall()), "");
+    AcceptedCall().events.pop_back();
   }
-  session_.Read(&Accepted().stream, &Accepted().message);
+  session_.Read(&AcceptedCall().stream, &AcceptedCall().message);
   CollectEvents();
-  EXPECT_EQ(Accepted().events.back(), Kind::kReadFailed);
+  EXPECT_EQ(AcceptedCall().events.back(), Kind::kReadFailed);
 }
 
 TEST_F(Http2SessionTest, BoundsTotalBufferedRequestBytes) {
   std::vector<int32_t> ids;
   for (int i = 0; i < 4; ++i) {
-    ids.push_back(peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed(std::string(3 << 20, 'x'))));
+    ids.push_back(
+        peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix(std::string(3 << 20, 'x'))));
   }
   Exchange();
   EXPECT_LE(received_bytes_.load(), size_t{9} << 20);
   int refused = 0;
   for (int i = 0; i < 4; ++i) {
-    Call& call = Accepted(static_cast<size_t>(i));
+    Call& call = AcceptedCall(static_cast<size_t>(i));
     session_.Read(&call.stream, &call.message);
     CollectEvents();
     session_.Finish(&call.stream, grpc::Status::OK);
@@ -277,9 +280,9 @@ TEST_F(Http2SessionTest, BoundsTotalBufferedRequestBytes) {
 }
 
 TEST_F(Http2SessionTest, NotifiesCallOfClientCancellation) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true);
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"), true);
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   EXPECT_EQ(Read(&call), "x");
   session_.Read(&call.stream, &call.message);
   peer_.Reset(id);
@@ -295,13 +298,13 @@ TEST_F(Http2SessionTest, NotifiesCallOfClientCancellation) {
 }
 
 TEST_F(Http2SessionTest, CloseAbortsInFlightCall) {
-  peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true);
+  peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"), true);
   Exchange();
   session_.Close();
   CollectEvents();
-  EXPECT_EQ(Accepted().events.back(), Kind::kAborted);
+  EXPECT_EQ(AcceptedCall().events.back(), Kind::kAborted);
   EXPECT_TRUE(session_.IsFinished());
-  session_.Finish(&Accepted().stream, grpc::Status::OK);
+  session_.Finish(&AcceptedCall().stream, grpc::Status::OK);
   session_.Ping();
   session_.GoAway();
   std::string out;
@@ -312,9 +315,10 @@ TEST_F(Http2SessionTest, CloseAbortsInFlightCall) {
 TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   auto headers = Http2Peer::GrpcHeaders(kEcho);
   headers.emplace_back("grpc-timeout", "10S");
-  const int32_t expired = peer_.Request(headers, Framed("x"));
+  const int32_t expired = peer_.Request(headers, WithGrpcPrefix("x"));
   const int32_t stalled = peer_.Request(Http2Peer::GrpcHeaders(kEcho), "\0\0", true);
-  const int32_t valid_stream = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true);
+  const int32_t valid_stream =
+      peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"), true);
   Exchange();
   const TimePoint now = SystemClock().Now();
   session_.AbortTimedOut(now + std::chrono::seconds(8), std::chrono::seconds(60));
@@ -324,24 +328,24 @@ TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   Exchange();
   EXPECT_EQ(peer_.response(expired).headers.at("grpc-status"), "4");
   EXPECT_EQ(peer_.response(stalled).headers.at("grpc-status"), "1");
-  EXPECT_EQ(Accepted(0).events.back(), Kind::kAborted);
-  EXPECT_EQ(Accepted(1).events.back(), Kind::kAborted);
+  EXPECT_EQ(AcceptedCall(0).events.back(), Kind::kAborted);
+  EXPECT_EQ(AcceptedCall(1).events.back(), Kind::kAborted);
   EXPECT_FALSE(peer_.response(valid_stream).ended);
 }
 
 TEST_F(Http2SessionTest, GoAwayWaitsForInFlightCalls) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
   Exchange();
   session_.GoAway();
   // This request is sent before the client has seen GOAWAY.
-  const int32_t late = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
+  const int32_t late = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
   Exchange();
   EXPECT_TRUE(peer_.goaway_received());
   EXPECT_EQ(calls_.size(), 1u);
   EXPECT_FALSE(session_.IsFinished());
-  session_.WriteAndFinish(&Accepted().stream, "done");
+  session_.WriteAndFinish(&AcceptedCall().stream, "done");
   Exchange();
-  EXPECT_EQ(peer_.response(id).body, Framed("done"));
+  EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix("done"));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "0");
   EXPECT_TRUE(peer_.response(late).closed);
   EXPECT_FALSE(peer_.response(late).headers.contains("grpc-status"));
@@ -352,7 +356,7 @@ TEST_F(Http2SessionTest, LimitsConcurrentStreams) {
   Exchange();
   std::vector<int32_t> ids;
   for (int i = 0; i < 12; ++i) {
-    ids.push_back(peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true));
+    ids.push_back(peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"), true));
   }
   Exchange();
   EXPECT_EQ(session_.call_count(), 8u);
@@ -372,34 +376,34 @@ TEST_F(Http2SessionTest, ProtocolErrorEndsConnection) {
 }
 
 TEST_F(Http2SessionTest, AssemblesMessagesOnlyOnDemand) {
-  const std::string large = Framed(std::string(3 << 20, 'x'));
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("1"), true);
+  const std::string large = WithGrpcPrefix(std::string(3 << 20, 'x'));
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("1"), true);
   Exchange();
-  EXPECT_EQ(Read(&Accepted()), "1");
+  EXPECT_EQ(Read(&AcceptedCall()), "1");
   peer_.Send(id, large, true);
   Exchange();
   EXPECT_LE(received_bytes_.load(), size_t{1} << 20);
-  session_.Read(&Accepted().stream, &Accepted().message);
+  session_.Read(&AcceptedCall().stream, &AcceptedCall().message);
   Exchange();
-  EXPECT_EQ(Accepted().message.size(), size_t{3} << 20);
+  EXPECT_EQ(AcceptedCall().message.size(), size_t{3} << 20);
   // Data that arrives after the call has finished is discarded.
-  session_.WriteAndFinish(&Accepted().stream, "x");
+  session_.WriteAndFinish(&AcceptedCall().stream, "x");
   peer_.Send(id, large, true);
   Exchange();
   EXPECT_EQ(received_bytes_.load(), 0u);
-  EXPECT_EQ(Accepted().events.back(), Kind::kClosed);
+  EXPECT_EQ(AcceptedCall().events.back(), Kind::kClosed);
 }
 
 TEST_F(Http2SessionTest, IncompleteMessageTimesOut) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("1"), true);
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("1"), true);
   Exchange();
-  EXPECT_EQ(Read(&Accepted()), "1");
-  session_.Read(&Accepted().stream, &Accepted().message);
+  EXPECT_EQ(Read(&AcceptedCall()), "1");
+  session_.Read(&AcceptedCall().stream, &AcceptedCall().message);
   const TimePoint now = SystemClock().Now();
   const std::chrono::seconds request_timeout(60);
   // A stream may stay idle between messages indefinitely.
   session_.AbortTimedOut(now + std::chrono::hours(1), request_timeout);
-  peer_.Send(id, Framed("second").substr(0, 7), true);
+  peer_.Send(id, WithGrpcPrefix("second").substr(0, 7), true);
   Exchange();
   session_.AbortTimedOut(now + std::chrono::hours(2), request_timeout);
   session_.AbortTimedOut(now + std::chrono::hours(2) + request_timeout / 2, request_timeout);
@@ -408,18 +412,18 @@ TEST_F(Http2SessionTest, IncompleteMessageTimesOut) {
   session_.AbortTimedOut(now + std::chrono::hours(2) + request_timeout, request_timeout);
   Exchange();
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "1");
-  EXPECT_EQ(Accepted().events.back(), Kind::kAborted);
+  EXPECT_EQ(AcceptedCall().events.back(), Kind::kAborted);
 }
 
 TEST_F(Http2SessionTest, AbortedStreamSendsStatusAfterMessages) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("1"), true);
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("1"), true);
   Exchange();
-  EXPECT_EQ(Read(&Accepted()), "1");
-  session_.Write(&Accepted().stream, "one");
+  EXPECT_EQ(Read(&AcceptedCall()), "1");
+  session_.Write(&AcceptedCall().stream, "one");
   Exchange();
   session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stopping"});
   Exchange();
-  EXPECT_EQ(peer_.response(id).body, Framed("one"));
+  EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix("one"));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "14");
   EXPECT_EQ(peer_.response(id).headers.at("grpc-message"), "stopping");
   EXPECT_TRUE(peer_.response(id).closed);
@@ -431,22 +435,22 @@ TEST_F(Http2SessionTest, ValidatesTimeoutHeader) {
     headers.emplace_back("grpc-timeout", timeout);
     return headers;
   };
-  const int32_t invalid = peer_.Request(headers_with("-5m"), Framed("x"));
-  const int32_t expired_stream = peer_.Request(headers_with("0m"), Framed("x"));
-  const int32_t very_long = peer_.Request(headers_with("99999999H"), Framed("x"));
+  const int32_t invalid = peer_.Request(headers_with("-5m"), WithGrpcPrefix("x"));
+  const int32_t expired_stream = peer_.Request(headers_with("0m"), WithGrpcPrefix("x"));
+  const int32_t very_long = peer_.Request(headers_with("99999999H"), WithGrpcPrefix("x"));
   Exchange();
   EXPECT_EQ(peer_.response(invalid).headers.at("grpc-status"), "3");
   EXPECT_EQ(peer_.response(expired_stream).headers.at("grpc-status"), "4");
   EXPECT_FALSE(peer_.response(very_long).ended);
   ASSERT_EQ(calls_.size(), 1u);
-  EXPECT_EQ(Accepted().head.timeout, std::nullopt);
+  EXPECT_EQ(AcceptedCall().head.timeout, std::nullopt);
 }
 
 TEST_F(Http2SessionTest, TruncatesLongStatus) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
   Exchange();
-  session_.Finish(&Accepted().stream, {grpc::StatusCode::ABORTED, std::string(100'000, '%'),
-                                       std::string(100'000, 'd')});
+  session_.Finish(&AcceptedCall().stream, {grpc::StatusCode::ABORTED, std::string(100'000, '%'),
+                                           std::string(100'000, 'd')});
   Exchange();
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "10");
   EXPECT_LT(peer_.response(id).headers.at("grpc-message").size(), 8'000u);
@@ -478,9 +482,9 @@ class SmallWindowHttp2SessionTest : public Http2SessionTest {
 };
 
 TEST_F(SmallWindowHttp2SessionTest, ResponseWaitsForWindowUpdate) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   session_.WriteAndFinish(&call.stream, std::string(3'000, 'y'));
   Exchange();
   EXPECT_EQ(peer_.response(id).body.size(), 1'000u);
@@ -488,7 +492,7 @@ TEST_F(SmallWindowHttp2SessionTest, ResponseWaitsForWindowUpdate) {
   EXPECT_EQ(call.events.back(), Kind::kAccepted);
   peer_.OpenWindow(id, 5'000);
   Exchange();
-  EXPECT_EQ(peer_.response(id).body, Framed(std::string(3'000, 'y')));
+  EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix(std::string(3'000, 'y')));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "0");
   EXPECT_EQ(call.events.back(), Kind::kClosed);
 }
@@ -504,7 +508,7 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
                            return &call->stream;
                          });
     Http2Peer peer(window);
-    const int32_t id = peer.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
+    const int32_t id = peer.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
     ASSERT_TRUE(session.Receive(peer.TakeOutput()));
     session.WriteAndFinish(&call->stream, "the response");
     for (int i = 0; i < 40 && !peer.response(id).closed; ++i) {
@@ -514,16 +518,16 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
       peer.OpenWindow(id, static_cast<int>(window));
       ASSERT_TRUE(session.Receive(peer.TakeOutput()));
     }
-    EXPECT_EQ(peer.response(id).body, Framed("the response")) << window;
+    EXPECT_EQ(peer.response(id).body, WithGrpcPrefix("the response")) << window;
     EXPECT_EQ(peer.response(id).headers.at("grpc-status"), "0");
     session.Close();
   }
 }
 
 TEST_F(SmallWindowHttp2SessionTest, AbortResetsPartiallySentResponse) {
-  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
+  const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
   Exchange();
-  Call& call = Accepted();
+  Call& call = AcceptedCall();
   session_.WriteAndFinish(&call.stream, std::string(3'000, 'y'));
   Exchange();
   session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stopping"});

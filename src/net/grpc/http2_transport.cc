@@ -53,7 +53,7 @@ void Http2Transport::Read() {
   if (!output_.empty() && IsCongested()) return;
   is_reading_ = true;
   stream_->ReadSome({input_.get(), kTransferBytes},
-                    [self = Shared(this)](const Status& status, size_t bytes) {
+                    [self = SharedFromThis(this)](const Status& status, size_t bytes) {
                       self->is_reading_ = false;
                       if (!status.ok()) return self->Fail(std::string(status.message()));
                       if (bytes == 0) return self->Fail("the connection was closed");
@@ -68,7 +68,7 @@ void Http2Transport::ScheduleFlush() {
   // A pending write flushes when it completes.
   if (!is_open() || input_ == nullptr || !output_.empty()) return;
   if (std::exchange(is_flush_scheduled_, true)) return;
-  loop_->Post([self = Shared(this)] {
+  loop_->Post([self = SharedFromThis(this)] {
     self->is_flush_scheduled_ = false;
     self->Flush();
   });
@@ -89,7 +89,7 @@ void Http2Transport::Flush() {
 
 void Http2Transport::Write() {
   stream_->WriteSome(std::string_view(output_).substr(written_bytes_), {},
-                     [self = Shared(this)](const Status& status, size_t bytes) {
+                     [self = SharedFromThis(this)](const Status& status, size_t bytes) {
                        if (!status.ok()) return self->Fail(std::string(status.message()));
                        self->written_bytes_ += bytes;
                        if (self->written_bytes_ < self->output_.size()) return self->Write();
@@ -106,7 +106,7 @@ void Http2Transport::MoveToNextLoop() {
   timer_.reset();
   loop_->Remove(shared_from_this());
   loop_ = std::exchange(next_loop_, nullptr);
-  loop_->Post([self = Shared(this)] {
+  loop_->Post([self = SharedFromThis(this)] {
     self->AddToLoop();
     self->OnMoved();
     self->ScheduleFlush();

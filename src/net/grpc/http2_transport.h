@@ -13,8 +13,8 @@
 
 namespace vectron::net {
 
-// Moves bytes between a Stream and an HTTP/2 session, and provides a periodic tick. The base of the
-// gRPC server and client connections. Loop thread only.
+// Moves bytes between a Stream and an HTTP/2 session, and calls OnTick periodically to check
+// timeouts. The base class of the gRPC server and client connections. Loop thread only.
 class Http2Transport : public Connection {
  public:
   void Close() final { Fail("the connection was lost"); }
@@ -32,7 +32,7 @@ class Http2Transport : public Connection {
   void OnHandshake(const Status& handshake);
   // Sends the session's output after the loop's current tasks, so that their frames share a write.
   void ScheduleFlush();
-  // Makes the next tick come after about `period`, if that is shorter than usual.
+  // Schedules the next OnTick after about `period` or the regular tick period, whichever is less.
   void ScheduleTick(Duration period);
   // Moves the connection to `loop` at the next flush, and then calls OnMoved on that loop. Call
   // only from OnReceived.

@@ -35,16 +35,16 @@ WireFormatLite::WireType WireTypeOf(const FieldDescriptor& field) {
   return WireFormatLite::WireTypeForFieldType(static_cast<WireFormatLite::FieldType>(field.type()));
 }
 
-// Calls `charge` with the bytes that the parser will allocate for each field up to the limit of
-// `input`. Input that this scan cannot decode is rejected, because the parser might accept it and
-// allocate memory that was never counted.
+// Scans the fields of one message, which ends at the current limit of `input`. For each field,
+// calls `charge` with the bytes that the parser will allocate. Input that this scan cannot decode
+// is rejected, because the parser might accept it and allocate memory that was never counted.
 Status ChargeFields(const Descriptor& type, int depth, ParsedSizeCharge charge,
                     CodedInputStream* input) {
   if (depth > CodedInputStream::GetDefaultRecursionLimit()) return MalformedMessage();
   while (input->BytesUntilLimit() > 0) {
     const uint32_t tag = input->ReadTag();
     const WireFormatLite::WireType wire_type = WireFormatLite::GetTagWireType(tag);
-    // No message has groups, which proto3 cannot declare.
+    // Groups are rejected because proto3 messages cannot contain them.
     if (tag == 0 || wire_type == WireFormatLite::WIRETYPE_START_GROUP) return MalformedMessage();
     const FieldDescriptor* const field =
         type.FindFieldByNumber(WireFormatLite::GetTagFieldNumber(tag));

@@ -14,8 +14,9 @@
 namespace vectron::net {
 namespace {
 
-// Message size limit for health checks and reflection. They need no credential, and a stream keeps
-// its request in memory until the client closes it. Their requests contain only a name.
+// Message size limit for health checks and reflection. The limit is low because these methods need
+// no credentials, and a stream keeps its request in memory until the client closes it. A valid
+// request contains only a name.
 constexpr size_t kPublicMessageBytesMax = 4 << 10;
 
 bool IsPublicMethod(const std::string& method) {
@@ -25,7 +26,7 @@ bool IsPublicMethod(const std::string& method) {
 }  // namespace
 
 Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32_t id,
-                              CallHead head, size_t message_bytes_max, Shared* shared) {
+                              CallHead head, size_t message_bytes_max, SharedState* shared) {
   if (!shared->in_flight.TryEnter(shared->calls_max)) return nullptr;
   if (IsPublicMethod(head.method)) {
     message_bytes_max = std::min(message_bytes_max, kPublicMessageBytesMax);
@@ -36,7 +37,7 @@ Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32
 }
 
 ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
-                       size_t message_bytes_max, Shared* shared)
+                       size_t message_bytes_max, SharedState* shared)
     : shared_(*shared),
       head_(std::move(head)),
       message_bytes_max_(message_bytes_max),
@@ -125,7 +126,7 @@ void ServerCall::OnAborted() {
 void ServerCall::Unref() {
   if (ref_count_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
   shared_.unread_responses.Remove(response_bytes_);
-  Shared& shared = shared_;
+  SharedState& shared = shared_;
   delete this;
   shared.in_flight.Leave();
 }

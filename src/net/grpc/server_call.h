@@ -58,7 +58,8 @@ class UnreadResponses {
 
   // Adds `bytes`, or returns false if that would exceed the limit. A response of any size is
   // accepted if no other is pending. Small responses are always accepted, because a write that was
-  // applied must not be reported as OVERLOADED. The stream limit bounds their total.
+  // applied must not be reported as OVERLOADED. The limit on concurrent streams bounds the total
+  // size of small responses.
   bool TryAdd(size_t bytes) {
     const size_t others = bytes_.fetch_add(bytes, std::memory_order_relaxed);
     if (others == 0 || bytes <= kSmallBytes || others + bytes <= bytes_max_) return true;
@@ -106,8 +107,8 @@ class CallHandler {
 class ServerCall {
  public:
   // State shared by all calls of a server. Must outlive them.
-  struct Shared {
-    Shared(size_t calls_max, size_t total_response_bytes_max)
+  struct SharedState {
+    SharedState(size_t calls_max, size_t total_response_bytes_max)
         : calls_max(calls_max), unread_responses(total_response_bytes_max) {}
 
     const size_t calls_max;
@@ -119,7 +120,7 @@ class ServerCall {
 
   // Creates a call and returns its stream. Returns null if too many calls are in flight.
   static Http2Stream* Make(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
-                           size_t message_bytes_max, Shared* shared);
+                           size_t message_bytes_max, SharedState* shared);
 
   ServerCall(const ServerCall&) = delete;
   ServerCall& operator=(const ServerCall&) = delete;
@@ -150,18 +151,18 @@ class ServerCall {
   // Whether the message that was read is compressed, in which case its size does not predict its
   // decoding cost.
   bool IsReadMessageCompressed() const { return stream_.is_read_message_compressed(); }
-  // Delivers kRead, after decompressing the message, or kReadFailed. The loop may defer these
-  // events.
+  // Completes the pending Read by calling the handler's OnRead. If `ok`, first decompresses the
+  // message if needed.
   void DeliverRead(bool ok, bool may_run_inline);
   void OnWritten(bool ok);
-  // These two methods deliver kClosed and kAborted. As with the methods above, the call may be
-  // deleted on return.
+  // Handle the kClosed and kAborted events. Like DeliverRead and OnWritten, they may delete the
+  // call.
   void OnClosed() { Unref(); }
   void OnAborted();
 
  private:
   ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
-             size_t message_bytes_max, Shared* shared);
+             size_t message_bytes_max, SharedState* shared);
   ~ServerCall();
 
   void Ref() { ref_count_.fetch_add(1, std::memory_order_relaxed); }
@@ -169,7 +170,7 @@ class ServerCall {
   // Completes the pending Read as failed. `error` becomes the status of the call.
   void FailRead(Status error);
 
-  Shared& shared_;
+  SharedState& shared_;
   const CallHead head_;
   const size_t message_bytes_max_;
   const std::shared_ptr<Http2Connection> connection_;

@@ -14,7 +14,7 @@ class Message;
 namespace vectron::net {
 
 // If `detail_message` is not null, it is packed into the status details next to the ErrorInfo.
-// Clients accept only 8 KiB of trailers, so the message is truncated to 1,024 bytes and details
+// Clients accept only 8 KiB of trailers, so the error text is truncated to 1,024 bytes and details
 // that do not fit are dropped.
 grpc::Status ToGrpcStatus(const Status& status,
                           const google::protobuf::Message* detail_message = nullptr);

@@ -53,7 +53,7 @@ TEST(GrpcStatusTest, FitsTrailerSizeLimit) {
   EXPECT_EQ(large.error_code(), grpc::StatusCode::INTERNAL);
 }
 
-TEST(GrpcServerTest, ListenErrorNamesAddress) {
+TEST(GrpcServerTest, ListenErrorIncludesAddress) {
   auto first = GrpcServer::Start({.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok()) << first.status();
   auto second = GrpcServer::Start({.listen = (*first)->address()}, {});

@@ -29,7 +29,8 @@ size_t AppendToBody(char* data, size_t, size_t bytes, void* argument) noexcept {
 void ApplyClientOptions(const HttpClientOptions& options, CURL* curl) {
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-  // Proxies from the environment apply, but they cannot reach this machine's loopback interface.
+  // libcurl uses the proxy set in the environment. Bypass it for loopback addresses, which a proxy
+  // cannot reach, unless the user has set their own exceptions.
   if (std::getenv("no_proxy") == nullptr && std::getenv("NO_PROXY") == nullptr) {
     curl_easy_setopt(curl, CURLOPT_NOPROXY, "localhost,127.0.0.1,::1");
   }

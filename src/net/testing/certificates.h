@@ -17,12 +17,12 @@ class CertificateAuthority {
   CertificateAuthority() : root_(Sign(key_.get(), nullptr, NID_basic_constraints, "CA:TRUE")) {}
 
   // Returns credentials that trust this authority and have no certificate of their own.
-  net::TlsCredentials Anonymous() const { return {.trusted_roots = ToPem(root_.get())}; }
+  net::TlsCredentials TrustOnlyCredentials() const { return {.trusted_roots = ToPem(root_.get())}; }
   // Returns credentials that trust this authority and have a new certificate for `names`, such as
   // "DNS:localhost,IP:127.0.0.1".
   net::TlsCredentials Issue(const std::string& names) const {
     const Key key = NewKey();
-    net::TlsCredentials credentials = Anonymous();
+    net::TlsCredentials credentials = TrustOnlyCredentials();
     credentials.certificate_chain =
         ToPem(Sign(key.get(), root_.get(), NID_subject_alt_name, names).get());
     credentials.private_key = WritePemText([&](BIO* out) {

@@ -14,7 +14,7 @@
 namespace vectron::testing {
 
 // Returns `message` with the gRPC length prefix.
-inline std::string Framed(std::string_view message) {
+inline std::string WithGrpcPrefix(std::string_view message) {
   std::string out(1, '\0');
   for (int shift = 24; shift >= 0; shift -= 8) {
     out += static_cast<char>(message.size() >> shift);

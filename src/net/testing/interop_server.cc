@@ -23,15 +23,15 @@ struct CallState {
   std::deque<std::string> responses;
   grpc::Status status;
 };
-// Called with each request message, and with null at the end of the request.
-using Step = std::function<void(const std::string* request, CallState* state)>;
+// Called with each request message, and with null at the end of the request stream.
+using RespondFunction = std::function<void(const std::string* request, CallState* state)>;
 
 std::atomic<int> cancelled_count{0};
 
-// Alternates between reading one request and writing the responses that `step` produces for it.
+// Alternates between reading one request and writing the responses that `respond` produces for it.
 class ScriptedHandler final : public CallHandler {
  public:
-  explicit ScriptedHandler(Step step) : step_(std::move(step)) {}
+  explicit ScriptedHandler(RespondFunction respond) : respond_(std::move(respond)) {}
 
   void OnStart(ServerCall* call) override {
     call_ = call;
@@ -40,7 +40,7 @@ class ScriptedHandler final : public CallHandler {
   void OnRead(bool ok, bool /*may_run_inline*/) override {
     has_ended_ = !ok;
     if (ok) state_.received_bytes += request_.size();
-    step_(ok ? &request_ : nullptr, &state_);
+    respond_(ok ? &request_ : nullptr, &state_);
     OnWritten(true);
   }
   void OnWritten(bool ok) override {
@@ -55,7 +55,7 @@ class ScriptedHandler final : public CallHandler {
   void OnCancelled() override { ++cancelled_count; }
 
  private:
-  const Step step_;
+  const RespondFunction respond_;
   ServerCall* call_ = nullptr;
   std::string request_;
   CallState state_;
@@ -87,8 +87,8 @@ class InteropService final : public Service {
   }
 
  private:
-  void Add(std::string_view method, const Step& step) {
-    AddMethod(method, [step] { return std::make_shared<ScriptedHandler>(step); });
+  void Add(std::string_view method, const RespondFunction& respond) {
+    AddMethod(method, [respond] { return std::make_shared<ScriptedHandler>(respond); });
   }
 };
 

@@ -52,15 +52,15 @@ class TcpProxy {
     RunOnProxyThread([this] { is_stalled_ = false; });
   }
   // Closes all connections.
-  void Break() {
+  void DropConnections() {
     RunOnProxyThread([this] { connections_.clear(); });
   }
   // Closes all connections after every `bytes` sent to the server, up to `times` times.
-  void BreakAfter(size_t bytes, int times = 1) {
+  void DropConnectionsAfter(size_t bytes, int times = 1) {
     RunOnProxyThread([this, bytes, times] {
-      break_after_bytes_ = bytes;
+      drop_after_bytes_ = bytes;
       bytes_left_ = bytes;
-      breaks_left_ = times;
+      drops_left_ = times;
     });
   }
   // Totals so far: accepted connections and bytes forwarded to the server.
@@ -98,8 +98,8 @@ class TcpProxy {
             (polled[i + 1].revents == 0 || Forward(connection->server, connection->client, false));
         connection = keep_open ? std::next(connection) : connections_.erase(connection);
       }
-      if (break_requested_) connections_.clear();
-      break_requested_ = false;
+      if (drop_requested_) connections_.clear();
+      drop_requested_ = false;
       if (polled[1].revents != 0) Accept();
       if (polled[0].revents != 0) {
         eventfd_t ignored = 0;
@@ -125,12 +125,12 @@ class TcpProxy {
     char buffer[16 << 10];
     ssize_t bytes_read = recv(from.get(), buffer, sizeof(buffer), 0);
     if (bytes_read <= 0) return false;
-    if (is_to_server && breaks_left_ > 0) {
+    if (is_to_server && drops_left_ > 0) {
       if (static_cast<size_t>(bytes_read) >= bytes_left_) {
         bytes_read = static_cast<ssize_t>(bytes_left_);
-        break_requested_ = true;
-        --breaks_left_;
-        bytes_left_ += break_after_bytes_;
+        drop_requested_ = true;
+        --drops_left_;
+        bytes_left_ += drop_after_bytes_;
       }
       bytes_left_ -= static_cast<size_t>(bytes_read);
     }
@@ -153,10 +153,10 @@ class TcpProxy {
   std::list<ProxiedConnection> connections_;
   bool is_stalled_ = false;
   bool stop_requested_ = false;
-  bool break_requested_ = false;
-  size_t break_after_bytes_ = 0;
+  bool drop_requested_ = false;
+  size_t drop_after_bytes_ = 0;
   size_t bytes_left_ = 0;
-  int breaks_left_ = 0;
+  int drops_left_ = 0;
   std::unique_ptr<Thread> thread_;
 };
 

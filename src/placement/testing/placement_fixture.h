@@ -40,7 +40,7 @@ inline cluster::ReplicaReport LeaderReport(ShardId shard, ReplicaId replica) {
 
 inline Deadline DeadlineAfter(Duration delay) { return SystemClock().Now() + delay; }
 
-// A single placement member on a fake Raft host whose disk survives restarts.
+// A single member of the placement driver, on a fake Raft host whose disk survives restarts.
 class PlacementFixture : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -129,7 +129,8 @@ class PlacementFixture : public ::testing::Test {
       placement_->ChangeCluster(change, DeadlineAfter(std::chrono::seconds(10)), std::move(done));
     });
   }
-  // Runs `call` while node 1 sends heartbeats that report every fence as committed.
+  // Runs `call` while node 1 sends heartbeats that report every fence as committed. A metadata
+  // change waits for these reports (see placement/fencing.h).
   template <typename Call>
   auto WhileConfirmingFences(Call call) {
     std::packaged_task task(call);

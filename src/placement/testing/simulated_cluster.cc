@@ -15,7 +15,7 @@ constexpr std::chrono::milliseconds kStep{250};
 constexpr std::chrono::seconds kAliveTimeout{5};
 constexpr int kCopySteps = 12;
 constexpr int kElectionSteps = 2;
-// Node 1 is the placement leader and never fails; other tests cover placement failures.
+// Node 1 leads the placement group and never fails. Other tests cover placement driver failures.
 constexpr NodeId kPlacementLeader{1};
 
 }  // namespace
@@ -191,9 +191,9 @@ void SimulatedCluster::StepGroup(GroupId id, GroupState* group) {
   const bool has_majority = 2 * LiveVoterCount(id, *group) > group->voters.size();
   const auto leader =
       group->leader.has_value() ? group->voters.find(*group->leader) : group->voters.end();
-  const bool is_leader =
+  const bool has_leader =
       has_majority && leader != group->voters.end() && IsServing(id, leader->first, leader->second);
-  if (is_leader) return ChangeMembers(id, group);
+  if (has_leader) return ChangeMembers(id, group);
   group->leader.reset();
   group->copied.clear();
   if (!has_majority || ++group->leaderless_steps < kElectionSteps) return;
@@ -207,7 +207,7 @@ void SimulatedCluster::StepGroup(GroupId id, GroupState* group) {
   group->conf_version = std::max<uint64_t>(group->conf_version, 1);
 }
 
-// The leader takes one step toward the membership in its map.
+// Advances the group by one step toward the membership listed in its leader's cluster map.
 void SimulatedCluster::ChangeMembers(GroupId id, GroupState* group) {
   const cluster::ClusterMap& map = *nodes_.at(group->voters.at(*group->leader)).map;
   const cluster::ShardInfo* shard = nullptr;

@@ -16,8 +16,8 @@
 namespace vectron::placement::testing {
 
 // A deterministic cluster simulation without I/O: the real catalog, liveness tracker and scheduler,
-// driving minimal models of workers and Raft groups. Time advances in steps. Elections, copies,
-// membership changes and reports each take several steps, and the same seed reproduces a run.
+// driving minimal models of workers and Raft groups. Time advances in steps. Elections, shard
+// copies, membership changes and reports each take several steps. The same seed reproduces a run.
 //
 // The group model keeps Raft's guarantees: decisions need a majority, and membership follows the
 // leader's map, which may be stale.

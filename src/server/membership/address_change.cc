@@ -60,8 +60,8 @@ Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
     VECTRON_LOG_WARN(
         "--peers has only new addresses, so this data directory is treated as a copy, which cannot "
         "reach the original nodes. If the node has only moved, restart it with --moved-from {}. If "
-        "the copy has already become ready, that has no effect: restart the other nodes with "
-        "--copy-name {} instead",
+        "the copy has already become ready, --moved-from has no effect: restart the other nodes "
+        "with --copy-name {} instead",
         recorded, name);
     return AssignCopyClusterId(name, identity);
   }

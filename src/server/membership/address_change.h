@@ -11,13 +11,13 @@ namespace vectron::server {
 // contacts any other node.
 //
 // A member that starts at a new advertised address has either moved or been copied, and its files
-// are the same in both cases. The first rule that applies decides:
+// are the same in both cases. The first matching rule applies:
 //
-// 1. With a new --copy-name, the node belongs to that copy of the cluster.
+// 1. If --copy-name is new, the node belongs to the copy of the cluster with that name.
 // 2. If its address is unchanged, or --moved-from names the old one, it is the same member.
 // 3. If it is a standalone node without --peers or --join, it may start at any address.
-// 4. If --peers has only new addresses, it belongs to a copy that is named after that list.
-// 5. Otherwise it must not start. Returns INVALID_ARGUMENT, which explains the choices.
+// 4. If --peers has only new addresses, it belongs to a copy whose name is a hash of that list.
+// 5. Otherwise it must not start. Returns INVALID_ARGUMENT with a message that lists the options.
 Status ResolveAddressChange(const ServeConfig& config, Identity* identity);
 
 }  // namespace vectron::server

@@ -50,7 +50,7 @@ TEST_F(AddressChangeTest, MovedFromAllowsOnlyOneMove) {
   EXPECT_EQ(StartAt("z"), "refused");
 }
 
-TEST_F(AddressChangeTest, CopyNameMakesOnlyOneCopy) {
+TEST_F(AddressChangeTest, CopyNameCannotBeReusedAtAnotherAddress) {
   config_.copy_name = "test";
   EXPECT_EQ(StartAt("a"), "c1/test");
   EXPECT_EQ(StartAt("x", {"b:1", "x:1"}), "c1/test");
@@ -66,7 +66,7 @@ TEST_F(AddressChangeTest, CopyNameMakesOnlyOneCopy) {
 TEST_F(AddressChangeTest, NodesWithTheSameNewPeersFormOneCopy) {
   const std::string copy = StartAt("x", {"x:1", "y:1"});
   EXPECT_TRUE(copy.starts_with("c1/")) << copy;
-  EXPECT_EQ(OriginOf(copy), "c1");
+  EXPECT_EQ(OriginalClusterId(copy), "c1");
   EXPECT_EQ(StartAt("y", {"x:1", "y:1"}), copy);
   EXPECT_NE(StartAt("x", {"x:1", "z:1"}), copy);
 }
@@ -77,14 +77,14 @@ TEST_F(AddressChangeTest, MemberAtItsOldAddressJoinsACopyByName) {
   EXPECT_EQ(StartAt("a", {"a:1", "y:1"}), copy);
 }
 
-TEST_F(AddressChangeTest, StandaloneNodeStartsAnywhereUnlessItHasSeeds) {
+TEST_F(AddressChangeTest, StandaloneNodeMayChangeAddressUnlessJoinIsSet) {
   identity_.last_seen_nodes.pop_back();
   EXPECT_EQ(StartAt("x"), "c1");
   config_.join = {"b:1"};
   EXPECT_EQ(StartAt("x"), "refused");
 }
 
-TEST_F(AddressChangeTest, DirectoryOfAnEarlierVersionIsCheckedAgainstTheClusterMap) {
+TEST_F(AddressChangeTest, IdentityWithoutAnAddressIsCheckedAgainstTheLastSeenNodes) {
   identity_.address = "";
   EXPECT_EQ(StartAt("a"), "c1");
   EXPECT_EQ(StartAt("x"), "refused");

@@ -19,9 +19,9 @@ constexpr uint32_t kAddressesFormat = 1;
 
 std::string AddressesPath(const std::string& dir) { return dir + "/addresses"; }
 
-// Identifies the context in which host names were resolved. Changes when the directory is copied
-// (FORMAT is written once, so it keeps its inode) or when a volume snapshot is mounted under
-// different DNS search domains.
+// Identifies the context in which host names were resolved. The result contains the inode number of
+// the FORMAT file, which changes only when the directory is copied, and the DNS search domains,
+// which may change when a volume snapshot is mounted elsewhere.
 std::string DnsScope(const std::string& dir) {
   struct stat format {};
   stat((dir + "/FORMAT").c_str(), &format);

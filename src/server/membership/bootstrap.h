@@ -14,7 +14,7 @@ namespace vectron::server {
 // The identity and address of a node.
 struct Peer {
   NodeId node;
-  StoreId store;
+  StoreId store;              // identifies the node's data directory
   std::string address;        // internal, HOST:PORT
   cluster::Roles roles = {};  // set only for initial members
 
@@ -26,8 +26,8 @@ struct BootstrapState {
   std::string address;  // as listed in --peers
   StoreId store;
   std::vector<std::string> configured_peers;  // its --peers list
-  // The initial members that the node voted for; empty if it has not voted. A store votes only
-  // once.
+  // The initial members that the node voted for; empty if it has not voted. A node votes only once
+  // in the lifetime of its data directory.
   std::vector<Peer> voted_for;
   // Whether the node is in a cluster: the one it voted for or, if it has not voted, one that it
   // joined.
@@ -54,10 +54,11 @@ using BootstrapStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
 // list form exactly one cluster despite lost or delayed messages and wiped data directories.
 // `responses` holds the latest state received from each other node, if any. No side effects.
 //
-// Once all peers have responded, a node votes for the set of their stores and its own. It starts
-// the cluster when all of them have cast the same vote. Each store votes once and the vote must be
-// unanimous, so two clusters cannot share a store. A wiped data directory is a new store: it
-// appears in no vote, and joins the cluster that the others have started.
+// Once all peers have responded, a node votes for a list of initial members: itself and its peers,
+// each identified by the store id of its data directory. It starts the cluster when all of them
+// have cast the same vote. Each node votes once and the vote must be unanimous, so a data directory
+// cannot belong to two clusters. A node whose data directory was wiped gets a new store id, which
+// appears in no vote, so that node joins the cluster that the others have started.
 //
 // Nodes with the placement role are ordered first, because the first initial members form the
 // placement group.

@@ -8,7 +8,7 @@
 namespace vectron::server {
 
 // The latest cluster map, cached in the data directory's `map` file. A node starts from it when
-// placement is unreachable. It is only a cache, so losing it is not an error.
+// the placement driver is unreachable. It is only a cache, so losing it is not an error.
 
 // Returns null if the file is missing or unreadable.
 cluster::ClusterMapPtr LoadCachedMap(const std::string& dir);

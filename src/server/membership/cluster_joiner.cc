@@ -16,6 +16,7 @@
 namespace vectron::server {
 namespace {
 
+// A hello is the RPC that fetches another node's identity and bootstrap state.
 constexpr std::chrono::milliseconds kHelloPeriod{100};
 // Longer than the connect timeout, whose error is more informative.
 constexpr std::chrono::milliseconds kHelloTimeout{1500};
@@ -63,7 +64,7 @@ ClusterJoiner::ClusterJoiner(Options options, const Environment& environment)
 
 Status ClusterJoiner::Poll(Identity* identity) {
   VECTRON_RETURN_IF_ERROR(CheckVersions(*identity));
-  if (identity->store == StoreId()) return AttachGateway(identity);
+  if (identity->store == StoreId()) return ConnectStatelessGateway(identity);
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
   if (!cluster_id_.empty()) return Join(options_.peers, identity);
@@ -150,9 +151,9 @@ Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::Proce
         "{}. Stop the other process, or start this one with --copy-name or an empty data directory",
         options_.dir, address, identity.node.value(), identity.cluster_id));
   }
-  // For a node with peers, a node of another cluster at one address only counts as an unreachable
-  // peer. Only a standalone node that is configured to join another cluster is certainly
-  // misconfigured.
+  // If this node's cluster has other members, a node of another cluster may simply have taken over
+  // a peer's address, so that peer is treated as unreachable. A cluster id mismatch is a certain
+  // misconfiguration only if this node is standalone and is configured to join the other cluster.
   if (identity.initial_members.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
   const bool is_configured =
       std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
@@ -179,7 +180,8 @@ std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
     const std::optional<cluster::ProcessHello>& hello = responses_->hellos[address];
     const bool is_cluster_peer = hello.has_value() && hello->cluster_id == identity.cluster_id &&
                                  hello->node != NodeId() && hello->node != identity.node;
-    // The dialed name may be an alias, or another node's name in stale DNS.
+    // Use the address that the peer advertises. The address that was dialed may be an alias, or may
+    // have resolved to this peer only because of a stale DNS record.
     if (!is_cluster_peer || hello->address.empty()) continue;
     peers.push_back({hello->node, hello->store, hello->address});
   }
@@ -249,7 +251,7 @@ Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* 
   return Save(*identity);
 }
 
-Status ClusterJoiner::AttachGateway(Identity* identity) {
+Status ClusterJoiner::ConnectStatelessGateway(Identity* identity) {
   SendHellos(options_.join, {.is_member = true});
   VECTRON_RETURN_IF_ERROR(FindCluster(options_.join));
   identity->cluster_id = cluster_id_;
@@ -259,7 +261,7 @@ Status ClusterJoiner::AttachGateway(Identity* identity) {
 Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
   const std::string& name = options_.copy_name;
   std::map<std::string, std::vector<cluster::ProcessHello>> clusters;
-  size_t seed_count = 0;  // members that responded, plus addresses with a response pending
+  size_t seed_count = 0;  // cluster members that responded, plus addresses not yet heard from
   {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
@@ -274,8 +276,8 @@ Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
     // Require a majority, because a node of another cluster may have taken over a seed's address.
     if (cluster_id_.empty() && 2 * members.size() > seed_count) cluster_id_ = cluster_id;
     if (cluster_id != cluster_id_) continue;
-    // Restrict calls to this cluster before adding addresses, because the placement addresses of a
-    // copied cluster may include nodes of the original.
+    // Restrict calls to this cluster before adding addresses, because the placement driver
+    // addresses of a copied cluster may include nodes of the original cluster.
     environment_.channels->SetCluster(cluster_id_);
     for (const cluster::ProcessHello& member : members) {
       environment_.placement->AddAddresses(member.placement_addresses);

@@ -25,9 +25,9 @@ class ClusterJoiner {
     // Nodes of a running cluster. If both `join` and `peers` are empty, the node is standalone.
     std::vector<std::string> join;
     cluster::NodeInfo self;  // advertised to other nodes
-    std::string copy_name;   // if set, only a copy with this name is joined or bootstrapped
+    std::string copy_name;   // if set, only the cluster copy with this name is joined or formed
   };
-  // Not owned; everything must outlive the joiner.
+  // The pointers are not owned, and their targets must outlive the joiner.
   struct Environment {
     const Clock* clock = nullptr;
     // All null for a node that does not communicate with others.
@@ -62,15 +62,16 @@ class ClusterJoiner {
   Status Bootstrap(Identity* identity);
   Status FinishBootstrap(Identity* identity);
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
-  // A stateless gateway only obtains the cluster id and the addresses of placement.
-  Status AttachGateway(Identity* identity);
-  // Picks the cluster that most responding seeds belong to, and passes its placement addresses to
-  // the client. From then on, calls reach only that cluster. Returns UNAVAILABLE until one cluster
-  // has a majority.
+  // A stateless gateway only obtains the cluster id and the placement driver's addresses.
+  Status ConnectStatelessGateway(Identity* identity);
+  // Picks the cluster that most of the responding seed nodes (`addresses`) belong to, and passes
+  // the addresses of its placement driver to the PlacementClient. From then on, calls reach only
+  // that cluster. Returns UNAVAILABLE until one cluster has a majority.
   Status FindCluster(const std::vector<std::string>& addresses);
   // Returns UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status WaitingStatus(std::string reason) const;
   void Register(StoreId store);
+  // Sends the Hello RPC, which fetches a node's identity and bootstrap state, to each address.
   void SendHellos(const std::vector<std::string>& addresses, const cluster::ExpectedPeer& expected);
   // Persists `identity`, then advertises it in hello responses.
   Status Save(const Identity& identity);

@@ -15,9 +15,9 @@ namespace {
 
 constexpr std::string_view kGenerationMagic = "VTRNGENR";
 constexpr uint32_t kGenerationFormat = 1;
-// The interval between generations. A copy of the data directory made within this period, with no
-// restart since, cannot be distinguished from the original. Each generation costs one entry in the
-// placement log.
+// How often the generation advances. A copy of the data directory cannot be distinguished from the
+// original until the original's generation advances, which takes up to this long unless the node
+// restarts. Each generation costs one entry in the placement driver's Raft log.
 constexpr std::chrono::minutes kGenerationPeriod{5};
 
 }  // namespace

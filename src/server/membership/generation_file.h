@@ -10,13 +10,14 @@
 
 namespace vectron::server {
 
-// Maintains a data directory's generation (cluster::StoreGeneration) in its `generation` file,
-// which lets placement detect a stale copy of the directory. The generation advances at every start
-// and every few minutes, subject to two rules:
+// Maintains a data directory's generation (cluster::StoreGeneration) in its `generation` file. The
+// generation is a counter that lets the placement driver detect a stale copy of the directory. It
+// advances at every start and every few minutes, subject to two rules:
 //
-// - It advances only after placement has acknowledged the current one, so placement is never two
-//   generations behind.
-// - It is durable before it is reported, so after a crash the file is never behind placement.
+// - It advances only after the placement driver has acknowledged the current value, so the driver
+//   is never more than one generation behind.
+// - It is durable before it is reported, so after a crash the file never has an older generation
+//   than the driver has.
 //
 // Thread-safe, except for `RunMaintenance`.
 class GenerationFile {
@@ -24,9 +25,9 @@ class GenerationFile {
   // Loads the file and advances the generation if allowed. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
   static StatusOr<std::unique_ptr<GenerationFile>> Open(const std::string& dir, const Clock* clock);
 
-  // The durable generation to report to placement.
+  // The durable generation to report to the placement driver.
   cluster::StoreGeneration Current() const;
-  // Records that placement has acknowledged `generation`. Does not block.
+  // Records that the placement driver has acknowledged `generation`. Does not block.
   void OnAcknowledged(const cluster::StoreGeneration& generation);
 
   // Saves pending state and advances the generation when it is due. Call periodically from one
@@ -36,7 +37,7 @@ class GenerationFile {
  private:
   struct State {
     cluster::StoreGeneration generation;
-    bool is_acknowledged = false;  // by placement
+    bool is_acknowledged = false;  // by the placement driver
 
     bool operator==(const State&) const = default;
   };

@@ -24,7 +24,7 @@ TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   const cluster::StoreGeneration first = file->Current();
   EXPECT_EQ(first.number, 1u);
   file = Open();
-  EXPECT_EQ(file->Current(), first) << "placement has not acknowledged it";
+  EXPECT_EQ(file->Current(), first) << "the placement driver has not acknowledged the generation";
   file->OnAcknowledged(first);
   file->RunMaintenance();
   const cluster::StoreGeneration second = file->Current();
@@ -41,7 +41,7 @@ TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   EXPECT_EQ(Open()->Current().number, 3u);
 }
 
-TEST_F(GenerationFileTest, CopyAndOriginalAdvanceToDifferentMarks) {
+TEST_F(GenerationFileTest, CopyAndOriginalGetDifferentNonces) {
   auto file = Open();
   file->OnAcknowledged(file->Current());
   file->RunMaintenance();

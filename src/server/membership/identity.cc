@@ -17,7 +17,9 @@ constexpr uint32_t kFormat = 1;
 
 std::string IdentityPath(const std::string& dir) { return dir + "/identity"; }
 
-// One line per entry: a keyword followed by its values.
+// One line per entry: a keyword followed by its values. Three on-disk keywords differ from the
+// field names: "founder" is an entry of `initial_members`, "founded" means `is_bootstrapped`, and
+// "neighbour" is an entry of `last_seen_nodes`.
 std::string Encode(const Identity& identity) {
   std::string text = fmt::format("store {:x}\n", identity.store.value());
   if (identity.node != NodeId()) text += fmt::format("node {}\n", identity.node.value());
@@ -98,12 +100,13 @@ StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
 
 }  // namespace
 
-std::string OriginOf(std::string_view cluster_id) {
+std::string OriginalClusterId(std::string_view cluster_id) {
   return std::string(cluster_id.substr(0, cluster_id.find('/')));
 }
 
 std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name) {
-  return name.empty() ? OriginOf(cluster_id) : fmt::format("{}/{}", OriginOf(cluster_id), name);
+  return name.empty() ? OriginalClusterId(cluster_id)
+                      : fmt::format("{}/{}", OriginalClusterId(cluster_id), name);
 }
 
 bool HasIdentity(const std::string& dir) {

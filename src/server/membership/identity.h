@@ -13,13 +13,15 @@ namespace vectron::server {
 
 // The identity of a node, stored in the data directory's `identity` file from its first start.
 struct Identity {
-  StoreId store;  // random; 0 for a stateless gateway, whose identity is never saved
+  // The random id of the data directory; 0 for a stateless gateway, whose identity is never saved.
+  StoreId store;
   // The node id and cluster id; 0 and empty until the node belongs to a cluster.
   NodeId node;
   std::string cluster_id;  // see ClusterIdOfCopy
   // The node's ServeConfig::advertised(). Empty in a file written by an earlier version.
   std::string address;
-  // The initial members that this node voted for; empty if it joined an existing cluster.
+  // The initial members that this node voted for during bootstrap (bootstrap.h); empty if it joined
+  // an existing cluster.
   std::vector<Peer> initial_members;
 
   // Whether the one-time bootstrap of the placement group is done. It is never repeated, even if
@@ -27,7 +29,7 @@ struct Identity {
   bool is_bootstrapped = false;
   // This node's replica in the placement group, or 0 if it has none.
   ReplicaId placement_replica;
-  // The cluster's nodes as of the last map, used to find them again after a restart.
+  // The cluster's nodes as of the latest cluster map, used to find them again after a restart.
   std::vector<Peer> last_seen_nodes;
   // The cluster version as of the last map, or 0 if unknown. The data directory may contain on-disk
   // formats of that version.
@@ -40,13 +42,14 @@ struct Identity {
   bool operator==(const Identity&) const = default;
 };
 
-// A copy of a cluster has the id ORIGIN/NAME (ADR 56). Nodes identify themselves to each other by
-// the whole id. The catalog and the shards, which were copied, contain only ORIGIN.
+// A cluster that runs on copies of another cluster's data directories has the id ORIGIN/NAME, where
+// ORIGIN is the id of the original cluster (ADR 56). Nodes identify themselves to each other by the
+// whole id. The catalog and the shards, which were copied, contain only ORIGIN.
 //
-// ClusterIdOfCopy returns ORIGIN/NAME, or ORIGIN if `name` is empty. OriginOf returns ORIGIN. Both
-// accept the id of an original or of a copy.
+// ClusterIdOfCopy returns ORIGIN/NAME, or ORIGIN if `name` is empty. OriginalClusterId returns
+// ORIGIN. Both accept the id of an original or of a copy.
 std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name);
-std::string OriginOf(std::string_view cluster_id);
+std::string OriginalClusterId(std::string_view cluster_id);
 
 bool HasIdentity(const std::string& dir);
 // Reads the identity file, or creates it with a new store id. Errors: CORRUPTION,

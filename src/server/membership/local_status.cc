@@ -55,7 +55,8 @@ std::string LocalStatus::PlacementError() const {
 
 std::string LocalStatus::PlacementError(const cluster::ClusterMap* map,
                                         const UnreachableMap& unreachable) const {
-  // A placement member gets the membership from its Raft log, even before it has a map.
+  // A member of the placement group knows the group's members from its Raft log, even before it has
+  // a cluster map.
   std::vector<NodeId> members;
   const auto group = LocalGroup(kPlacementGroup);
   if (group.ok()) {

@@ -13,7 +13,7 @@
 namespace vectron::server {
 
 // The cluster status as seen by this node alone, derived from its latest map, its local Raft groups
-// and its failure detector. Used when placement is unreachable. Thread-safe.
+// and its failure detector. Used when the placement driver is unreachable. Thread-safe.
 class LocalStatus {
  public:
   // `clock` and `host` must outlive this object. `host` is null for a stateless gateway, which has
@@ -24,12 +24,12 @@ class LocalStatus {
   void OnMap(cluster::ClusterMapPtr map);
   cluster::ClusterMapPtr Map() const;  // null until the first map arrives
 
-  // If placement has no quorum, returns a message that lists its unreachable members and how long
-  // each has been unreachable. Otherwise returns an empty string.
+  // If the placement driver has no quorum, returns a message that lists its unreachable members and
+  // how long each has been unreachable. Otherwise returns an empty string.
   std::string PlacementError() const;
 
-  // Returns the status in the same form as placement does. `local_replicas` describes the local
-  // replicas; remote replicas have liveness but no statistics.
+  // Returns the status in the same form as the placement driver does. `local_replicas` describes
+  // the local replicas. For remote replicas, the status shows liveness but no statistics.
   cluster::ClusterStatus Describe(std::vector<cluster::ReplicaReport> local_replicas) const;
 
  private:

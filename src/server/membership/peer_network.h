@@ -24,7 +24,7 @@ namespace vectron::server {
 // a PeerNetwork, so that other nodes can join it. Started and stopped by one thread.
 class PeerNetwork {
  public:
-  // Listens on the internal address and starts responding to hellos. If the address is in use,
+  // Listens on the internal address and starts serving the Hello RPC. If the address is in use,
   // returns UNAVAILABLE when ServeConfig::internal_listen_required is set; otherwise runs without a
   // listener, and no node can join this one. All connections use `tls`, unless it is null.
   static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
@@ -35,7 +35,8 @@ class PeerNetwork {
   // Starts the Raft transport. `identity` must have a node id.
   Status StartTransport(const Identity& identity, MetricsRegistry* metrics);
 
-  // Records that `peer` responded at its address, overriding the cluster map.
+  // Records that `peer` responded at `peer.address`, which overrides its address in the cluster
+  // map.
   void Relocate(const Peer& peer);
 
   // Saves the peers' observed IP addresses if they have changed. Errors: DISK_FULL, INTERNAL.

@@ -25,8 +25,8 @@ Status PlacementMember::Start() {
     VECTRON_RETURN_IF_ERROR(StartMember(identity_.placement_replica, NodesOf(initial_members)));
   }
   if (!identity_.is_bootstrapped) {
-    // Set only after the member has started. An earlier crash leaves either the group's log or
-    // nothing, so bootstrap can be repeated.
+    // Set only after the member has started. After a crash before this point, bootstrap runs again.
+    // That is safe: it either finds the group's log and resumes from it, or starts from scratch.
     identity_.is_bootstrapped = true;
     VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.data_dir, identity_));
   }
@@ -61,7 +61,7 @@ Status PlacementMember::StartMember(ReplicaId replica,
   placement::PlacementOptions options = options_.placement;
   options.node = identity_.node;
   options.self = replica;
-  options.cluster_id = OriginOf(identity_.cluster_id);
+  options.cluster_id = OriginalClusterId(identity_.cluster_id);
   options.initial_members = std::move(initial_members);
   VECTRON_ASSIGN_OR_RETURN(member_, placement::Placement::Start(options, environment_.placement));
   environment_.client->SetLocal(identity_.node, member_.get());

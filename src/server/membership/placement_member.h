@@ -15,10 +15,10 @@
 
 namespace vectron::server {
 
-// Runs this node's member of the placement group, if it has one. The first InitialPlacementSize()
-// initial members start one at bootstrap; afterwards this class follows the cluster map, starting
-// or destroying the member at runtime. It also saves the other nodes' addresses and the cluster
-// version for the next start.
+// Runs this node's member of the placement group (the placement driver's Raft group), if it has
+// one. At bootstrap, the first InitialPlacementSize() nodes of the new cluster each start a member.
+// After that, this class starts or destroys the member whenever the cluster map says so. It also
+// saves the other nodes' addresses and the cluster version for the next start.
 //
 // Start and Stop must be called from one thread. The other methods are thread-safe and do not
 // block.
@@ -29,7 +29,7 @@ class PlacementMember {
     placement::PlacementOptions placement;  // the membership fields are filled in by this class
     VersionRange versions;                  // advertised in hello responses
   };
-  // Not owned; everything must outlive this object.
+  // The pointers are not owned, and their targets must outlive this object.
   struct Environment {
     placement::PlacementEnvironment placement;
     cluster::PlacementClient* client = nullptr;  // used by all local components
@@ -48,7 +48,8 @@ class PlacementMember {
 
   // Call with each new cluster map.
   void OnMap(cluster::ClusterMapPtr map);
-  // The latest map's tombstones for placement members on this node whose data has been deleted.
+  // The latest map's tombstones for this node's former replicas of the placement group. Includes
+  // only replicas whose data has been deleted.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;
 
  private:

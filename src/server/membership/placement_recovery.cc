@@ -58,9 +58,9 @@ std::map<NodeId, cluster::ClusterMapPtr> FetchMaps(const std::vector<cluster::No
       });
 }
 
-void KeepNewer(const cluster::ClusterMapPtr& map, const Identity& identity,
-               cluster::ClusterMapPtr* newest_map) {
-  if (map == nullptr || map->cluster_id != OriginOf(identity.cluster_id)) return;
+void UpdateNewestMap(const cluster::ClusterMapPtr& map, const Identity& identity,
+                     cluster::ClusterMapPtr* newest_map) {
+  if (map == nullptr || map->cluster_id != OriginalClusterId(identity.cluster_id)) return;
   if (*newest_map == nullptr || map->version > (*newest_map)->version) *newest_map = map;
 }
 
@@ -75,7 +75,8 @@ bool AreLostNodesRemoved(const placement::RecoveryInput& input) {
                      [&](NodeId node) { return IsMarkedRemoved(*input.newest_map, node); });
 }
 
-// A recovering node serves no map, so two nodes that recover at once both fail this step.
+// A recovering node does not serve its cluster map. If two nodes attempt recovery at the same time,
+// neither gets the other's map, so both recoveries are rejected.
 void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
                      placement::RecoveryInput* input) {
   const Deadline deadline = SystemClock().Now() + kCollectMapsTimeout;
@@ -85,7 +86,7 @@ void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
     const auto maps = FetchMaps(nodes, 0, kPeerCallTimeout, channels);
     for (const auto& [node, map] : maps) {
       input->responded.insert(node);
-      KeepNewer(map, identity, &input->newest_map);
+      UpdateNewestMap(map, identity, &input->newest_map);
     }
     if (maps.empty()) SleepUntil(SystemClock().Now() + kCollectMapsRetryDelay);
   }
@@ -111,7 +112,7 @@ Status CheckPlacementIsDown(cluster::PlacementApi* api) {
   return InvalidArgument("the placement group has a quorum: there is nothing to recover");
 }
 
-// Returns the placement replica that the Raft log belongs to, or 0.
+// Returns this node's replica id in the placement group according to the Raft log, or 0 if none.
 ReplicaId PlacementReplicaInLog(const consensus::Host& host) {
   for (const consensus::LocalReplica& replica : host.LocalReplicas()) {
     if (replica.group == kPlacementGroup) return replica.self;
@@ -130,8 +131,8 @@ Status ReadLocalRecoveryInput(const std::string& data_dir,
                               placement::RecoveryInput* input) {
   input->survivor = {identity.placement_replica, identity.node};
   if (checkpointed != nullptr) input->checkpoint_version = checkpointed->version;
-  KeepNewer(checkpointed, identity, &input->newest_map);
-  KeepNewer(LoadCachedMap(data_dir), identity, &input->newest_map);
+  UpdateNewestMap(checkpointed, identity, &input->newest_map);
+  UpdateNewestMap(LoadCachedMap(data_dir), identity, &input->newest_map);
   if (input->newest_map != nullptr) return OkStatus();
   return InvalidArgument(
       "this node has saved no cluster map: start it without --recover-placement, stop it with "
@@ -191,13 +192,13 @@ cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::Cluster
   std::erase_if(nodes, [&](const cluster::NodeInfo& info) { return info.node == identity.node; });
   const uint64_t version = known == nullptr ? 0 : known->version;
   for (const auto& [node, map] : FetchMaps(nodes, version, kStartupPollTimeout, channels)) {
-    KeepNewer(map, identity, &known);
+    UpdateNewestMap(map, identity, &known);
   }
   return known;
 }
 
 Status CheckNotRemoved(const Identity& identity, const cluster::ClusterMapPtr& map) {
-  if (map == nullptr || map->cluster_id != OriginOf(identity.cluster_id) ||
+  if (map == nullptr || map->cluster_id != OriginalClusterId(identity.cluster_id) ||
       !IsMarkedRemoved(*map, identity.node)) {
     return OkStatus();
   }

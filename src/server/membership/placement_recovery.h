@@ -17,7 +17,7 @@ namespace vectron::server {
 // fetches the other nodes' cluster maps. Updates and saves `identity`.
 //
 // Returns INVALID_ARGUMENT, without any effect, if a safety check fails or --accept-data-loss is
-// missing. After any other error or a crash, it must be called again.
+// missing. After any other error or a crash, call this function again to finish the recovery.
 Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOptions options,
                              const placement::PlacementEnvironment& environment,
                              PeerNetwork* network, Identity* identity);

@@ -14,17 +14,18 @@ namespace {
 using Group = cluster::ClusterStatus::Group;
 using Replica = cluster::ClusterStatus::Replica;
 
-// How long a node stays ready while its probes fail. This is longer than placement needs to detect
-// a dead worker; until then, a node cannot distinguish a shard's failure from its own.
+// How long a node stays ready while its probes fail. This is longer than the placement driver needs
+// to detect a dead worker. Before that detection, a node cannot tell whether a probe failed because
+// the shard is down or because the node itself is partitioned.
 constexpr std::chrono::seconds kProbeFailureGrace{8};
 // A group with a live quorum that elects no leader in this time counts as unavailable.
-constexpr std::chrono::seconds kLeaderlessMax{30};
+constexpr std::chrono::seconds kLeaderlessTimeout{30};
 constexpr size_t kServingProbesMax = 32;
 
 Status NotReady(const std::string& reason) { return MakeError(Reason::kUnavailable, reason); }
 
 std::string NameOf(GroupId group) {
-  return group == kPlacementGroup ? "placement" : fmt::format("shard {}", group.value());
+  return group == kPlacementGroup ? "the placement group" : fmt::format("shard {}", group.value());
 }
 
 bool IsVoter(const Replica& replica) {
@@ -91,7 +92,8 @@ Status DiagnoseProbeFailure(const cluster::ClusterStatus& status, const cluster:
   const bool has_worker =
       std::any_of(status.nodes.begin(), status.nodes.end(),
                   [](const auto& node) { return node.alive && node.info.roles.worker; });
-  // A placement node is ready before the first worker, which needs it in order to join.
+  // A node with the placement role must become ready before any worker exists, because the first
+  // worker joins the cluster through it.
   const bool needs_worker = roles.gateway && (has_shards || !roles.placement);
   return needs_worker && !has_worker ? NotReady("no worker is alive") : OkStatus();
 }
@@ -149,13 +151,13 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
     recovering[group.group] = last_had_leader;
     if (was_ready_ && !has_leader) continue;
     if (voters.includes_self) {
-      if (!voters.has_quorum() || now - last_had_leader > kLeaderlessMax) continue;
+      if (!voters.has_quorum() || now - last_had_leader > kLeaderlessTimeout) continue;
       probes.push_back({group.group, self_, group.epoch.version});
     } else if (voters.has_quorum()) {
       reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));
     } else if (status.nodes.back().info.node == self_ && HasReplacedVoter(group, status)) {
-      // Pauses a rolling node replacement before more replicas are lost. Only the newest node
-      // reports not ready.
+      // Reporting not ready pauses a rolling replacement of nodes before more replicas are lost.
+      // Only the newest node does so, so that the other nodes keep receiving requests.
       reasons.push_back(
           fmt::format("{} has lost its quorum and cannot be re-replicated: see `vectron admin "
                       "status`",
@@ -178,11 +180,11 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
 }
 
 Status ReadinessChecker::CheckServing(const cluster::ClusterStatus& local) {
-  const Status probed = ProbeShards(local);
-  if (probed.ok()) return probed;
+  const Status probe_status = ProbeShards(local);
+  if (probe_status.ok()) return probe_status;
   const StatusOr<cluster::ClusterStatus> status = environment_.placement_status();
-  if (status.ok()) return DiagnoseProbeFailure(*status, roles_, probed);
-  return NotReady(fmt::format("neither a shard nor placement is reachable: {}",
+  if (status.ok()) return DiagnoseProbeFailure(*status, roles_, probe_status);
+  return NotReady(fmt::format("neither a shard nor the placement driver is reachable: {}",
                               std::string(status.status().message())));
 }
 

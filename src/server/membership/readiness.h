@@ -15,12 +15,12 @@ namespace vectron::server {
 
 // Decides what /readyz and the gRPC health service report (ADR 46). A node is ready when
 //
-//   1. it has recovered: every Raft group that existed at its start has regained the redundancy
-//      that it had before the restart or the loss of the node's disk; and
-//   2. it can serve: a linearizable read of some shard succeeds from here.
+//   1. it has recovered: every Raft group that existed at the node's startup has as many
+//      up-to-date replicas as it had before the node restarted or lost its disk; and
+//   2. it can serve: a linearizable read sent from this node succeeds on at least one shard.
 //
-// A group that is unavailable to every node is ignored by both conditions, so that it cannot take
-// all nodes out of a load balancer. Not thread-safe.
+// Both conditions ignore a group that is unavailable to every node. Otherwise one such group would
+// make a load balancer remove all nodes. Not thread-safe.
 class ReadinessChecker {
  public:
   // A linearizable read of one replica.
@@ -36,7 +36,8 @@ class ReadinessChecker {
     const Clock* clock = nullptr;
     // The cluster as this process sees it, without network calls.
     std::function<cluster::ClusterStatus()> local_status;
-    // The placement leader's view. Called only during recovery and when no shard responds.
+    // The cluster as the leader of the placement group sees it. Called only during recovery and
+    // when no shard responds.
     std::function<StatusOr<cluster::ClusterStatus>()> placement_status;
     // Runs the probes concurrently; returns one result for each, in order.
     std::function<std::vector<Status>(const std::vector<Probe>&)> probe;
@@ -45,8 +46,9 @@ class ReadinessChecker {
   // `self` is 0 for a stateless gateway.
   ReadinessChecker(NodeId self, cluster::Roles roles, Environment environment);
 
-  // To be called periodically; blocks for the environment's calls. Returns the problems that do not
-  // affect readiness, one per line, or UNAVAILABLE with the reason why the node is not ready.
+  // Call periodically. Blocks while the Environment callbacks run. If the node is ready, returns
+  // warnings that do not affect readiness, one per line. Otherwise returns UNAVAILABLE with the
+  // reason.
   StatusOr<std::string> Check();
 
  private:

@@ -11,7 +11,7 @@ namespace {
 
 using std::chrono::seconds;
 
-// Nodes 1 to 4; placement and two shards have their replicas on nodes 1 to 3.
+// A cluster of nodes 1 to 4. The placement group and two shards have replicas on nodes 1 to 3.
 class ReadinessTest : public ::testing::Test {
  protected:
   ReadinessTest() {
@@ -83,7 +83,7 @@ TEST_F(ReadinessTest, RestartedNodeWaitsForAllReplicasOnlyAtStartup) {
   EXPECT_EQ(placement_calls_, 0);
 }
 
-TEST_F(ReadinessTest, WipedNodeWaitsUntilItsPredecessorIsReplaced) {
+TEST_F(ReadinessTest, WipedNodeWaitsUntilItsLostReplicasAreReplaced) {
   status_.nodes[2].info.state = cluster::NodeState::kRemoved;
   ReadinessChecker checker = Start(4);
   for (auto& group : status_.groups) {
@@ -118,7 +118,7 @@ TEST_F(ReadinessTest, ReplacementNodeIsNotReadyAfterQuorumLoss) {
   EXPECT_TRUE(Start(1).Check().ok());
 }
 
-TEST_F(ReadinessTest, UnavailableShardLeavesEveryNodeReady) {
+TEST_F(ReadinessTest, NodesStayReadyWhenAShardIsUnavailableToAll) {
   LoseQuorum(1);
   for (const size_t group_count : {3u, 2u}) {
     status_.groups.resize(group_count);
@@ -128,7 +128,7 @@ TEST_F(ReadinessTest, UnavailableShardLeavesEveryNodeReady) {
   }
 }
 
-TEST_F(ReadinessTest, ShardThatNeverElectsALeaderStopsBlocking) {
+TEST_F(ReadinessTest, LeaderlessShardIsIgnoredAfterTimeout) {
   status_.groups[1].leader.reset();
   failing_groups_ = {GroupId(16)};
   ReadinessChecker checker = Start(1);
@@ -137,7 +137,7 @@ TEST_F(ReadinessTest, ShardThatNeverElectsALeaderStopsBlocking) {
   EXPECT_TRUE(checker.Check().ok());
 }
 
-TEST_F(ReadinessTest, ReadyWithoutPlacementWhileOneShardServes) {
+TEST_F(ReadinessTest, ReadyWithoutPlacementQuorumWhileOneShardServes) {
   status_.placement_error = "placement has no quorum";
   LoseQuorum(0);
   LoseQuorum(1);

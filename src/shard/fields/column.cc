@@ -110,11 +110,12 @@ const TextPostings* Column::PostingsFor(const MatchText& match) const {
 }
 
 bool Column::CanFind(const FieldCondition& condition) const {
-  return std::all_of(
-      condition.predicates.begin(), condition.predicates.end(), [&](const ValuePredicate& test) {
-        const auto* const match = std::get_if<MatchText>(&test);
-        return match == nullptr || !match->uses_tokens() || PostingsFor(*match) != nullptr;
-      });
+  return std::all_of(condition.predicates.begin(), condition.predicates.end(),
+                     [&](const ValuePredicate& value_predicate) {
+                       const auto* const match = std::get_if<MatchText>(&value_predicate);
+                       return match == nullptr || !match->uses_tokens() ||
+                              PostingsFor(*match) != nullptr;
+                     });
 }
 
 template <typename Predicate>
@@ -139,8 +140,8 @@ Column::VersionSet Column::Find(const FieldCondition& condition, const VersionSe
   }
   if (condition.is_null.has_value()) return *condition.is_null ? nulls_ : all - nulls_;
   MatchedVersions found;
-  for (const ValuePredicate& test : condition.predicates) {
-    std::visit([&](const auto& predicate) { FindBy(predicate, &found); }, test);
+  for (const ValuePredicate& value_predicate : condition.predicates) {
+    std::visit([&](const auto& predicate) { FindBy(predicate, &found); }, value_predicate);
   }
   if (!found.unsorted.empty() && ChargeWork(found.unsorted.size() * work::kStep))
     found.bitmap |= MakeVersionSet(std::move(found.unsorted));

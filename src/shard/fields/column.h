@@ -25,8 +25,9 @@
 namespace vectron::shard {
 
 // A column is the in-memory inverted index of one payload field (path). It maps each value to the
-// point versions that have it (see PayloadIndexes). Arrays are indexed by their elements. Entries
-// are never removed.
+// point versions that have it. Each write of a point creates a new version, which is identified by
+// a version number (see PayloadIndexes). Arrays are indexed by their elements. Entries are never
+// removed.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class Column {
@@ -43,7 +44,7 @@ class Column {
   // precondition of Find.
   bool CanFind(const FieldCondition& condition) const;
   // Returns the versions in `all` that match the condition, and possibly versions outside `all`.
-  // Returns a partial result if this thread's budget runs out.
+  // Returns a partial result if the current request's work budget (base/budget.h) runs out.
   VersionSet Find(const FieldCondition& condition, const VersionSet& all) const;
 
   // Adds a full-text index that uses `analyzer`. The column must be empty. Only the most recent few

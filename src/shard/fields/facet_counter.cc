@@ -26,7 +26,7 @@ template <typename Value>
 Status FacetCounter::Add(const Value& value, uint64_t count) {
   if (count == 0) return OkStatus();
   const bool is_full = limit_ != 0 && top_counts_.size() == limit_;
-  // Most values are less frequent than those kept, so avoid copying them.
+  // Most values are less frequent than all of top_counts_, so reject them before copying the value.
   if (is_full && count < top_counts_.front().second) return OkStatus();
   ValueCount value_count(AggregationValue(value), count);
   if (is_full) {

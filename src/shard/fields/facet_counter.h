@@ -24,8 +24,8 @@ class FacetCounter {
   FacetCounter(const FieldAggregation& aggregation, size_t bytes_max)
       : limit_(aggregation.limit), merges_uuids_(aggregation.merges_uuids), bytes_max_(bytes_max) {}
 
-  // Returns RESPONSE_TOO_LARGE if the kept values exceed `bytes_max`. Also fails if this thread's
-  // budget runs out.
+  // Returns RESPONSE_TOO_LARGE if the kept values exceed `bytes_max`. Also fails if the current
+  // request's work budget (base/budget.h) runs out.
   Status Count(const Column& column, const Column::VersionSet& selected);
   // Returns the values most frequent first, with ties broken by value.
   std::vector<ValueCount> Take();

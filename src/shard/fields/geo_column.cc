@@ -28,7 +28,7 @@ GeoColumn::Bounds GeoColumn::BoundsOf(const GeoBox& box) {
 }
 
 GeoColumn::Bounds GeoColumn::BoundsOf(const GeoCircle& circle) {
-  const double angle = Degrees(circle.radius_m / kEarthRadiusM) + kMargin;
+  const double angle = Degrees(circle.radius_m / kEarthRadiusMeters) + kMargin;
   Bounds bounds;
   bounds.south = circle.center.lat - angle;
   bounds.north = circle.center.lat + angle;

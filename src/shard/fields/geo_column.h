@@ -14,14 +14,15 @@
 namespace vectron::shard {
 
 // The geo part of a column (the in-memory index of one payload field). It maps locations to point
-// versions. Locations are grouped into latitude strips and sorted by longitude within each strip. A
-// query scans one longitude range in each strip that the area overlaps.
+// versions; each write of a point creates a version with a new number (see PayloadIndexes).
+// Locations are grouped into latitude strips and sorted by longitude within each strip. A query
+// scans one longitude range in each strip that the area overlaps.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class GeoColumn {
  public:
-  // Indexes `location` for version `number`. It must have a valid latitude and longitude, which
-  // GeoPointOf guarantees.
+  // Indexes `location` for version `number`. The location must have a valid latitude and longitude,
+  // which GeoPointOf guarantees.
   void Add(const GeoPoint& location, uint32_t number);
   // Appends the versions with a location in `area` to `numbers`, in no particular order.
   template <typename Area>

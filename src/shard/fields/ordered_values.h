@@ -14,8 +14,9 @@
 
 namespace vectron::shard {
 
-// A sorted set of (value, version number) pairs. The pairs are stored in blocks, each with a bitmap
-// of its version numbers, so a range query mostly takes the union of whole blocks.
+// A sorted set of (value, version number) pairs. A version number identifies one version of a point
+// (see PayloadIndexes). The pairs are stored in blocks, each with a bitmap of its version numbers,
+// so a range query mostly takes the union of whole blocks.
 //
 // Concurrent reads are safe; writes require external synchronization.
 template <typename Value>

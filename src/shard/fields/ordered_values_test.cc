@@ -42,16 +42,16 @@ TEST(OrderedValues, MatchesStdSetForAnyInsertionOrder) {
     for (const uint64_t spread : {1, 5, 100'000}) {
       OrderedValues<int64_t> values;
       std::set<ValueAndVersion> model;
-      const auto draw = [&](uint64_t step) {
+      const auto random_value = [&](uint64_t step) {
         return drift * static_cast<int64_t>(step) + static_cast<int64_t>(random.Below(spread));
       };
       for (uint32_t step = 1; step < 6'000; ++step) {
-        const ValueAndVersion pair(draw(step), random.Below(3'000));
+        const ValueAndVersion pair(random_value(step), random.Below(3'000));
         values.Insert(pair.first, pair.second);
         model.insert(pair);
         if (step % 97 != 1) continue;
-        const int64_t a = draw(random.Below(step));
-        const int64_t b = draw(random.Below(step));
+        const int64_t a = random_value(random.Below(step));
+        const int64_t b = random_value(random.Below(step));
         ExpectMatchesModel(values, model, std::min(a, b), std::max(a, b));
       }
     }

@@ -18,10 +18,11 @@ namespace {
 // Below these thresholds, keeping obsolete versions is cheaper than rebuilding the columns.
 constexpr size_t kObsoleteVersionsMin = 1 << 20;
 constexpr size_t kObsoleteBytesMin = 64 << 20;
-// Maximum number of columns for paths without a declared index. Every write must update all
-// columns. Filters on further paths scan the payloads.
+// Maximum number of columns (in-memory indexes of one payload field) for fields without a
+// user-declared index. The number is limited because every write must update all columns. Filters
+// on further fields scan the payloads.
 constexpr size_t kColumnsMax = 64;
-// Delay before rebuilding a column that did not fit in memory, because each attempt is expensive.
+// Delay before retrying to build a column that did not fit in memory. Each attempt is expensive.
 constexpr std::chrono::minutes kOversizedRetryDelay{5};
 // Reading one payload takes about as long as scanning this many column values.
 constexpr size_t kValuesPerPayload = 64;
@@ -68,8 +69,8 @@ StringSet PathsOf(const Filter& filter) {
 // Calls visit(match) for each text match that uses an analyzer.
 template <typename Visit>
 void ForEachTextMatch(const FieldCondition& condition, const Visit& visit) {
-  for (const ValuePredicate& test : condition.predicates) {
-    const auto* const match = std::get_if<MatchText>(&test);
+  for (const ValuePredicate& predicate : condition.predicates) {
+    const auto* const match = std::get_if<MatchText>(&predicate);
     if (match != nullptr && match->analyzer != nullptr) visit(*match);
   }
 }
@@ -155,20 +156,20 @@ Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
   }));
   version_by_slot_ =
       std::vector<index::TypedSlabArray<std::atomic<uint32_t>>>(store_.schema().size());
-  for (size_t vector = 0; vector < version_by_slot_.size(); ++vector) {
-    if (!version_by_slot_[vector].Reserve(index.Stats(vector).slot_count + 1)) {
+  for (size_t field_number = 0; field_number < version_by_slot_.size(); ++field_number) {
+    if (!version_by_slot_[field_number].Reserve(index.Stats(field_number).slot_count + 1)) {
       return MakeError(Reason::kOverloaded, "out of memory for payload indexes");
     }
   }
   slot_by_version_.assign(version_by_slot_.size(),
                           std::vector<index::Slot>(ids_.size(), index::kNoSlot));
   versions_with_vector_.resize(version_by_slot_.size());
-  index.ForEachLive([this](size_t vector, index::Slot slot, const PointId& id) {
+  index.ForEachLive([this](size_t field_number, index::Slot slot, const PointId& id) {
     const uint32_t number = LatestOf(id);
     if (number == 0) return;
-    version_by_slot_[vector][slot].store(number, std::memory_order_release);
-    slot_by_version_[vector][number] = slot;
-    versions_with_vector_[vector].add(number);
+    version_by_slot_[field_number][slot].store(number, std::memory_order_release);
+    slot_by_version_[field_number][number] = slot;
+    versions_with_vector_[field_number].add(number);
   });
   return OkStatus();
 }
@@ -327,14 +328,14 @@ void PayloadIndexes::Remove(const PointId& id) {
   NewVersion(id);
 }
 
-void PayloadIndexes::OnSlot(size_t vector, index::Slot slot) {
-  version_by_slot_[vector][slot].store(last_put_version_, std::memory_order_release);
+void PayloadIndexes::OnSlot(size_t field_number, index::Slot slot) {
+  version_by_slot_[field_number][slot].store(last_put_version_, std::memory_order_release);
   // Reserve the following slot, which the next vector may use. A failure can be ignored, because
   // allocating that vector would fail too.
-  (void)version_by_slot_[vector].Reserve(uint64_t{slot} + 2);
+  (void)version_by_slot_[field_number].Reserve(uint64_t{slot} + 2);
   const std::unique_lock lock(mutex_);
-  slot_by_version_[vector][last_put_version_] = slot;
-  versions_with_vector_[vector].add(last_put_version_);
+  slot_by_version_[field_number][last_put_version_] = slot;
+  versions_with_vector_[field_number].add(last_put_version_);
 }
 
 bool PayloadIndexes::IsStale() const {
@@ -388,16 +389,17 @@ const Column* PayloadIndexes::ColumnAt(const std::string& path, const ReadView& 
 }
 
 std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionSet& selected,
-                                                                  size_t vector) const {
-  // Listing slots has a cost per match. Testing slots has a cost per visited graph node, and a
-  // graph search visits fewer nodes the more points match.
+                                                                  size_t field_number) const {
+  // Listing the matching slots in advance costs time per matching point. The alternative, checking
+  // each slot during the graph search, costs time per visited node. When many points match, the
+  // list is long and the search visits few nodes, so the alternative is faster.
   constexpr uint64_t kListSlotsDivisor = 4;
   const uint64_t count = selected.cardinality();
   const std::shared_lock lock(mutex_);
   if (count * kListSlotsDivisor > visible_.cardinality()) return std::nullopt;
   std::vector<uint32_t> slots(count);
   selected.toUint32Array(slots.data());
-  const std::vector<index::Slot>& slot_by_version = slot_by_version_[vector];
+  const std::vector<index::Slot>& slot_by_version = slot_by_version_[field_number];
   for (uint32_t& number : slots) number = slot_by_version[number];
   std::erase(slots, index::kNoSlot);
   return MakeVersionSet(std::move(slots));
@@ -405,15 +407,15 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionS
 
 std::vector<PointId> PayloadIndexes::OverwrittenPoints(const VersionSet& selected,
                                                        size_t count_max) const {
-  std::vector<PointId> rewritten;
+  std::vector<PointId> overwritten_ids;
   const std::shared_lock lock(mutex_);
-  if (selected.isSubset(visible_)) return rewritten;
+  if (selected.isSubset(visible_)) return overwritten_ids;
   for (const uint32_t number : selected - visible_) {
-    if (rewritten.size() == count_max) break;
+    if (overwritten_ids.size() == count_max) break;
     const PointId& id = ids_[number];
-    if (visible_.contains(LatestOf(id))) rewritten.push_back(id);
+    if (visible_.contains(LatestOf(id))) overwritten_ids.push_back(id);
   }
-  return rewritten;
+  return overwritten_ids;
 }
 
 std::vector<PointId> PayloadIndexes::PointsOf(const VersionSet& selected,
@@ -634,7 +636,8 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
                      std::back_inserter(entries), is_before);
       return OkStatus();
     };
-    // Doubles first: 2.0 is also among the integers, and the union keeps the earlier entry.
+    // Merge the doubles first. A value such as 2.0 is also among the integers, and must be returned
+    // as a double. Of two equal entries, set_union keeps the one that was merged earlier.
     VECTRON_RETURN_IF_ERROR(merge(column.doubles()));
     VECTRON_RETURN_IF_ERROR(merge(column.integers()));
     VECTRON_RETURN_IF_ERROR(merge(column.large_integers()));

@@ -75,8 +75,9 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // passing this object to PointIndex as the observer.
   void Put(const PointId& id, std::string_view payload);
   void Remove(const PointId& id);
-  // Records a vector slot of the point most recently passed to Put.
-  void OnSlot(size_t vector, index::Slot slot) override;
+  // Records that the point most recently passed to Put occupies `slot` in the index of vector field
+  // `field_number`.
+  void OnSlot(size_t field_number, index::Slot slot) override;
   // Returns true if obsolete versions dominate and the indexes should be rebuilt.
   bool IsStale() const;
   // Creates a view of the current state and publishes it as Latest().
@@ -107,9 +108,9 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Returns true if no column needs to be built to evaluate `filter` at `view` and to read the
   // values at `path`, which may be null.
   bool Covers(const Filter& filter, const PayloadPath* path, const ReadView& view) const;
-  // Sets the declared payload indexes to the filter's fields. These are exempt from the limit on
-  // the number of columns. Drops the columns of fields that are no longer declared. Must not be
-  // called while a PendingColumns exists.
+  // Sets the fields for which the user has declared a payload index to the fields that `filter`
+  // uses. They are exempt from the limit on the number of columns. Drops the columns of fields that
+  // are no longer declared. Must not be called while a PendingColumns exists.
   void Declare(const Filter& filter);
   bool IsDeclared(const Filter& filter) const;
   // Number of payloads read so far by the column build in progress.
@@ -119,22 +120,22 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Adds the versions written up to `view` to `pending`. The first call scans all payloads.
   Status AdvanceBuild(const ReadView& view, PendingColumns* pending) const;
 
-  // Returns the versions that match the filter. Fails on a storage error or if this thread's budget
-  // runs out.
+  // Returns the versions that match the filter. Fails on a storage error or if the current
+  // request's work or memory budget (base/budget.h) runs out.
   StatusOr<VersionSet> Select(const Filter& filter, const ReadView& view) const;
   // Returns true if the slot's version is in `selected` or is newer than the view.
-  bool Passes(const VersionSet& selected, const ReadView& view, size_t vector,
+  bool Passes(const VersionSet& selected, const ReadView& view, size_t field_number,
               index::Slot slot) const {
-    const uint32_t number = version_by_slot_[vector][slot].load(std::memory_order_acquire);
+    const uint32_t number = version_by_slot_[field_number][slot].load(std::memory_order_acquire);
     return number == 0 || number >= view.end || selected.contains(number);
   }
   // Returns true if the slot's version is in `selected`.
-  bool IsSlotSelected(const VersionSet& selected, size_t vector, index::Slot slot) const {
-    return selected.contains(version_by_slot_[vector][slot].load(std::memory_order_acquire));
+  bool IsSlotSelected(const VersionSet& selected, size_t field_number, index::Slot slot) const {
+    return selected.contains(version_by_slot_[field_number][slot].load(std::memory_order_acquire));
   }
   // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
   // per slot is faster.
-  std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t vector) const;
+  std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t field_number) const;
   // Returns up to `count_max` points whose selected version has since been overwritten.
   std::vector<PointId> OverwrittenPoints(const VersionSet& selected, size_t count_max) const;
   // Returns the first `count_max` selected points in id order, starting at `from`.
@@ -219,18 +220,20 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   StringSet declared_;
   StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
   mutable std::atomic<uint64_t> scanned_count_{0};
-  // Per vector number, the versions that have that vector.
+  // For each vector field, the versions that have a vector in that field.
   std::vector<VersionSet> versions_with_vector_;
-  IdTable latest_versions_;  // Id -> latest version (in the slot field), including deletes.
+  // Maps each point id, even of a deleted point, to its latest version number, which the table
+  // stores in place of a slot.
+  IdTable latest_versions_;
   // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};
   std::vector<uint32_t> previous_version_{0};
   VersionSet visible_;
 
-  // [vector][slot] -> version, or 0 if not yet assigned. Modified by the writer and read without a
-  // lock.
+  // [vector field][slot] -> version, or 0 if not yet assigned. Modified by the writer and read
+  // without a lock.
   std::vector<index::TypedSlabArray<std::atomic<uint32_t>>> version_by_slot_;
-  std::vector<std::vector<index::Slot>> slot_by_version_;  // [vector][version] -> slot.
+  std::vector<std::vector<index::Slot>> slot_by_version_;  // [vector field][version] -> slot.
   uint32_t last_put_version_ = 0;
 
   mutable Mutex view_mutex_;

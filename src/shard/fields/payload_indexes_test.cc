@@ -278,7 +278,7 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
 TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
   for (uint64_t id = 0; id < 10; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random_)}).ok());
   const auto filter_on = [](const std::string& field) {
-    return FilterOverIndexes({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
+    return FilterOnAllIndexedFields({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
   };
   const auto prepare = [&](const FilterRef& filter) {
     while (!shard_->HasPayloadIndexes(filter)) shard_->SyncPayloadIndexes(filter);
@@ -290,13 +290,14 @@ TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
   EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
   for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(filter_on(fmt::format("f{}", i))).ok());
   prepare(filter_on("x"));
-  // Missing text postings are reported only if the field can have a column.
+  // A field that is over the column limit would count as having no unindexed payloads. A result of
+  // 10 therefore shows that "x" is exempt from the limit.
   EXPECT_EQ(shard_->CountUnindexedPayloads(
-                FilterOverIndexes({{"x", PayloadIndex{.type = PayloadType::kText}}})),
+                FilterOnAllIndexedFields({{"x", PayloadIndex{.type = PayloadType::kText}}})),
             10u);
 }
 
-TEST_F(FilteredShardTest, ReadOverBudgetLeavesNoPartialColumn) {
+TEST_F(FilteredShardTest, ReadOverWorkBudgetLeavesNoPartialColumn) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 500; ++id) points.push_back({PointId(id), {}, R"({"t":"red pear"})"});
   ASSERT_TRUE(Upsert(points).ok());

@@ -16,7 +16,7 @@ bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
       fits = guard->Admit(sizeof(number));
       return it->second.add(number);
     }
-    // Abseil's tables double at a load of 7/8.
+    // An Abseil hash table doubles its capacity when it is 7/8 full.
     const size_t capacity = postings_.capacity();
     const size_t new_slots = postings_.size() >= capacity - capacity / 8 ? 2 * capacity : 0;
     fits = guard->Admit(kBytesPerToken + token.size() + new_slots * sizeof(*postings_.begin()));

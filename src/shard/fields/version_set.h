@@ -6,7 +6,8 @@
 
 namespace vectron::shard {
 
-// Builds a bitmap from `numbers`, which may be unsorted and contain duplicates.
+// Builds a bitmap from `numbers`, which may be unsorted and contain duplicates. They are usually
+// the version numbers of points (see PayloadIndexes).
 ::Roaring MakeVersionSet(std::vector<uint32_t> numbers);
 
 }  // namespace vectron::shard

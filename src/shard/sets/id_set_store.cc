@@ -68,15 +68,15 @@ void RemoveFromHash(const PointHash& entry, StateHash* hash) {
   hash->high -= entry.high;
 }
 
-// Stages one id set change in a write batch.
-class IdSetStage {
+// Adds the writes for one id set change to a write batch.
+class IdSetWriter {
  public:
-  IdSetStage(const storage::Database& database, LogIndex index, storage::WriteBatch* batch,
-             StateHash* hash)
+  IdSetWriter(const storage::Database& database, LogIndex index, storage::WriteBatch* batch,
+              StateHash* hash)
       : database_(database), reader_(&database), index_(index), batch_(*batch), hash_(*hash) {}
 
-  // Returns the number of ids changed. On an application error, sets `rejection` and stages
-  // nothing.
+  // Returns the number of ids changed. If the change is rejected, sets `rejection` and adds
+  // nothing to the batch.
   StatusOr<uint64_t> Run(ChangeIdSet* request, Status* rejection) {
     std::sort(request->ids.begin(), request->ids.end());
     request->ids.erase(std::unique(request->ids.begin(), request->ids.end()), request->ids.end());
@@ -276,7 +276,7 @@ Status StageIdSetChange(const storage::Database& database, LogIndex index, Chang
                         consensus::ApplyResult* result) {
   Status rejection;
   VECTRON_ASSIGN_OR_RETURN(const uint64_t changed_count,
-                           IdSetStage(database, index, batch, hash).Run(change, &rejection));
+                           IdSetWriter(database, index, batch, hash).Run(change, &rejection));
   *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
   return OkStatus();
 }

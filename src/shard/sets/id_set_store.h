@@ -15,10 +15,10 @@
 #include "shard/state_hash.h"
 #include "storage/database.h"
 
-// Storage for a shard's part of each stored id set. The sets have their own column family and are
-// modified through the Raft log. A set's name maps to a generation, and its ids are keyed by that
-// generation, so dropping a set's old contents or renaming it is one small write regardless of
-// size.
+// Storage for a shard's part of each id set, which is a named set of point ids that filters can
+// refer to. The sets have their own column family and are modified through the Raft log. A set's
+// name maps to a generation, and its ids are keyed by that generation, so dropping a set's old
+// contents or renaming it is one small write regardless of size.
 
 namespace vectron::shard {
 
@@ -30,7 +30,7 @@ struct IdSetInfo {
   uint64_t generation = 0;  // Log index at which the set was created or replaced.
   uint64_t revision = 0;    // Log index of the last change.
   uint64_t count = 0;
-  // The contribution of the set's ids to the shard's StateHash.
+  // The low and high 64 bits of the contribution of the set's ids to the shard's StateHash.
   uint64_t low = 0;
   uint64_t high = 0;
   std::string renamed_from = {};  // The source set, if the last change was a kRename.

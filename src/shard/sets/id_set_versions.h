@@ -12,11 +12,12 @@
 
 namespace vectron::shard {
 
-// Caches, for each stored id set, the point versions whose ids are members. An entry is built when
-// a filter first uses the set and is caught up on each later use, so point writes do not maintain
-// it.
+// Caches, for each stored id set, a bitmap of the versions of the points in the set. (A version is
+// the number that PayloadIndexes assigns to each write of a point.) The bitmap is built when a
+// filter first uses the set and is brought up to date on each later use, so point writes do not
+// need to update it.
 //
-// Only the PayloadIndexes writer may call these methods.
+// Only the thread that writes to the PayloadIndexes may call these methods.
 class IdSetVersions {
  public:
   using VersionSet = PayloadIndexes::VersionSet;
@@ -28,16 +29,17 @@ class IdSetVersions {
   StatusOr<std::shared_ptr<const VersionSet>> Find(const std::string& name,
                                                    const storage::Database& database,
                                                    const PayloadIndexes& payload_indexes);
-  // Applies `change`, which log entry `index` has already made to the store. This avoids rereading
-  // the whole set when only some ids changed.
+  // Applies `change` to the cache, after the log entry at `index` has applied it to the store. This
+  // avoids rereading the whole set when only some ids changed.
   Status ApplyChange(const ChangeIdSet& change, LogIndex index, const storage::Database& database,
                      const PayloadIndexes& payload_indexes);
 
  private:
   struct CachedSet {
     IdSetInfo set;     // The revision that is cached.
-    uint32_t end = 0;  // Covers all versions below this number.
-    // True if the set has an id that no point had yet. That point may be inserted later.
+    uint32_t end = 0;  // `versions` is up to date for all versions below this number.
+    // True if the set may contain an id for which no point existed when the id was cached. Such a
+    // point may be inserted later.
     bool has_missing_points = false;
     std::shared_ptr<VersionSet> versions;
     bool is_shared = false;  // A reader may hold `versions`.
@@ -46,8 +48,8 @@ class IdSetVersions {
 
   static Status Fill(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                      CachedSet* cached);
-  // Adds the versions created since the last call. Each inherits the membership of its previous
-  // version, which requires that the set has not changed.
+  // Adds the versions created since the last call. A new version of a point is a member if the
+  // previous version was. This is correct only if the id set has not changed since that call.
   static Status CatchUp(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                         CachedSet* cached);
   // Returns the bitmap for modification, copying it first if a reader may hold it.

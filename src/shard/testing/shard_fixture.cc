@@ -28,7 +28,7 @@ struct ModelIdSets final : IdSets {
 };
 
 struct ModelWriter {
-  std::map<PointId, Model::Stored>* points;
+  std::map<PointId, Model::StoredPoint>* points;
   Model::IdSets* id_sets;
   uint64_t version;
 
@@ -40,7 +40,7 @@ struct ModelWriter {
     std::map<PointId, bool> seen;
     for (const PointId& id : ids) {
       if (!seen.try_emplace(id).second) continue;
-      Model::Stored& stored = points->at(id);
+      Model::StoredPoint& stored = points->at(id);
       stored.point.payload = change(stored.point.payload);
       stored.version = version;
     }
@@ -81,7 +81,7 @@ struct ModelWriter {
     uint64_t count = 0;
     for (const auto& [id, vectors] : updates_by_id) {
       if (!Passes(id, op.condition)) continue;
-      Model::Stored& stored = points->at(id);
+      Model::StoredPoint& stored = points->at(id);
       for (const NamedVector& vector : vectors) {
         RemoveNamedVector(vector.name, &stored.point);
         stored.point.vectors.push_back(vector);

@@ -27,16 +27,16 @@ class Model {
   // Applies a write. Returns the number of points changed, or the error that a shard should return.
   StatusOr<uint64_t> Apply(LogIndex index, const WriteOp& op);
 
-  struct Stored {
+  struct StoredPoint {
     Point point;
     uint64_t version = 0;
   };
-  const std::map<PointId, Stored>& points() const { return points_; }
+  const std::map<PointId, StoredPoint>& points() const { return points_; }
   using IdSets = std::map<std::string, std::set<PointId>>;
   const IdSets& id_sets() const { return id_sets_; }
 
  private:
-  std::map<PointId, Stored> points_;
+  std::map<PointId, StoredPoint> points_;
   IdSets id_sets_;
 };
 
@@ -71,7 +71,7 @@ class ShardFixture : public ::testing::Test {
   // Checks that the shard's store and index match the model exactly.
   void ExpectEqualToModel(const Shard& shard) const;
   void ExpectEqualToModel() const { ExpectEqualToModel(*shard_); }
-  // The parts of ExpectEqualToModel that check the id sets and the sparse vector.
+  // The parts of ExpectEqualToModel that check the id sets and the sparse vector field.
   void ExpectIdSetsEqualToModel(const Shard& shard) const;
   void ExpectSparseEqualToModel(const Shard& shard) const;
   std::vector<Record> ScrollAll(const Shard& shard) const;

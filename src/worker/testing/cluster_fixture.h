@@ -22,7 +22,7 @@
 
 namespace vectron::worker::testing {
 
-// Runs several workers in one process, each with its own host, on an in-memory network.
+// Runs several workers in one process, each with its own Raft host, on an in-memory network.
 class ClusterFixture : public ::testing::Test {
  protected:
   struct Process {
@@ -160,7 +160,7 @@ class ClusterFixture : public ::testing::Test {
     Mutex mutex;
     CondVar never_notified;
     while (!stop_) {
-      if (network_.Pump()) continue;
+      if (network_.DeliverDuePackets()) continue;
       MutexLock lock(mutex);
       never_notified.WaitFor(mutex, std::chrono::milliseconds(1));
     }

@@ -32,7 +32,7 @@ class FakePlacement : public cluster::PlacementApi {
         map->collections.emplace(name, std::move(info));
       }
       for (const cluster::Tombstone& replica : ReplicasOf(*map)) removed.erase(replica);
-      // A replica with a successor gets no tombstone.
+      // A replica gets no tombstone if a successor takes over its data in an unsafe recovery.
       for (const auto& [name, info] : map->collections) {
         for (const cluster::ShardInfo& shard : info.shards) {
           for (const cluster::ShardReplica& successor : shard.replicas) {
@@ -68,7 +68,7 @@ class FakePlacement : public cluster::PlacementApi {
     MutexLock lock(mutex_);
     watches_paused_ = true;
   }
-  // Simulates placement losing all worker registrations.
+  // Simulates the placement driver losing all worker registrations.
   void ClearRegistrations() {
     MutexLock lock(mutex_);
     registered_.clear();
@@ -182,7 +182,9 @@ class FakePlacement : public cluster::PlacementApi {
   void GetStatus(Deadline, Callback<cluster::ClusterStatus> done) override { done(Unsupported()); }
 
  private:
-  static Status DownError() { return MakeError(Reason::kUnavailable, "placement is down"); }
+  static Status DownError() {
+    return MakeError(Reason::kUnavailable, "the placement driver is down");
+  }
   static Status Unsupported() {
     return MakeError(Reason::kUnsupported, "workers do not use this call");
   }

@@ -18,7 +18,8 @@ namespace vectron::worker::testing {
 inline constexpr NodeId kNode{1};
 inline constexpr uint32_t kDimension = 4;
 
-// Returns a collection with one L2 vector and one shard per element of `ids`, all on kNode.
+// Returns a collection with one L2 vector field and one shard per element of `ids`. Each shard has
+// one replica, on kNode, whose replica id is the shard id plus 100.
 inline cluster::CollectionInfo Collection(const std::string& name, std::vector<uint64_t> ids) {
   cluster::CollectionInfo info;
   info.id = CollectionId(ids.front());

@@ -9,7 +9,10 @@
 {{ include "vectron.fullname" .root }}{{ if ne .component "combined" }}-{{ .component }}{{ end }}
 {{- end }}
 
-{{/* Space-separated component names. The first bootstraps the cluster; the last serves clients. */}}
+{{/*
+Space-separated component names. The first component bootstraps the cluster, and the last one serves
+clients. "placement" runs the placement driver, which stores the cluster metadata.
+*/}}
 {{- define "vectron.components" -}}
 {{ eq .Values.topology "combined" | ternary "combined" "placement worker gateway" }}
 {{- end }}

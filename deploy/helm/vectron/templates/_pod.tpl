@@ -49,7 +49,8 @@ spec:
         {{- end }}
         - --peers={{ include "vectron.peers" .root }}
         {{- if not $stateful }}
-        # Resolves to every node, so that a gateway can start while all placement pods are down.
+        # This name resolves to every node, so that a gateway can start while all placement driver
+        # pods are down.
         - --peers={{ include "vectron.fullname" .root }}-peers:6335
         {{- end }}
         - --discovery={{ include "vectron.fullname" .root }}-discovery:6335
@@ -65,7 +66,7 @@ spec:
         - --rejoin
         {{- $workers := eq .root.Values.topology "combined" | ternary .root.Values.combined .root.Values.worker }}
         {{- if ge (int $workers.replicas) 3 }}
-        # Explicit, so that it also applies to collections created before all workers have joined.
+        # Set explicitly, so that collections created before all workers join also get 3 replicas.
         - --default-replication-factor=3
         {{- end }}
         {{- end }}
@@ -117,7 +118,7 @@ spec:
   volumes:
     {{- range $name, $secret := dict "tls" $tls "node-tls" $nodeTls }}
     {{- if $secret }}
-    # 288 is the mode 0440.
+    # 288 is the file mode 0440 in decimal.
     - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}
     {{- end }}
     {{- end }}

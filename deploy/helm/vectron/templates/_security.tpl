@@ -1,4 +1,4 @@
-{{/* The name of the Secret of .kind (apiKey, tls or nodeTls), or nothing if it is not in use. */}}
+{{/* The name of the Secret for .kind (apiKey, tls or nodeTls). Empty if it is not in use. */}}
 {{- define "vectron.secret" -}}
 {{- $security := .root.Values.security -}}
 {{- if and $security.enabled (or (ne .kind "tls") (not $security.tls.terminatedByProxy)) -}}
@@ -6,7 +6,7 @@
 {{- end -}}
 {{- end }}
 
-{{/* The Secret of the client ports, or nothing if they use plaintext. */}}
+{{/* The name of the TLS Secret for the client ports. Empty if they use plaintext. */}}
 {{- define "vectron.tlsSecret" -}}
 {{ include "vectron.secret" (dict "root" . "kind" "tls") }}
 {{- end }}
@@ -15,7 +15,7 @@
 {{ .Values.security.tls.serverName | default (printf "%s.%s.svc" (include "vectron.fullname" .) .Release.Namespace) }}
 {{- end }}
 
-{{/* The next three are the list items that a container needs to run `vectron admin`. */}}
+{{/* The environment variables, mounts and volumes that a container needs for `vectron admin`. */}}
 {{- define "vectron.clientEnv" -}}
 {{- with include "vectron.secret" (dict "root" . "kind" "apiKey") }}
 - {name: VECTRON_API_KEY, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: api-key}}}

@@ -2,7 +2,8 @@
 {{- $_ := required "backup.schedule needs backup.url" .Values.backup.url }}
 {{- $name := include "vectron.fullname" . }}
 {{- $context := dict "root" . "component" (include "vectron.components" . | splitList " " | last) }}
-# The pod only starts the job and waits for it. A server pod does the work and has the credentials.
+# The CronJob's pod only requests a backup and waits for it to finish. A server pod writes the
+# backup, so only server pods need the storage credentials.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

@@ -1,6 +1,6 @@
 {{/*
-Generates each Secret that the values do not name. One that is already in the cluster keeps its
-data, so that upgrades preserve both the generated and any rotated credentials.
+Generates each Secret for which `existingSecret` is not set. A Secret that is already in the cluster
+keeps its data, so that upgrades preserve both generated and rotated credentials.
 */}}
 {{- $fullname := include "vectron.fullname" . }}
 {{- $service := printf "%s.%s.svc" $fullname .Release.Namespace }}

@@ -43,13 +43,13 @@ class Options:
 class Driver(abc.ABC):
     """Sends requests to its nodes round-robin, without retries; failures raise RequestError.
 
-    Encoding is separate from sending so that it can be excluded from timing. Methods with a
-    timeout parameter and the encoders are thread-safe. Vectors are float32 arrays.
+    Encoding is separate from sending so that it can be excluded from timing. The encode_* methods
+    and the methods with a timeout parameter are thread-safe. Vectors are float32 arrays.
     """
 
     def __init__(self, nodes, options):
         self.options = options
-        # Unique, because a server given by its address may hold other collections.
+        # The name is random, because an existing server (--address) may hold other collections.
         self.collection = f"Compare{secrets.token_hex(4)}"
         self.ef = None
         self._channels = []

@@ -46,7 +46,7 @@ class MilvusDriver(Driver):
         return {
             "version": self._call("GetVersion").version.removeprefix("v"),
             "index": "HNSW M={M} efConstruction={efConstruction}, float32".format(**_HNSW),
-            "consistency": "searches Bounded, reads by id Strong",
+            "consistency": "Bounded for searches, Strong for reads by id",
             "durability": "appended to the message queue (one copy)",
             "replicas": self.options.replicas,
         }

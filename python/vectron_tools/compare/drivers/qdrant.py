@@ -17,7 +17,7 @@ class QdrantDriver(Driver):
             "version": self.rest("GET", "/")["version"],
             "index": f"HNSW M={hnsw['m']} efConstruction={hnsw['ef_construct']}, "
             + ("8-bit codes" if self.options.quantized else "float32"),
-            "consistency": "writes and reads by id majority, searches one replica",
+            "consistency": "majority for writes and reads by id, one replica for searches",
             "durability": "in the WAL and applied (wait=true)",
             "replicas": self.options.replicas,
         }

@@ -1,4 +1,4 @@
-"""Weaviate driver. Uses the protobufs of weaviate-client, and REST where that client does."""
+"""Weaviate driver. Chooses gRPC or REST for each call as weaviate-client does."""
 
 import json
 import uuid
@@ -25,7 +25,7 @@ class WeaviateDriver(Driver):
             "index": f"HNSW maxConnections={index['maxConnections']} "
             f"efConstruction={index['efConstruction']}, "
             + ("RQ codes" if index.get("rq", {}).get("enabled") else "float32"),
-            "consistency": "writes and reads by id QUORUM, searches ONE",
+            "consistency": "QUORUM for writes and reads by id, ONE for searches",
             "durability": "WAL written on a quorum, no fsync",
             "replicas": self.options.replicas,
         }

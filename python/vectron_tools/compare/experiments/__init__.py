@@ -1,1 +1,5 @@
-"""The four experiments. Each `measure` returns the JSON result of one cell."""
+"""The four experiments.
+
+Each module's `measure` function returns the JSON result of one benchmark case (a `plan.Cell`): one
+experiment on one system with one set of parameters.
+"""

@@ -14,7 +14,7 @@ KINDS = ("write", "search", "read", "schema")
 _SCHEMA_RATE_MAX = 2  # requests per second
 REQUEST_TIMEOUT_S = 2
 _WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
-_IDS_PER_CELL = 10**7
+_IDS_PER_CELL = 10**7  # each benchmark case (plan.Cell) writes to its own id range of this size
 _KILL_AT_S = 0.98  # 20 ms before a request of every kind is due
 _REPAIR_TIMEOUT_S = 30
 _STALL_S_MIN = 0.25
@@ -22,9 +22,9 @@ _STALL_FACTOR = 4
 
 
 def disrupted(samples, fault_time):
-    """Returns the requests that failed, or that took far longer than usual before the fault.
+    """Returns the requests that failed or were far slower than the median before the fault.
 
-    A system that holds requests during an outage is as unavailable as one that rejects them.
+    A system that stalls requests during an outage is as unavailable as one that rejects them.
     """
     before = [s.latency_s for s in samples if s.finished < fault_time and not s.error]
     limit_s = max(_STALL_S_MIN, _STALL_FACTOR * statistics.median(before or [0]))
@@ -57,7 +57,8 @@ class Workload:
     def write(self, index):
         first = self._first_id + index * _WRITE_BATCH
         ids = range(first, first + _WRITE_BATCH)
-        # Midpoints of pairs, because exact duplicates are a worst case for graph indexes.
+        # Each new vector is the average of two base vectors. Reusing the base vectors unchanged
+        # would create exact duplicates, which are a worst case for graph indexes.
         rows = self._data.base
         vectors = (
             rows[[i % len(rows) for i in ids]] + rows[first // _IDS_PER_CELL % len(rows)]
@@ -162,8 +163,9 @@ def _heal(deployment, driver, victim, timeout_s):
 def measure(deployment, driver, schema_driver, data, cell, profile):
     """Measures one repetition of `cell.fault` and restarts the victim.
 
-    Schema changes go to the collection of `schema_driver`. On the loaded collection they would
-    invalidate caches and make data requests depend on the control plane.
+    Schema changes go to a separate collection, through `schema_driver`. Changing the schema of the
+    collection under load would invalidate caches and make data requests depend on the control
+    plane.
     """
     wait_for("a healthy cluster", driver.is_healthy)
     victim = None

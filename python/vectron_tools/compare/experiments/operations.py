@@ -41,7 +41,7 @@ def count_manifests(rendered):
 
 
 def measure(chart):
-    """Renders a charts.Chart for high availability, and also as the fault experiment runs it."""
+    """Renders a charts.Chart with its high-availability values and its fault-test values."""
     path = chart.locate()
     metadata = yaml.safe_load(run("helm", "show", "chart", path))
 

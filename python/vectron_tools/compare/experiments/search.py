@@ -15,7 +15,7 @@ _CLOSED_LOOP_CLIENTS = 8
 _OPEN_LOOP_CLIENTS = 64
 _REQUEST_TIMEOUT_S = 10
 _REQUESTS_MAX = 10_000
-_SAMPLE_QUERIES = 2_000  # for the warm-up, the curve and the first estimate of each ef
+_SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first estimate of each ef
 
 
 def smallest_ef(recall_at, target):

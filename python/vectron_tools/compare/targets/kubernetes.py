@@ -46,7 +46,7 @@ class KubernetesDeployment(ManagedDeployment):
             raise CompareError("cannot connect to the pods; run the harness on a node or in a pod")
 
     def close(self):
-        # The data is discarded, so a graceful shutdown would only delay the next cell.
+        # The data is discarded, so a graceful shutdown would only delay the next benchmark.
         self._kubectl("delete", "statefulsets,deployments,pods", "--all", "--grace-period=1")
         self._kubectl("delete", "namespace", self._namespace, "--ignore-not-found")
 
@@ -66,7 +66,8 @@ class KubernetesDeployment(ManagedDeployment):
 
     def kill(self, node):
         self._kubectl("delete", "pod", node.name, "--grace-period=0", "--force", "--wait=false")
-        # The kubelet acts seconds later. Requests that succeed until then do not count as recovery.
+        # The kubelet kills the process seconds later. Return the last time the node accepted a
+        # connection, so that requests that succeeded before then do not count as recovery.
         last_seen = time.monotonic()
         while accepts_connections(node.http):
             last_seen = time.monotonic()

@@ -1,4 +1,7 @@
-"""Process specs for the systems that ship as one binary. All use their default timeouts."""
+"""Process specs for the systems that ship as one binary. All use their default timeouts.
+
+`cell` is the benchmark case (a `plan.Cell`) that the processes are started for.
+"""
 
 from . import ALL_ROLES, Node
 from .local import ProcessSpec, free_addresses, free_ports

@@ -14,7 +14,8 @@ from .. import CompareError
 from ..util import accepts_connections, http, run, wait_for
 from . import ManagedDeployment, Node
 
-# Below the ephemeral range, where an outgoing connection could take a killed server's port.
+# These ports are below the ephemeral range, so that an outgoing connection cannot take the port of
+# a killed server before that server restarts.
 _PORT_BLOCKS = itertools.cycle(range(20_000, 30_000, 20))
 
 
@@ -34,7 +35,7 @@ def free_addresses(count):
 
 @dataclass
 class ProcessSpec:
-    """How to run a node. Relative paths refer to its own working directory."""
+    """How to run a node. Relative paths are relative to the node's working directory."""
 
     node: Node
     command: list

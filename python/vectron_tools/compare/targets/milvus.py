@@ -24,7 +24,10 @@ _COORDINATORS = [f"-{name}coord=true" for name in ("root", "query", "data", "ind
 
 
 def processes(tools, data_directory, cell):
-    """Returns a standalone server, or a cluster with etcd, MinIO and Kafka."""
+    """Returns the process specs for the benchmark case `cell`.
+
+    They describe either a standalone server or a cluster with etcd, MinIO and Kafka.
+    """
     programs, template = _unpack(tools)
 
     def server(name, roles, arguments, environment):

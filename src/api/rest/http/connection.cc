@@ -18,18 +18,18 @@ namespace {
 namespace beast = boost::beast;
 namespace http = boost::beast::http;
 
-// Size of one header read, and so of the buffer of an idle connection.
+// Size of one header read. This is also the buffer size of an idle connection.
 constexpr size_t kHeaderReadBytes = 4 << 10;
 // Maximum size of one body read.
 constexpr size_t kReadBytes = 64 << 10;
-// The body and write timeouts apply per this many bytes. Also the chunk size of a streamed request
-// body.
+// A transfer is allowed one body_timeout (request) or write_timeout (response) for each block of
+// this size. This is also the chunk size of a streamed request body.
 constexpr size_t kTimerStepBytes = 1 << 20;
 // Responses up to this size are exempt from the limit on buffered responses. The connection limit
 // bounds their total, and health checks must not fail because the server is busy.
 constexpr size_t kSmallResponseBytes = 64 << 10;
-// Limits on discarding the rest of a rejected request so that the client gets to read the response:
-// total bytes, total time and idle time.
+// Limits on a lingering close, in which the server reads and discards the rest of a rejected
+// request so that the client can read the response: total bytes, total time and idle time.
 constexpr size_t kLingerBytesMax = 256 << 20;
 constexpr std::chrono::seconds kLingerTimeMax{30};
 constexpr std::chrono::milliseconds kLingerIdleTimeout{2'000};
@@ -84,8 +84,8 @@ class ConnectionExchange final : public HttpExchange {
   }
 
  private:
-  // Runs `start`(connection, promise) on the loop, and waits until the promise is fulfilled or
-  // destroyed.
+  // Runs `start(connection, promise)` on the event loop, and waits until the promise is fulfilled
+  // or destroyed.
   template <typename T, typename Start>
   StatusOr<T> Await(Start start) {
     std::promise<T> promise;
@@ -125,17 +125,18 @@ HttpConnection::HttpConnection(std::shared_ptr<HttpConnectionContext> context,
       stream_(std::move(stream)),
       buffer_(context_->options.header_bytes_max + kReadBytes) {}
 
-void HttpConnection::Start(const Status& admission) {
+void HttpConnection::Start(const Status& admission_status) {
   loop_->Add(shared_from_this());
   peer_address_ = stream_->PeerAddress();
-  timer_.emplace(loop_.get(), [this](TimePoint) { Shared(this)->OnTimeout(); });
+  timer_.emplace(loop_.get(), [this](TimePoint) { SharedFromThis(this)->OnTimeout(); });
   SetTimer(context_->options.handshake_timeout);
   stream_->Handshake(context_->options.tls.get(), "http/1.1", /*server_name=*/"",
-                     [self = Shared(this), admission](const Status& status) {
+                     [self = SharedFromThis(this), admission_status](const Status& status) {
                        if (ReasonOf(status) == Reason::kInvalidArgument)
                          return self->RejectRequest(status);
                        if (!status.ok()) return self->Close();
-                       admission.ok() ? self->AwaitRequest() : self->RejectRequest(admission);
+                       admission_status.ok() ? self->AwaitRequest()
+                                             : self->RejectRequest(admission_status);
                      });
 }
 
@@ -181,7 +182,7 @@ void HttpConnection::Read(size_t bytes) {
   if (request_complete_ && buffer_.capacity() > bytes) buffer_.shrink_to_fit();
   const auto space = buffer_.prepare(std::min(bytes, buffer_.max_size() - buffer_.size()));
   stream_->ReadSome({static_cast<char*>(space.data()), space.size()},
-                    [self = Shared(this)](const Status& status, size_t bytes_read) {
+                    [self = SharedFromThis(this)](const Status& status, size_t bytes_read) {
                       self->OnRead(status, bytes_read);
                     });
 }
@@ -251,7 +252,8 @@ void HttpConnection::ParseHeader() {
   const ErrorCode error = Parse();
   if (error == http::error::need_more) return Read(kHeaderReadBytes);
   if (error == http::error::bad_method && SkipEmptyLine()) {
-    // The empty line may have arrived late, after the request that it terminates.
+    // The empty line trails the previous request, and may have arrived separately from it. If
+    // nothing follows the line, the next request has not started yet.
     return buffer_.size() > 0 ? BeginRequest() : AwaitRequest();
   }
   // Record the origin even if the request is rejected, so that a web page can read the error.
@@ -269,7 +271,8 @@ bool HttpConnection::ApplyBodyLimit() {
   streams_body_ = !parser_->is_done() && context_->options.streams_body(
                                              ToStd(header.method_string()), ToStd(header.target()));
   if (streams_body_) return true;
-  // From here on, the parser checks only chunked bodies.
+  // The header is already parsed, so the parser enforces this limit only for chunked bodies.
+  // Content-Length must be checked here.
   parser_->body_limit(context_->options.body_bytes_max);
   return parser_->content_length().value_or(0) <= context_->options.body_bytes_max;
 }
@@ -375,7 +378,7 @@ void HttpConnection::ParseBody() {
 void HttpConnection::ReadChunk(uint64_t request, std::promise<std::string> chunk) {
   if (state_ != State::kHandling || request != request_number_) return;
   if (request_complete_) return chunk.set_value("");
-  if (!parser_.has_value()) return;  // The response has begun.
+  if (!parser_.has_value()) return;  // The response is already being sent.
   incoming_chunk_ = std::move(chunk);
   BeginBody();
 }
@@ -435,8 +438,8 @@ void HttpConnection::HandleRequest() {
     context_->options.on_rejected(preflight->status);
     return Write(*std::move(preflight));
   }
-  auto exchange = std::make_shared<ConnectionExchange>(std::move(request), loop_, Shared(this),
-                                                       ++request_number_);
+  auto exchange = std::make_shared<ConnectionExchange>(std::move(request), loop_,
+                                                       SharedFromThis(this), ++request_number_);
   exchange_ = exchange;
   try {
     context_->handler(exchange);
@@ -496,9 +499,9 @@ void HttpConnection::Write(HttpResponse response) {
   BeginWrite();
 }
 
-void HttpConnection::WriteChunk(uint64_t request, std::string chunk, std::promise<bool> taken) {
+void HttpConnection::WriteChunk(uint64_t request, std::string chunk, std::promise<bool> accepted) {
   if (request != request_number_ || chunk.size() > streamed_bytes_left_) return;
-  outgoing_chunk_.emplace(OutgoingChunk{std::move(chunk), std::move(taken)});
+  outgoing_chunk_.emplace(OutgoingChunk{std::move(chunk), std::move(accepted)});
   if (state_ == State::kHandling) WriteNextChunk();
 }
 
@@ -511,7 +514,7 @@ void HttpConnection::WriteNextChunk() {
   out_head_.clear();
   out_body_ = std::move(outgoing_chunk_->bytes);
   streamed_bytes_left_ -= out_body_.size();
-  outgoing_chunk_->taken.set_value(true);
+  outgoing_chunk_->accepted.set_value(true);
   outgoing_chunk_.reset();
   BeginWrite();
 }
@@ -538,7 +541,7 @@ void HttpConnection::WriteMore() {
   const size_t head_written = std::min(out_written_bytes_, out_head_.size());
   stream_->WriteSome(std::string_view(out_head_).substr(head_written),
                      std::string_view(out_body_).substr(out_written_bytes_ - head_written),
-                     [self = Shared(this)](const Status& status, size_t bytes) {
+                     [self = SharedFromThis(this)](const Status& status, size_t bytes) {
                        self->OnWritten(status, bytes);
                      });
 }
@@ -561,8 +564,9 @@ void HttpConnection::Finish() {
 }
 
 void HttpConnection::Linger() {
-  // Closing a socket with unread data sends a reset, which can overtake the response. Instead, shut
-  // down the sending side and read until the client closes.
+  // Closing a socket with unread data sends a TCP reset, which can make the client discard the
+  // response before reading it. Instead, shut down the sending side and read until the client
+  // closes.
   state_ = State::kLingering;
   stream_->ShutdownSend();
   linger_deadline_ = context_->clock->Now() + kLingerTimeMax;

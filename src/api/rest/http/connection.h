@@ -34,24 +34,26 @@ struct HttpConnectionContext {
   std::atomic<bool> allows_keep_alive{true};
 };
 
-// One client connection. It is used only on its loop's thread, and is kept alive by the loop until
-// it is closed and by any operation in flight. In each state it waits for exactly one event:
-// incoming bytes, the handler's response, or the completion of a write.
+// One client connection. It is used only on its event loop's thread. The loop holds a reference to
+// it until it is closed, and so does each I/O operation in flight. In each state the connection
+// waits for exactly one event: incoming bytes, the handler's response, or a completed write.
 class HttpConnection final : public net::Connection {
  public:
   HttpConnection(std::shared_ptr<HttpConnectionContext> context,
                  std::shared_ptr<net::EventLoop> loop, std::unique_ptr<net::Stream> stream);
 
-  // If `admission` is an error, responds with it and closes.
-  void Start(const Status& admission);
+  // Starts serving the connection. If `admission_status` is an error (the server is refusing the
+  // connection), sends that error as the response and closes.
+  void Start(const Status& admission_status);
   // Sends the response to the request whose sequence number is `request`. Ignored unless that
   // request is being handled.
   void SendResponse(uint64_t request, HttpResponse response);
   // These two methods implement HttpExchange::ReadBody and WriteBody. On failure, they destroy the
   // promise without setting a value.
   void ReadChunk(uint64_t request, std::promise<std::string> chunk);
-  void WriteChunk(uint64_t request, std::string chunk, std::promise<bool> taken);
-  // Closes the connection if the response to `request` still lacks some of its streamed bytes.
+  void WriteChunk(uint64_t request, std::string chunk, std::promise<bool> accepted);
+  // Closes the connection if the response to `request` is streamed and the handler has not provided
+  // the whole body.
   void CloseIfIncomplete(uint64_t request);
   // Finishes the current request, if one has been received, and then closes.
   void Drain() override;
@@ -83,7 +85,7 @@ class HttpConnection final : public net::Connection {
   };
   struct OutgoingChunk {
     std::string bytes;
-    std::promise<bool> taken;
+    std::promise<bool> accepted;
   };
 
   using Parser = boost::beast::http::request_parser<Body>;
@@ -109,6 +111,7 @@ class HttpConnection final : public net::Connection {
   // Starts or resumes reading the body, after sending 100 Continue if the client waits for it.
   void BeginBody();
   void ParseBody();
+  // Passes the received part of a streamed request body to the waiting HttpExchange::ReadBody call.
   void DeliverChunk();
   void HandleRequest();
   void OnParseError(ErrorCode error);
@@ -121,7 +124,8 @@ class HttpConnection final : public net::Connection {
   // Writes the rest of out_head_ and out_body_.
   void WriteMore();
   void OnWritten(const Status& status, size_t bytes);
-  // Closes the connection, lingering first if the client may still be sending.
+  // Closes the connection. If the client may still be sending, does a lingering close: it first
+  // reads and discards the remaining input.
   void Finish();
   void Linger();
   void DiscardInput();
@@ -166,8 +170,8 @@ class HttpConnection final : public net::Connection {
   std::string out_head_;
   std::string out_body_;
   size_t out_written_bytes_ = 0;  // Head and body combined.
-  size_t response_reserved_bytes_ =
-      0;                              // This connection's share of context_->total_response_bytes.
+  // This connection's share of context_->total_response_bytes.
+  size_t response_reserved_bytes_ = 0;
   uint64_t streamed_bytes_left_ = 0;  // Not yet provided by the handler.
   std::optional<OutgoingChunk> outgoing_chunk_;
   TimePoint write_deadline_;

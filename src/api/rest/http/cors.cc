@@ -29,7 +29,7 @@ std::string CorsPolicy::HeaderLines(std::string_view origin) const {
   // Browsers do not accept credentials with a wildcard. Only an explicitly listed origin can
   // therefore act for a user who is logged in at a reverse proxy.
   if (allows_all_) return fmt::format("Access-Control-Allow-Origin: *\r\n{}", kExposeHeadersLine);
-  // Caches must not reuse a response across origins, or for requests without one.
+  // Caches must not reuse a response for a different origin, or for a request without an origin.
   constexpr std::string_view kVary = "Vary: Origin\r\n";
   if (!Allows(origin)) return std::string(kVary);
   return fmt::format(
@@ -48,7 +48,7 @@ std::optional<HttpResponse> CorsPolicy::HandlePreflight(const HttpRequest& reque
   response.headers = {{"Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE"},
                       {"Access-Control-Max-Age", std::string(kMaxAge)},
                       {"Vary", "Access-Control-Request-Headers"}};
-  // Allow any header, because unknown ones are ignored.
+  // Allow every requested header. This is safe because the server ignores unknown headers.
   if (!requested_headers.empty()) {
     response.headers.emplace_back("Access-Control-Allow-Headers", requested_headers);
   }

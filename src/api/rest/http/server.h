@@ -55,8 +55,9 @@ struct HttpServerOptions {
 
   CorsPolicy cors;
 
-  // Selects the requests that reach the handler before their body, which it then reads with
-  // HttpExchange::ReadBody. body_bytes_max does not apply to them. Must not block.
+  // Returns true if the server should call the handler without reading the request body first. The
+  // handler then reads the body with HttpExchange::ReadBody, and body_bytes_max does not apply.
+  // Must not block.
   std::function<bool(std::string_view method, std::string_view target)> streams_body =
       [](std::string_view, std::string_view) { return false; };
 
@@ -99,12 +100,12 @@ class HttpServer {
   // Stops accepting connections, closes idle ones, waits up to drain_timeout for requests in
   // flight, closes the remaining connections and joins the threads. Only fully received requests
   // get the full drain_timeout: a client that sends or reads too slowly for drain_io_timeout is
-  // disconnected. Exchanges may outlive the server.
+  // disconnected. An HttpExchange may outlive the server.
   void Stop();
 
  private:
   const std::shared_ptr<HttpConnectionContext> context_;
-  std::vector<std::shared_ptr<net::EventLoop>> loops_;  // Exchanges share them.
+  std::vector<std::shared_ptr<net::EventLoop>> loops_;  // Shared with HttpExchange objects.
   std::unique_ptr<net::Listener> listener_;             // Runs on the first loop.
   size_t next_loop_ = 0;                                // Accessed only by the first loop.
   uint16_t port_ = 0;

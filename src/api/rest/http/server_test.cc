@@ -576,7 +576,7 @@ TEST_F(HttpServerTest, StopWaitsOnlyForCompleteRequests) {
   EXPECT_LT(SystemClock().Now() - begin, milliseconds(3'000));  // The drain timeout is 10 s.
 }
 
-TEST_F(HttpServerTest, StopGivesUpAfterDrainTimeout) {
+TEST_F(HttpServerTest, StopClosesConnectionsAfterDrainTimeout) {
   Start({.drain_timeout = milliseconds(50)});
   auto busy = Connect();
   ASSERT_TRUE(busy->Send(MakeRequest("GET", "/defer", "")));

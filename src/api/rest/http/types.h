@@ -60,7 +60,8 @@ class HttpExchange {
   virtual ~HttpExchange() = default;
 
   const HttpRequest& request() const { return request_; }
-  // Replaces a compressed body. Call it only before the request is passed to its handler.
+  // Replaces a compressed body with the decompressed `body`. Call it only before the request is
+  // passed to its handler.
   void ReplaceBody(std::string body) { request_.body = std::move(body); }
 
   // Returns a flag that is set when the client disconnects. The pointer is valid for the lifetime
@@ -72,7 +73,7 @@ class HttpExchange {
   // the thread that delivered a result. The task is dropped if the server has stopped.
   virtual void Run(absl::AnyInvocable<void()> task) = 0;
 
-  // Sends the response. Does nothing if it was already called or the client has disconnected.
+  // Sends the response. Does nothing if a response was already sent or the client has disconnected.
   virtual void Respond(HttpResponse response) = 0;
 
   // ReadBody and WriteBody stream a body in chunks. They block, so never call them on a server

@@ -7,7 +7,7 @@
 #include "backup/snapshots.h"
 #include "base/error.h"
 
-// The JSON of the backup routes and of Qdrant's snapshot routes.
+// JSON parsers and serializers for the backup routes and Qdrant's snapshot routes.
 
 namespace vectron::api::rest {
 

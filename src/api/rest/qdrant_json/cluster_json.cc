@@ -34,8 +34,8 @@ void WriteNodeIdOrNull(std::optional<NodeId> node, JsonWriter* json) {
   node.has_value() ? json->Value(node->value()) : json->Null();
 }
 
-// Reports the placement leader's applied index as the commit index, with no pending operations. The
-// progress of the other members is not known.
+// Writes the Raft state of the placement driver's group. Reports the leader's applied index as the
+// commit index, with no pending operations, because the progress of the other members is not known.
 void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
   const Replica* leader =
       placement.leader.has_value() ? ReplicaOn(placement, *placement.leader) : nullptr;
@@ -56,8 +56,8 @@ std::string_view StateName(const Replica& replica) {
   return replica.info.state == cluster::ReplicaState::kJoining ? "Partial" : "Active";
 }
 
-// Writes one transfer per joining replica. Its source is the replica that it replaces, if any, and
-// otherwise the leader.
+// Writes one shard transfer per joining replica. The source of the transfer is the replica being
+// replaced, if there is one, and otherwise the leader.
 void WriteTransfers(const Group& group, JsonWriter* json) {
   std::vector<NodeId> leaving_nodes;
   for (const Replica& replica : group.replicas) {
@@ -118,7 +118,7 @@ std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, 
   json.Begin('{').Key("status").Value("enabled").Key("peer_id").Value(self.value());
   json.Key("peers").Begin('{');
   for (const cluster::ClusterStatus::Node& node : status.nodes) {
-    // A dead node loses its address when another process takes it over.
+    // A dead node has no address if a different node has since registered with that address.
     const bool has_address = !node.info.addresses.internal.empty();
     if (node.info.state == cluster::NodeState::kRemoved || !has_address) continue;
     json.Key(std::to_string(node.info.node.value())).Begin('{').Key("uri");

@@ -10,12 +10,12 @@
 #include "gateway/gateway.h"
 
 // Formats the cluster status in Qdrant's format. Qdrant's peers correspond to nodes, and its
-// consensus state to the placement group's Raft state. `self` is the local node.
+// consensus state to the Raft state of the placement driver. `self` is the local node.
 
 namespace vectron::api::rest {
 
 // Returns the result of GET /cluster. The status is "disabled" if no node has an internal address.
-// `wall_ms` is the time at which the placement leader reported `status`.
+// `wall_ms` is the time at which the placement driver's leader reported `status`.
 std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms);
 
 // Returns the result of GET /telemetry. `started_at_ms` is the wall-clock time at which this node

@@ -72,8 +72,8 @@ Status ReadComparator(JsonReader* json, VectorConfig* config) {
   return config->is_multi() ? OkStatus() : json->Error("the 'comparator' is missing");
 }
 
-// Parses the settings of one vector member by member, so that it works for both the unnamed and the
-// named form.
+// Parses the settings of a vector field, one JSON member per call. This lets it handle both the
+// unnamed field, whose settings are directly in "vectors", and a named field.
 class VectorSettingsParser {
  public:
   explicit VectorSettingsParser(VectorSettings* vector) : vector_(vector) {}
@@ -111,8 +111,8 @@ class VectorSettingsParser {
   bool has_distance_ = false;
 };
 
-// Returns true if `name`, the first member of "vectors", is a setting of the unnamed vector rather
-// than a vector name.
+// Returns true if `name`, the first member of "vectors", is a setting of the unnamed vector field
+// rather than the name of a vector field.
 bool IsUnnamedVectorSetting(JsonReader* json, std::string_view name) {
   return json->Peek() != JsonReader::Kind::kObject ||
          IsOneOf(name, {"hnsw_config", "quantization_config", "multivector_config"});
@@ -121,14 +121,14 @@ bool IsUnnamedVectorSetting(JsonReader* json, std::string_view name) {
 // Reads "vectors": {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
   if (json->TryNull()) return OkStatus();
-  vectors->reserve(kVectorNamesMax);  // `unnamed` keeps a pointer into `vectors`.
+  vectors->reserve(kVectorFieldsMax);  // `unnamed` keeps a pointer into `vectors`.
   std::optional<VectorSettingsParser> unnamed;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
     if (vectors->empty() && IsUnnamedVectorSetting(json, name))
       unnamed.emplace(&vectors->emplace_back());
     if (unnamed.has_value()) return unnamed->Read(json, name);
-    if (vectors->size() >= kVectorNamesMax) {
-      return json->Error(fmt::format("more than {} vectors", kVectorNamesMax));
+    if (vectors->size() >= kVectorFieldsMax) {
+      return json->Error(fmt::format("more than {} vector fields", kVectorFieldsMax));
     }
     VectorSettings& vector = vectors->emplace_back();
     vector.config.name = name;
@@ -144,8 +144,8 @@ Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
 Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view name) -> Status {
-    if (vectors->size() >= kVectorNamesMax) {
-      return json->Error(fmt::format("more than {} vectors", kVectorNamesMax));
+    if (vectors->size() >= kVectorFieldsMax) {
+      return json->Error(fmt::format("more than {} vector fields", kVectorFieldsMax));
     }
     if (name.empty()) return json->Invalid("Sparse vector name cannot be empty");
     VectorConfig& config = vectors->emplace_back();
@@ -159,9 +159,9 @@ Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
   });
 }
 
-// Reads the settings of a sparse vector that is added to an existing collection: {"modifier":"idf",
-// "datatype":"float32"}. Sparse values are always stored as 32-bit floats.
-Status ReadNewSparseVector(JsonReader* json, VectorConfig* config) {
+// Reads the settings of a sparse vector field that is added to an existing collection:
+// {"modifier":"idf","datatype":"float32"}. Sparse values are always stored as 32-bit floats.
+Status ReadNewSparseVectorField(JsonReader* json, VectorConfig* config) {
   config->metric = Metric::kDot;
   config->kind = VectorKind::kSparse;
   return json->ReadObject([&](std::string_view key) -> Status {
@@ -291,9 +291,10 @@ void WriteVectorWithHints(const VectorConfig& vector, const VectorConfig& common
   json->Raw(hints.Overlay("vectors/" + vector.name + "/", params));
 }
 
-// Vectron stores settings per vector, whereas Qdrant also has collection-level settings. Derives
-// those from the most common values among the dense vectors, or returns defaults if there are none.
-VectorConfig CommonSettings(const CollectionConfig& config) {
+// Vectron stores settings per vector field, whereas Qdrant also has collection-level settings.
+// Returns the values to report at the collection level: the most common values among the dense
+// vector fields, or the defaults if there are no such fields.
+VectorConfig CollectionLevelSettings(const CollectionConfig& config) {
   VectorConfig common;
   const auto use_most_common = [&](auto member_of) {
     ptrdiff_t best_count = 0;
@@ -312,7 +313,8 @@ VectorConfig CommonSettings(const CollectionConfig& config) {
   use_most_common([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
   use_most_common([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
   use_most_common([](auto& vector) -> auto& { return vector.quantization; });
-  // A per-vector null means "inherit", so "no quantization" can be shown only for the collection.
+  // A null quantization_config on a vector field means "inherit from the collection". An
+  // unquantized field can therefore be reported only if the collection's setting is also null.
   for (const VectorConfig& vector : config.vectors) {
     if (!vector.is_sparse() && vector.quantization == Quantization::kNone) {
       common.quantization = Quantization::kNone;
@@ -323,7 +325,7 @@ VectorConfig CommonSettings(const CollectionConfig& config) {
 
 void WriteParams(const CollectionConfig& config, size_t shard_count, const TuningHints& hints,
                  JsonWriter* json) {
-  const VectorConfig common = CommonSettings(config);
+  const VectorConfig common = CollectionLevelSettings(config);
   json->Key("params").Begin('{').Key("vectors");
   const auto unnamed = std::find_if(config.vectors.begin(), config.vectors.end(),
                                     [](const VectorConfig& vector) { return vector.name.empty(); });
@@ -361,7 +363,7 @@ void WriteParams(const CollectionConfig& config, size_t shard_count, const Tunin
 void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHints& hints,
                         JsonWriter* json) {
   const CollectionConfig& config = report.info.config;
-  const VectorConfig common = CommonSettings(config);
+  const VectorConfig common = CollectionLevelSettings(config);
   json->Begin('{');
   WriteParams(config, report.info.shards.size(), hints, json);
   json->Key("hnsw_config").Begin('{').Key("m").Value(common.hnsw.m);
@@ -374,9 +376,9 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   // Older clients reject a null wal_config.
   json->Key("wal_config").Raw(R"({"wal_capacity_mb":1,"wal_segments_ahead":0})");
   WriteQuantization(common.quantization, json);
-  // Clients require a null quantization_config here, but in a create request null selects the
-  // default. The extra "quantization" member keeps quantization disabled if this config is reused
-  // to create a collection.
+  // Clients expect a null quantization_config if quantization is disabled, but in a create request
+  // null selects the default quantization. The extra "quantization" member keeps quantization
+  // disabled if this config is reused to create a collection.
   if (common.quantization == Quantization::kNone) json->Key("quantization").Value("Disabled");
   const cluster::CollectionAttributes& attributes = report.info.attributes;
   if (!attributes.strict_mode.empty()) json->Key("strict_mode_config").Raw(attributes.strict_mode);
@@ -384,9 +386,9 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   json->End('}');
 }
 
-// Hides a stored quantization hint that does not match the actual quantization. They can differ if
-// a later request changed the quantization, or because earlier releases used 8-bit codes for every
-// requested kind.
+// Hides each stored quantization_config (a tuning hint) that does not match the actual
+// quantization. They can differ if a later request changed the quantization, or because earlier
+// releases used 8-bit codes regardless of the requested quantization.
 void HideStaleQuantizationHints(const CollectionConfig& config, TuningHints* hints) {
   const auto hide_unless_matches = [hints](const std::string& path, Quantization actual) {
     JsonReader json(hints->Get(path));
@@ -396,7 +398,7 @@ void HideStaleQuantizationHints(const CollectionConfig& config, TuningHints* hin
     if (!matches) hints->Hide(path);
     return matches;
   };
-  const Quantization common = CommonSettings(config).quantization;
+  const Quantization common = CollectionLevelSettings(config).quantization;
   for (const VectorConfig& vector : config.vectors) {
     if (vector.is_sparse()) continue;
     const bool has_vector_hint =
@@ -451,16 +453,16 @@ StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
   return cluster::CollectionSettings{std::move(config), std::move(request.attributes)};
 }
 
-StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body,
-                                         const CollectionConfig& collection) {
-  const VectorConfig common = CommonSettings(collection);
+StatusOr<VectorConfig> ParseCreateVectorField(std::string name, std::string_view body,
+                                              const CollectionConfig& collection) {
+  const VectorConfig common = CollectionLevelSettings(collection);
   VectorSettings vector;
   vector.config.name = std::move(name);
   int kind_count = 0;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (!IsOneOf(key, {"dense", "sparse"})) return json->UnknownField(key);
     ++kind_count;
-    if (key == "sparse") return ReadNewSparseVector(json, &vector.config);
+    if (key == "sparse") return ReadNewSparseVectorField(json, &vector.config);
     vector.config.hnsw = common.hnsw;
     vector.config.quantization = common.quantization;
     VectorSettingsParser fields(&vector);
@@ -474,7 +476,7 @@ StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body
 }
 
 std::string WriteCollectionInfo(const gateway::CollectionReport& report,
-                                const IndexedCounts& counts) {
+                                const IndexedPointCounts& counts) {
   std::string out;
   JsonWriter json(&out);
   const ShardStats& stats = report.stats;

@@ -13,21 +13,21 @@
 namespace vectron::api::rest {
 
 // Parses the body of PUT /collections/{name}. Qdrant settings that Vectron does not implement are
-// rejected if they would change the collection's behavior, and stored if they are only tuning
-// hints. docs/reference/qdrant-compatibility.md lists both.
+// rejected if they would change the collection's behavior. The others are tuning hints, which are
+// stored and reported back but have no effect. docs/reference/qdrant-compatibility.md lists both.
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body);
 
 // Parses the body of PUT /collections/{name}/vectors/{vector_name}. Omitted index settings default
-// to the most common values among the vectors of `collection`.
-StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body,
-                                         const CollectionConfig& collection);
+// to the most common values among the vector fields of `collection`.
+StatusOr<VectorConfig> ParseCreateVectorField(std::string name, std::string_view body,
+                                              const CollectionConfig& collection);
 
-// Maps a field path to the number of points that have a value in that field.
-using IndexedCounts = std::map<std::string, uint64_t, std::less<>>;
+// Maps the path of an indexed payload field to the number of points that have a value in it.
+using IndexedPointCounts = std::map<std::string, uint64_t, std::less<>>;
 
 // Returns the result of GET /collections/{name}. Fields missing from `counts` show 0 points.
 std::string WriteCollectionInfo(const gateway::CollectionReport& report,
-                                const IndexedCounts& counts);
+                                const IndexedPointCounts& counts);
 
 }  // namespace vectron::api::rest

@@ -179,7 +179,7 @@ Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
 bool VectorSelector::Add(const std::string& name) {
   const auto position = std::lower_bound(names.begin(), names.end(), name);
   if (position != names.end() && *position == name) return true;
-  if (names.size() == kVectorNamesMax) return false;
+  if (names.size() == kVectorFieldsMax) return false;
   names.insert(position, name);
   enabled = true;
   return true;

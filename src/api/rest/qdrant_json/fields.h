@@ -45,12 +45,12 @@ struct PayloadSelector {
   static PayloadSelector All() { return {Mode::kAll, {}}; }
 };
 
-// Selects the vectors to include in a response.
+// Selects the vector fields to include in a response.
 struct VectorSelector {
   bool enabled = false;
-  std::vector<std::string> names;  // Sorted and unique. Empty selects all vectors.
+  std::vector<std::string> names;  // Sorted and unique. Empty selects all vector fields.
 
-  // Selects one more vector. Returns false if there are more names than a collection can have.
+  // Selects another vector field. Returns false if that would exceed kVectorFieldsMax names.
   bool Add(const std::string& name);
   bool Includes(const std::string& name) const;
   static VectorSelector All() { return {true, {}}; }
@@ -72,7 +72,7 @@ StatusOr<PayloadPath> PayloadPathFromText(std::string text);
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 
-// Reads and validates a filter. It is empty for null or an object without conditions.
+// Reads and validates a filter. `filter` is empty for null or an object without conditions.
 Status ReadFilter(JsonReader* json, FilterRef* filter);
 // Reads a member that is unsupported unless it is null. The error message is `message_prefix`
 // followed by " not supported".

@@ -10,14 +10,14 @@
 
 namespace vectron::api::rest {
 
-// Checks the limits on a formula's size and charges the memory of its next term to the decode
-// budget. `term_count` includes that term, and the root has `depth` 1.
+// Checks the limits on a formula's size and counts its next term against the memory limit for
+// decoding the request. `term_count` includes that term, and the root has `depth` 1.
 Status ChargeFormulaTerm(size_t term_count, size_t depth);
 // Makes `term` a reference to the variable `name`, which is a field path, "$score" or "$score[N]".
 Status SetFormulaVariable(std::string_view name, gateway::Expression* term);
 // Makes `term` a constant: the datetime `text`, in seconds since the Unix epoch.
 Status SetFormulaTime(std::string_view text, gateway::Expression* term);
-// Returns the key of a variable in FormulaQuery::defaults.
+// Returns the canonical spelling of a variable name, which is its key in FormulaQuery::defaults.
 StatusOr<std::string> CanonicalVariable(std::string_view name);
 
 // Reads a formula: a number, a field path, "$score", "$score[1]", a condition, or an operation such

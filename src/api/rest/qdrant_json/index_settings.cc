@@ -37,7 +37,7 @@ Status ReadScalarQuantization(JsonReader* json) {
 
 // Reads product, binary or turbo quantization, and selects the supported quantization with the
 // nearest number of bits per dimension. On a tie, it selects the one with more bits. The other
-// options are tuning hints.
+// options are accepted but have no effect.
 Status ReadNonScalarQuantization(JsonReader* json, std::string_view kind, Quantization* selected) {
   using enum Quantization;
   using Widths = std::initializer_list<std::pair<std::string_view, Quantization>>;

@@ -14,8 +14,8 @@
 
 namespace vectron::api::rest {
 
-// Settings that may be given for the collection, for a vector, or both. Each per-vector setting
-// overrides the collection's.
+// Settings that may be given for the collection, for a vector field, or both. A vector field's
+// setting overrides the collection's.
 struct IndexSettings {
   std::optional<uint32_t> m;
   std::optional<uint32_t> ef_construct;
@@ -37,8 +37,8 @@ inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view
 // Vectron's limits are clamped.
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
 // Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats (Qdrant accepts this
-// value in updates). Null keeps the default. Qdrant's other quantization kinds map to the nearest
-// number of bits per dimension.
+// value in updates). Null keeps the default. Qdrant's other quantization kinds map to the supported
+// quantization with the nearest number of bits per dimension.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
 // Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
 Status ReadSparseVectorParams(JsonReader* json, std::optional<bool>* idf_weighting);

@@ -21,7 +21,8 @@ constexpr size_t kMembersMax = 64;
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
-// Checks `text`, which from_chars has accepted, for forms that JSON forbids ("01", "1.", "inf").
+// Returns false if `text`, which from_chars has accepted, has a form that JSON forbids, such as
+// "01", "1." or "inf".
 bool IsJsonNumber(std::string_view text) {
   const char* p = text.data();
   const char* const end = p + text.size();

@@ -19,7 +19,8 @@ namespace vectron::api::rest {
 // Parsing through double would round twice.
 //
 // Duplicate members are rejected as ambiguous. `text` must be UTF-8 (see CheckUtf8) and must
-// outlive the reader. Reading stops if this thread's budget is exhausted. Not thread-safe.
+// outlive the reader. Reading fails once the current request's work budget (base/budget.h) is
+// exhausted. Not thread-safe.
 class JsonReader {
  public:
   explicit JsonReader(std::string_view text);

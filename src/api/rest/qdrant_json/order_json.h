@@ -6,8 +6,8 @@
 
 namespace vectron::api::rest {
 
-// Reads "key" or {"key","direction":"asc"|"desc","start_from"}. "start_from" is a number or a date
-// string.
+// Reads "order_by": either a payload path, or an object with the members "key" (the path),
+// "direction" ("asc" or "desc") and "start_from" (a number or a date string).
 Status ReadOrderBy(JsonReader* json, OrderBy* order);
 
 }  // namespace vectron::api::rest

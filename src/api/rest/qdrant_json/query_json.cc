@@ -51,7 +51,7 @@ Status ReadIdf(JsonReader* json, FilterRef* corpus) {
   });
 }
 
-// Reads a boolean option with its setter. Null leaves the option unchanged.
+// Reads a boolean and stores it in `tree->params` with the setter `set`. Null changes nothing.
 Status ReadBoolParam(JsonReader* json, void (model::SearchParams::*set)(bool),
                      gateway::QueryTree* tree) {
   if (json->TryNull()) return OkStatus();
@@ -164,7 +164,7 @@ class QueryReader {
     auto& recommend = query->tree.query.emplace<gateway::RecommendQuery>();
     VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
       return TryReadRecommend(json_, key, &recommend, status) ||
-             TryReadVectorMember(key, &query->tree, status);
+             TryReadUsingOrLookupFrom(key, &query->tree, status);
     }));
     return CheckExamples(*json_, recommend);
   }
@@ -179,7 +179,7 @@ class QueryReader {
       } else if (key == "context") {
         *status = ReadContext(json_, &discover.pairs);
       } else {
-        return TryReadVectorMember(key, &query->tree, status);
+        return TryReadUsingOrLookupFrom(key, &query->tree, status);
       }
       return true;
     }));
@@ -211,13 +211,13 @@ class QueryReader {
     } else if (key == "explain") {
       *status = ReadBoolParam(json_, &model::SearchParams::set_explain, &tree);
     } else {
-      return TryReadSetting(key, &tree, status);
+      return TryReadSearchOption(key, &tree, status);
     }
     return true;
   }
 
  private:
-  // Reads an object that contains members handled by `try_read` and the common members.
+  // Reads a request object, whose members are handled by `try_read` or by TryReadCommon.
   template <typename TryRead>
   Status ReadRequest(ParsedQuery* query, const TryRead& try_read) {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
@@ -226,13 +226,13 @@ class QueryReader {
       if (try_read(key, &status) || TryReadCommon(key, query, &status)) return status;
       return json_->UnknownField(key);
     }));
-    SetLookupDefault(&query->tree);
+    SetDefaultLookupVectorField(&query->tree);
     return OkStatus();
   }
 
   // Reads "params", "score_threshold" or "filter", which both top-level queries and prefetches
   // accept. Returns false for any other key.
-  bool TryReadSetting(std::string_view key, gateway::QueryTree* tree, Status* status) {
+  bool TryReadSearchOption(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "params") {
       *status = ReadParams(json_, tree);
     } else if (key == "score_threshold") {
@@ -246,7 +246,7 @@ class QueryReader {
   }
 
   // Reads "using" or "lookup_from".
-  bool TryReadVectorMember(std::string_view key, gateway::QueryTree* tree, Status* status) {
+  bool TryReadUsingOrLookupFrom(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "using") {
       *status = json_->TryNull() ? OkStatus() : json_->ReadString(&tree->vector_name);
     } else if (key == "lookup_from") {
@@ -263,7 +263,7 @@ class QueryReader {
     } else if (key == "prefetch") {
       *status = ReadPrefetches(tree);
     } else {
-      return TryReadVectorMember(key, tree, status);
+      return TryReadUsingOrLookupFrom(key, tree, status);
     }
     return true;
   }
@@ -295,9 +295,9 @@ class QueryReader {
         Status status;
         if (TryReadTreeMember(key, &prefetch, &status)) return status;
         if (key == "limit") return ReadUint32(json_, 1, UINT32_MAX, &prefetch.limit);
-        return TryReadSetting(key, &prefetch, &status) ? status : json_->UnknownField(key);
+        return TryReadSearchOption(key, &prefetch, &status) ? status : json_->UnknownField(key);
       }));
-      SetLookupDefault(&prefetch);
+      SetDefaultLookupVectorField(&prefetch);
       tree->prefetches.push_back(std::move(prefetch));
       return OkStatus();
     };
@@ -360,9 +360,9 @@ StatusOr<std::vector<ParsedQuery>> ParseBatchOfQueries(std::string_view body, co
 }
 
 // Reads "with_lookup": a collection name, or {"collection","with_payload","with_vectors"}.
-Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lookup) {
+Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroupQuery::Lookup>* lookup) {
   if (json->TryNull()) return OkStatus();
-  ParsedGroups::Lookup& from = lookup->emplace(ParsedGroups::Lookup{});
+  ParsedGroupQuery::Lookup& from = lookup->emplace(ParsedGroupQuery::Lookup{});
   if (json->Peek() == Kind::kString) return json->ReadString(&from.collection);
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "collection") return json->ReadString(&from.collection);
@@ -375,8 +375,8 @@ Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lo
   return from.collection.empty() ? json->Error("'collection' is missing") : OkStatus();
 }
 
-StatusOr<ParsedGroups> ParseGroups(std::string_view body, ReadQueryMethod read) {
-  ParsedGroups groups;
+StatusOr<ParsedGroupQuery> ParseGroups(std::string_view body, ReadQueryMethod read) {
+  ParsedGroupQuery groups;
   ParsedQuery query;
   VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
     QueryReader reader(json, [&](std::string_view key, Status* status) {
@@ -410,7 +410,7 @@ Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
   return all;
 }
 
-void SetLookupDefault(gateway::QueryTree* tree) {
+void SetDefaultLookupVectorField(gateway::QueryTree* tree) {
   if (tree->lookup_from.has_value() && tree->lookup_from->vector_name.empty()) {
     tree->lookup_from->vector_name = tree->vector_name;
   }
@@ -442,13 +442,13 @@ StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, con
   return ParseBatchOfQueries(body, limits, &QueryReader::ReadDiscover);
 }
 
-StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body) {
+StatusOr<ParsedGroupQuery> ParseQueryGroups(std::string_view body) {
   return ParseGroups(body, &QueryReader::ReadQuery);
 }
-StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body) {
+StatusOr<ParsedGroupQuery> ParseSearchGroups(std::string_view body) {
   return ParseGroups(body, &QueryReader::ReadSearch);
 }
-StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body) {
+StatusOr<ParsedGroupQuery> ParseRecommendGroups(std::string_view body) {
   return ParseGroups(body, &QueryReader::ReadRecommend);
 }
 

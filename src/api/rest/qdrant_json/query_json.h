@@ -22,8 +22,8 @@ struct ParsedQuery {
 
 // Returns a selection that covers the payloads and vectors requested by all queries.
 Select UnionOfSelects(const std::vector<ParsedQuery>& queries);
-// If the tree's lookup_from has no vector name, sets it to the name of the vector being searched.
-void SetLookupDefault(gateway::QueryTree* tree);
+// If the tree's lookup_from names no vector field, makes it use the vector field being searched.
+void SetDefaultLookupVectorField(gateway::QueryTree* tree);
 
 // Parse the bodies of …/points/query and …/points/query/batch.
 StatusOr<ParsedQuery> ParseQuery(std::string_view body);
@@ -38,9 +38,9 @@ StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body, co
 StatusOr<ParsedQuery> ParseDiscover(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits);
 
-// A grouped query. `lookup`, if set, also fetches the points of another collection whose ids are
-// the group values.
-struct ParsedGroups {
+// A grouped query. If `lookup` is set, each group in the response also includes the point in
+// `lookup->collection` whose id equals the group's value.
+struct ParsedGroupQuery {
   struct Lookup {
     std::string collection;
     PayloadSelector payload = PayloadSelector::All();
@@ -52,9 +52,9 @@ struct ParsedGroups {
   std::optional<Lookup> lookup;
 };
 // Parse the bodies of …/points/query/groups, …/points/search/groups and …/points/recommend/groups.
-StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body);
-StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body);
-StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body);
+StatusOr<ParsedGroupQuery> ParseQueryGroups(std::string_view body);
+StatusOr<ParsedGroupQuery> ParseSearchGroups(std::string_view body);
+StatusOr<ParsedGroupQuery> ParseRecommendGroups(std::string_view body);
 
 // Parses the body of …/points/search/matrix/…, which finds the nearest neighbors of each sampled
 // point within the sample.

@@ -13,7 +13,7 @@
 namespace vectron::api::rest {
 namespace {
 
-Status ReadVector(JsonReader* json, SettingsPatch::Vector* vector) {
+Status ReadVectorFieldPatch(JsonReader* json, SettingsPatch::VectorField* vector) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "hnsw_config") return ReadHnswConfig(json, &vector->index);
@@ -47,7 +47,7 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   if (key == "vectors") {
     if (json->TryNull()) return OkStatus();
     return json->ReadObject([&](std::string_view name) {
-      return ReadVector(json, &patch->vectors[std::string(name)]);
+      return ReadVectorFieldPatch(json, &patch->vectors[std::string(name)]);
     });
   }
   if (key == "sparse_vectors") {
@@ -65,14 +65,14 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   return json->UnknownField(key);
 }
 
-StatusOr<VectorConfig*> FindMutableVector(const std::string& name, bool is_sparse,
-                                          CollectionConfig* config) {
+StatusOr<VectorConfig*> FindMutableVectorField(const std::string& name, bool is_sparse,
+                                               CollectionConfig* config) {
   VECTRON_RETURN_IF_ERROR(FindVectorConfig(*config, name).status());
   for (VectorConfig& vector : config->vectors) {
     if (vector.name == name && vector.is_sparse() == is_sparse) return &vector;
   }
   return InvalidArgument(
-      fmt::format("vector '{}' is {}", name, is_sparse ? "not sparse" : "sparse"));
+      fmt::format("vector field '{}' is {}", name, is_sparse ? "not sparse" : "sparse"));
 }
 
 }  // namespace
@@ -110,14 +110,14 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
   }
   for (const auto& [name, change] : patch.vectors) {
     VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector,
-                             FindMutableVector(name, /*is_sparse=*/false, config));
+                             FindMutableVectorField(name, /*is_sparse=*/false, config));
     ApplyIndexSettings(change.index, vector);
     // on_disk is ignored for multivectors.
     if (!vector->is_multi()) vector->on_disk = change.on_disk.value_or(vector->on_disk);
   }
   for (const auto& [name, idf_weighting] : patch.idf_weighting) {
     VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector,
-                             FindMutableVector(name, /*is_sparse=*/true, config));
+                             FindMutableVectorField(name, /*is_sparse=*/true, config));
     vector->idf_weighting = idf_weighting.value_or(vector->idf_weighting);
   }
   config->replication_factor = patch.replication_factor.value_or(config->replication_factor);

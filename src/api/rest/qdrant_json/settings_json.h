@@ -15,25 +15,25 @@ namespace vectron::api::rest {
 
 // The body of PATCH /collections/{name}. Absent settings are left unchanged.
 struct SettingsPatch {
-  struct Vector {
+  struct VectorField {
     IndexSettings index;
     std::optional<bool> on_disk;
   };
-  IndexSettings index;  // Applies to all dense vectors.
-  std::map<std::string, Vector> vectors;
-  std::map<std::string, std::optional<bool>> idf_weighting;  // By sparse vector name.
+  IndexSettings index;  // Applies to all dense vector fields.
+  std::map<std::string, VectorField> vectors;
+  std::map<std::string, std::optional<bool>> idf_weighting;  // Keyed by sparse vector field name.
   std::optional<uint32_t> replication_factor;
   uint32_t write_consistency_factor = 1;
-  cluster::CollectionAttributes
-      attributes;  // Merged key by key. A null value removes a metadata key or a hint.
+  // Merged key by key. A null value removes a metadata key or a tuning hint (see tuning_hints.h).
+  cluster::CollectionAttributes attributes;
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 
 // Applies `patch` to the settings of an existing collection. Returns INVALID_ARGUMENT for an
-// unknown vector.
+// unknown vector field.
 Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSettings* settings);
 
-// Stores the text of a JSON object in `text`. Null leaves `text` unchanged.
+// Reads a JSON object and stores its text in `text`. Null leaves `text` unchanged.
 Status ReadMetadata(JsonReader* json, std::string* text);
 // Like ReadMetadata, but validates the object as a strict mode config (gateway/strict_mode.h).
 Status ReadStrictMode(JsonReader* json, std::string* text);

@@ -98,7 +98,8 @@ bool IsReportedWithoutHint(std::string_view name, std::string_view value) {
   return name == "max_optimization_threads" && value == R"("auto")";
 }
 
-// Whether VectorConfig stores this value as its default, so that only a hint can preserve it.
+// Whether VectorConfig cannot distinguish this value from an omitted setting. Such a value must be
+// stored as a hint, or it could not be reported back to the client.
 bool IsStoredAsDefault(std::string_view name, std::string_view value) {
   return (name == "on_disk" && value == "false") || (name == "datatype" && value == R"("turbo4")");
 }
@@ -119,7 +120,7 @@ class HintCollector {
 
  private:
   Status CollectTopLevelMember(const std::string& name, std::string_view value) {
-    if (name == "vectors" || name == "sparse_vectors") return CollectVectors(value);
+    if (name == "vectors" || name == "sparse_vectors") return CollectVectorFields(value);
     if (name == "optimizers_config") return CollectMember("config/", "optimizer_config", value);
     if (name == "quantization") return CollectMember("config/", "quantization_config", value);
     // A create request has these settings at the top level, but updates and responses have them
@@ -128,7 +129,7 @@ class HintCollector {
     return CollectMember(is_param ? "config/params/" : "config/", name, value);
   }
 
-  Status CollectVectors(std::string_view json) {
+  Status CollectVectorFields(std::string_view json) {
     VECTRON_ASSIGN_OR_RETURN(RawMembers vectors, RawMembersOf(json));
     const auto is_size = [](const auto& member) { return ParseRawUint(member.second).has_value(); };
     if (std::any_of(vectors.begin(), vectors.end(), is_size)) vectors = {{"", json}};

@@ -6,12 +6,12 @@
 
 #include "base/error.h"
 
-// Tuning hints are the collection settings that only tune Qdrant's engine. They have no effect, but
-// clients expect to read back what they set (ADR 66).
+// Tuning hints are the collection settings that only tune Qdrant's engine. They have no effect in
+// Vectron, but clients expect to read back what they set (ADR 66).
 //
 // CollectionAttributes::tuning_hints holds them as a flat JSON object, whose keys are paths in the
-// response: "config/hnsw_config/payload_m" or "vectors/NAME/memory". Vector names cannot contain
-// '/'.
+// response: "config/hnsw_config/payload_m" or "vectors/NAME/memory". These paths are unambiguous
+// because the name of a vector field cannot contain '/'.
 
 namespace vectron::api::rest {
 
@@ -28,7 +28,7 @@ class TuningHints {
  public:
   explicit TuningHints(std::string_view stored);
 
-  // Hides a hint that contradicts an effective setting.
+  // Omits a hint from the response. Use it for a hint that contradicts the setting in effect.
   void Hide(const std::string& path) { values_.erase(path); }
   // Returns the JSON text of a hint, or "null".
   std::string_view Get(const std::string& path) const;

@@ -38,8 +38,8 @@ Status ReadPayload(JsonReader* json, std::string* payload) {
   return OkStatus();
 }
 
-// Returns the size of the second-to-last point's first vector. It is used to reserve capacity for
-// the last point, which is about to be read.
+// Returns the capacity to reserve for the first vector of the last point, which is about to be
+// read. This is the size of the previous point's first vector.
 size_t SizeHint(const std::vector<Point>& points) {
   if (points.size() < 2) return 0;
   const auto& vectors = points[points.size() - 2].vectors;
@@ -86,7 +86,7 @@ struct Batch {
   std::vector<std::string> payloads;
   bool has_payloads = false;
   bool has_vectors = false;
-  // One column per vector name, each as long as `ids`.
+  // One column per vector field, each as long as `ids`.
   std::vector<std::vector<NamedVector>> vectors;
 };
 
@@ -95,8 +95,8 @@ Status ReadColumn(JsonReader* json, std::string_view name, std::vector<NamedVect
     const size_t hint = column->empty() ? 0 : column->back().values.size();
     NamedVector& vector = column->emplace_back();
     vector.name = name;
-    // Charge the decode budget for the copy of the name, and for the second NamedVector that this
-    // one is later moved into.
+    // Count two allocations against the request's memory limit: the copy of the name, and the
+    // NamedVector in the Point that ReadBatch later moves `vector` into.
     VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(name.size() + sizeof(vector)));
     return ReadVector(json, hint, &vector);
   });
@@ -274,7 +274,7 @@ StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key != "vector" && key != "vectors") return json->UnknownField(key);
     return json->ReadArray([&]() -> Status {
-      if (op.names.size() >= kVectorNamesMax) return json->Error("too many vector names");
+      if (op.names.size() >= kVectorFieldsMax) return json->Error("too many vector names");
       return json->ReadString(&op.names.emplace_back());
     });
   }));

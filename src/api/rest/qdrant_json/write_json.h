@@ -11,7 +11,7 @@
 #include "model/limits.h"
 
 // Parsers for the bodies of write requests. The gateway checks everything that depends on the
-// collection's settings, such as dimensions, vector names and payload limits.
+// collection's settings, such as dimensions, vector field names and payload limits.
 
 namespace vectron::api::rest {
 

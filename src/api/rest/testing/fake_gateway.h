@@ -14,7 +14,7 @@ namespace vectron::api::rest {
 
 // An in-memory Gateway for tests, with exact search and the same validation as the real one. Like a
 // real cluster, it invokes callbacks on a separate thread. Responses carry a session token for
-// shard 16 whose log index is the number of writes so far.
+// kFirstShardId (16) whose log index is the number of writes so far.
 class FakeGateway final : public gateway::Gateway {
  public:
   FakeGateway();
@@ -39,7 +39,7 @@ class FakeGateway final : public gateway::Gateway {
               gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
   void Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
              Callback<gateway::CountReport> done) override;
-  // Supports only id sets.
+  // Supports only IdSetAggregation, which counts the ids in each named id set.
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
                  Callback<gateway::AggregationReport> done) override;
   // Runs the production query executor, which reads through this fake's Search, Get and Scroll.
@@ -52,7 +52,7 @@ class FakeGateway final : public gateway::Gateway {
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
-  // The fake stores no named API keys.
+  // The fake stores no API keys.
   void ListApiKeys(Deadline, Callback<std::vector<ApiKey>> done) override {
     done(std::vector<ApiKey>());
   }

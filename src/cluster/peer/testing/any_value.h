@@ -21,7 +21,7 @@ template <typename T>
 concept StringKeyedMap = std::same_as<typename T::key_type, std::string>;
 
 // Fills any plain value with random data. Structs are traversed by reflection, so new structs and
-// fields are covered automatically. Same, below, compares two such values.
+// fields are covered automatically. The function Same() below compares two such values.
 class ValueFiller {
  public:
   explicit ValueFiller(uint64_t seed) : random_(seed) {}

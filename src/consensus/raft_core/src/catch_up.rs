@@ -3,7 +3,8 @@
 //! raft-rs would request these entries on every response and heartbeat, even while a read is
 //! already in flight. The cache therefore returns none, and raft-rs sends an empty append, which
 //! checks whether the follower received the earlier entries. This module does the flow control
-//! instead. Each follower has at most one read in flight and two unacknowledged blocks.
+//! instead. Each follower has at most one log read (a `Fetch`) in flight and two unacknowledged
+//! blocks. A block is the range of entries that one read returns.
 
 use std::collections::BTreeMap;
 
@@ -43,8 +44,8 @@ impl Follower {
                 && self.sent_first <= self.matched + 1
                 && self.sent_count <= 1;
         }
-        // Resend immediately after the first loss. Repeated losses may mean that the follower has
-        // no capacity, so back off exponentially, up to about 32 heartbeats.
+        // Resend immediately after the first loss. Repeated losses may mean that the follower is
+        // overloaded and drops entries, so back off exponentially, up to about 32 heartbeats.
         self.request_count += 1;
         self.request_count >= (1 << self.sent_count.min(6)) >> 1
     }

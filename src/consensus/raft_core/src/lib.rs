@@ -1,6 +1,6 @@
 //! C++ interface to raft-rs for one Raft group. Has no I/O, clock or randomness.
 //!
-//! - `node` drives raft-rs and turns a panic into a poisoned group.
+//! - `node` drives raft-rs and marks the group as poisoned (unusable) if raft-rs panics.
 //! - `log_cache` implements the raft-rs `Storage`.
 //! - `catch_up` sends on-disk entries to lagging followers.
 //! - `checks` rejects messages that would make raft-rs panic or misbehave.

@@ -5,7 +5,7 @@
 namespace vectron::net {
 
 void ClientCall::Resume() {
-  if (is_bound_.load(std::memory_order_acquire)) connection_->Resume(id_);
+  if (has_connection_.load(std::memory_order_acquire)) connection_->Resume(id_);
 }
 
 std::optional<grpc::Status> ClientCall::CheckExpired(TimePoint now) const {

@@ -17,7 +17,7 @@ namespace vectron::net {
 class ClientConnection;
 
 // The outcome of a client call.
-struct CallEnd {
+struct CallOutcome {
   // The server's status, or a transport error.
   grpc::Status status;
   // False if the server definitely did not process the call, because it never received the full
@@ -47,10 +47,12 @@ class ClientCall {
   ClientCall(const ClientCall&) = delete;
   ClientCall& operator=(const ClientCall&) = delete;
 
-  // Signals that TakeNext has a new result. May be called from any thread.
+  // Makes the connection call TakeNextMessage again after it returned kNothing. Call this when
+  // there is a new message to send or the request has ended. May be called from any thread.
   void Resume();
 
  protected:
+  // The result of TakeNextMessage.
   enum class Next {
     kNothing,      // Nothing to send until Resume is called.
     kMessage,      // A message. More may follow.
@@ -59,19 +61,20 @@ class ClientCall {
   };
   // Stores the next request message in `*message`, once the previous one has been sent. Called on
   // the loop thread in the middle of a write, so it must not call back into the client.
-  virtual Next TakeNext(std::string* message) = 0;
+  virtual Next TakeNextMessage(std::string* message) = 0;
 
   // Called on the loop thread for each response message.
   virtual void OnMessage(std::string message) = 0;
-  // Called exactly once and last, on the loop thread or from within ClientChannel::Start.
-  virtual void OnEnd(CallEnd end) = 0;
+  // The last callback. Called exactly once, on the loop thread or from within ClientChannel::Start.
+  virtual void OnEnd(CallOutcome outcome) = 0;
 
  private:
   friend class ClientChannel;
   friend class ClientConnection;
   friend class ClientSession;
 
-  // Returns true if the call can time out or be cancelled, so that the loop must poll it.
+  // Returns true if the call can time out or be cancelled. The event loop must then check it
+  // periodically with CheckExpired.
   bool NeedsPolling() const {
     return options_.deadline != kNoDeadline || options_.cancelled != nullptr;
   }
@@ -80,15 +83,15 @@ class ClientCall {
 
   const Options options_;
 
-  // Written once, before `is_bound_` is set.
+  // Written once, before `has_connection_` is set.
   std::shared_ptr<ClientConnection> connection_;
   int32_t id_ = 0;
-  std::atomic<bool> is_bound_{false};
+  std::atomic<bool> has_connection_{false};
 
   // Accessed by the session, on the loop thread.
   OutgoingMessage outgoing_;
-  bool is_last_taken_ = false;  // TakeNext has returned the end of the request.
-  bool is_sent_ = false;        // The whole request has been sent.
+  bool request_ended_ = false;  // TakeNextMessage has returned the end of the request.
+  bool request_sent_ = false;   // The whole request has been sent.
   MessageAssembler assembler_;
   int http_status_ = 0;
   std::optional<grpc::StatusCode> code_;

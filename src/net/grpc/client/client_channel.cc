@@ -19,7 +19,7 @@ constexpr std::chrono::milliseconds kSweepPeriod{10};
 constexpr std::chrono::milliseconds kDialStagger{50};
 
 // Returns the outcome of a call that was never sent.
-CallEnd NotSent(const Status& cause) {
+CallOutcome NotSent(const Status& cause) {
   return {{grpc::StatusCode::UNAVAILABLE, std::string(cause.message())}, /*maybe_processed=*/false};
 }
 
@@ -42,7 +42,7 @@ ClientChannel::ClientChannel(const ClientChannelOptions& options, HostPort host_
     : options_(options), host_port_(std::move(host_port)), loop_(*loop) {}
 
 void ClientChannel::Start(std::shared_ptr<ClientCall> call) {
-  if (loop_.IsThisThread()) return StartOnLoop(std::move(call));
+  if (loop_.IsLoopThread()) return StartOnLoop(std::move(call));
   if (loop_.Post(
           [self = shared_from_this(), call]() mutable { self->StartOnLoop(std::move(call)); }))
     return;
@@ -98,7 +98,8 @@ void ClientChannel::PostConnect() {
 void ClientChannel::Connect() {
   if (is_closed_) return;
   options_.resolver->Refresh(host_port_.host);
-  attempt_ = Attempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
+  attempt_ =
+      ConnectAttempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
   AdvanceAttempt();
   if (!std::exchange(is_sweeping_, true)) SweepWaitingCalls();
 }
@@ -113,9 +114,9 @@ void ClientChannel::AdvanceAttempt() {
   }
   if (!attempt_->pending.empty()) return;
   std::vector<std::string>& errors = attempt_->errors;
-  // Slow DNS must not delay failover from a server that is down, so only a host without any known
-  // address waits for its lookup. Otherwise the lookup's result is used by the next connection
-  // attempt.
+  // Wait for a pending DNS lookup only if there was no known address to dial, because slow DNS must
+  // not delay failover from a server that is down. If all known addresses failed, this attempt
+  // fails now, and the next attempt uses the lookup's result.
   if (errors.empty() && candidates.is_lookup_pending && now < attempt_->lookup_deadline) return;
   if (!candidates.lookup_status.ok()) errors.emplace_back(candidates.lookup_status.message());
   if (errors.empty()) errors.emplace_back("DNS lookup timed out");
@@ -162,9 +163,9 @@ void ClientChannel::OnReady(const ConnectionPtr& connection) {
                           .deadline = SystemClock().Now() + options_.connection.connect_timeout},
       handshake->Request(connection->LocalIp()),
       [self = shared_from_this(), connection, handshake, ip = attempt_->pending[connection]](
-          const CallEnd& end, std::string bytes) {
+          const CallOutcome& outcome, std::string bytes) {
         StatusOr<std::string> response = std::move(bytes);
-        if (!end.status.ok()) response = FromGrpcStatus(end.status);
+        if (!outcome.status.ok()) response = FromGrpcStatus(outcome.status);
         self->OnVerified(connection, handshake->Verify(ip, response));
       });
   if (!connection->Start(call)) CloseLater(connection);
@@ -229,8 +230,8 @@ void ClientChannel::SweepWaitingCalls() {
     return true;
   });
   for (auto& [call, cause] : expired) call->OnEnd({std::move(cause), /*maybe_processed=*/false});
-  // A stopping loop drops its delayed tasks. The Responder then reports an error, so the waiting
-  // calls still end.
+  // An event loop drops its delayed tasks when it stops. A Responder that is dropped runs its
+  // callback with an error, so the waiting calls are failed in that case too.
   auto next = std::make_shared<Responder<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
     if (fired.ok()) return self->SweepWaitingCalls();
     self->is_sweeping_ = false;

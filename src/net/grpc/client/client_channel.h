@@ -64,12 +64,12 @@ class ClientChannel final : public ClientConnection::Owner,
 
  private:
   using ConnectionPtr = std::shared_ptr<ClientConnection>;
-  struct Attempt {
+  struct ConnectAttempt {
     TimePoint lookup_deadline;
     TimePoint next_dial;
     std::set<std::string> dialed_ips;
-    std::map<ConnectionPtr, std::string>
-        pending;  // Maps each pending connection to its IP address.
+    // Maps each connection that is still being established to its IP address.
+    std::map<ConnectionPtr, std::string> pending;
     std::vector<std::string> errors;
   };
 
@@ -112,7 +112,7 @@ class ClientChannel final : public ClientConnection::Owner,
   // Accessed only by the loop thread.
   ConnectionPtr connection_;  // The established connection, or null.
   std::vector<std::shared_ptr<ClientCall>> waiting_calls_;
-  std::optional<Attempt> attempt_;
+  std::optional<ConnectAttempt> attempt_;
   bool is_sweeping_ = false;
 };
 

@@ -25,7 +25,8 @@ using vectron::testing::CertificateAuthority;
 using vectron::testing::PortOf;
 using vectron::testing::TcpProxy;
 
-// Echoes each message. "hold" blocks until the client cancels, and "fail" returns an error.
+// Echoes each message, with two exceptions: "hold" gets no response until the client cancels the
+// call, and "fail" gets an error.
 class Echo final : public CallHandler {
  public:
   // The counters are shared by all calls.
@@ -79,7 +80,7 @@ class EchoService final : public Service {
 };
 
 struct CallResult {
-  CallEnd end;
+  CallOutcome outcome;
   std::string response;
 };
 
@@ -120,8 +121,8 @@ class ClientChannelTest : public ::testing::Test {
     StatusOr<CallResult> result = SyncCall<CallResult>([&](Callback<CallResult> done) {
       channel->Start(std::make_shared<UnaryClientCall>(
           options, std::move(request),
-          [done = std::move(done)](CallEnd end, std::string response) mutable {
-            done(CallResult{std::move(end), std::move(response)});
+          [done = std::move(done)](CallOutcome outcome, std::string response) mutable {
+            done(CallResult{std::move(outcome), std::move(response)});
           }));
     });
     EXPECT_TRUE(result.ok()) << result.status();
@@ -141,7 +142,7 @@ TEST_F(ClientChannelTest, CompletesSmallAndLargeCallsFromManyThreads) {
       const size_t bytes = i % 10 == 0 ? 3'000'000 : static_cast<size_t>(i);
       const std::string text(bytes, static_cast<char>('a' + caller));
       const CallResult result = Call(channel, text);
-      ASSERT_TRUE(result.end.status.ok()) << result.end.status.error_message();
+      ASSERT_TRUE(result.outcome.status.ok()) << result.outcome.status.error_message();
       ASSERT_TRUE(result.response == text);
     }
   });
@@ -149,15 +150,15 @@ TEST_F(ClientChannelTest, CompletesSmallAndLargeCallsFromManyThreads) {
 
 TEST_F(ClientChannelTest, CompletesConcurrentCalls) {
   const auto channel = MakeChannel(address_);
-  Call(channel, "connects");
+  Call(channel, "connects");  // Establishes the connection.
   Mutex mutex;
   CondVar responded;
   int count = 0;
   for (int i = 0; i < 20; ++i) {
     channel->Start(std::make_shared<UnaryClientCall>(
         ClientCall::Options{.method = "/test.Echo/Echo"}, std::to_string(i),
-        [&, i](const CallEnd& end, const std::string& response) {
-          EXPECT_TRUE(end.status.ok());
+        [&, i](const CallOutcome& outcome, const std::string& response) {
+          EXPECT_TRUE(outcome.status.ok());
           EXPECT_EQ(response, std::to_string(i));
           MutexLock lock(mutex);
           ++count;
@@ -171,30 +172,30 @@ TEST_F(ClientChannelTest, CompletesConcurrentCalls) {
 TEST_F(ClientChannelTest, PropagatesErrorDetails) {
   const auto channel = MakeChannel(address_);
   const CallResult result = Call(channel, "fail");
-  EXPECT_EQ(LeaderHint(FromGrpcStatus(result.end.status)), NodeId(3));
+  EXPECT_EQ(LeaderHint(FromGrpcStatus(result.outcome.status)), NodeId(3));
   const CallResult too_large = Call(channel, "x", {.message_bytes_max = 0});
-  EXPECT_THAT(too_large.end.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
+  EXPECT_THAT(too_large.outcome.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
 }
 
 TEST_F(ClientChannelTest, ResolvesHostNames) {
   const auto channel = MakeChannel("localhost:" + std::to_string(PortOf(address_)));
   EXPECT_EQ(Call(channel, "by name").response, "by name");
   const CallResult unresolved = Call(MakeChannel("no-such-host.invalid:1"), "x");
-  EXPECT_THAT(unresolved.end.status.error_message(), HasSubstr("no-such-host.invalid"));
-  EXPECT_FALSE(unresolved.end.maybe_processed);
+  EXPECT_THAT(unresolved.outcome.status.error_message(), HasSubstr("no-such-host.invalid"));
+  EXPECT_FALSE(unresolved.outcome.maybe_processed);
 }
 
 TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   const auto channel = MakeChannel(address_);
   const TimePoint begin = SystemClock().Now();
   CallResult result = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
-  EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
-  EXPECT_TRUE(result.end.maybe_processed);
+  EXPECT_EQ(result.outcome.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  EXPECT_TRUE(result.outcome.maybe_processed);
   EXPECT_GE(SystemClock().Now() - begin, milliseconds(30));
 
   const std::atomic<bool> cancelled{true};
   result = Call(channel, "hold", {.cancelled = &cancelled});
-  EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::CANCELLED);
+  EXPECT_EQ(result.outcome.status.error_code(), grpc::StatusCode::CANCELLED);
   while (echo_.cancelled_count_ < echo_.held_count_) Call(channel, "another");
 }
 
@@ -205,41 +206,41 @@ TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenProcessed) {
   const CallResult broken = [&] {
     Thread breaker("breaker", ThreadPriority::kNormal, [&] {
       while (echo_.held_count_ == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
-      proxy.Break();
+      proxy.DropConnections();
     });
     CallResult result = Call(channel, "hold");
     breaker.Join();
     return result;
   }();
-  EXPECT_EQ(broken.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_TRUE(broken.end.maybe_processed);
+  EXPECT_EQ(broken.outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_TRUE(broken.outcome.maybe_processed);
 
   // The connection breaks before the whole request is sent.
   Call(channel, "connects");
-  proxy.BreakAfter(1 << 20);
+  proxy.DropConnectionsAfter(1 << 20);
   const CallResult interrupted = Call(channel, std::string(32 << 20, 'x'));
-  EXPECT_EQ(interrupted.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_FALSE(interrupted.end.maybe_processed);
+  EXPECT_EQ(interrupted.outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_FALSE(interrupted.outcome.maybe_processed);
 
   server_.reset();
   const CallResult refused = Call(MakeChannel(address_), "x");
-  EXPECT_EQ(refused.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_THAT(refused.end.status.error_message(), HasSubstr(address_));
-  EXPECT_FALSE(refused.end.maybe_processed);
+  EXPECT_EQ(refused.outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_THAT(refused.outcome.status.error_message(), HasSubstr(address_));
+  EXPECT_FALSE(refused.outcome.maybe_processed);
 }
 
 TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
   ClientChannelOptions options = OptionsWithLongTimeouts();
   options.retry_delay = milliseconds(1);
   const auto channel = MakeChannel(address_, options);
-  EXPECT_TRUE(Call(channel, "one").end.status.ok());
+  EXPECT_TRUE(Call(channel, "one").outcome.status.ok());
   server_.reset();
-  EXPECT_FALSE(Call(channel, "two").end.status.ok());
+  EXPECT_FALSE(Call(channel, "two").outcome.status.ok());
   // After a failed connect, calls fail without waiting for the next attempt.
-  EXPECT_FALSE(Call(channel, "three").end.status.ok());
+  EXPECT_FALSE(Call(channel, "three").outcome.status.ok());
   StartServer(address_);
   const TimePoint restarted_at = SystemClock().Now();
-  while (!Call(channel, "four").end.status.ok()) {
+  while (!Call(channel, "four").outcome.status.ok()) {
     ASSERT_LT(SystemClock().Now() - restarted_at, seconds(10));
   }
 }
@@ -251,32 +252,33 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   options.connection.keepalive_interval = milliseconds(50);
   options.connection.keepalive_timeout = milliseconds(50);
   const auto channel = MakeChannel(proxy.address(), options);
-  EXPECT_TRUE(Call(channel, "one").end.status.ok());
+  EXPECT_TRUE(Call(channel, "one").outcome.status.ok());
   proxy.Stall();
   const CallResult timed_out = Call(channel, "two");
-  EXPECT_THAT(timed_out.end.status.error_message(), HasSubstr("keepalive timed out"));
-  EXPECT_TRUE(timed_out.end.maybe_processed);
+  EXPECT_THAT(timed_out.outcome.status.error_message(), HasSubstr("keepalive timed out"));
+  EXPECT_TRUE(timed_out.outcome.maybe_processed);
   // The next call fails without waiting for a new connection.
   const CallResult next = Call(channel, "three");
-  EXPECT_THAT(next.end.status.error_message(), HasSubstr("keepalive timed out"));
-  EXPECT_FALSE(next.end.maybe_processed);
+  EXPECT_THAT(next.outcome.status.error_message(), HasSubstr("keepalive timed out"));
+  EXPECT_FALSE(next.outcome.maybe_processed);
   // The server accepts connections but never responds.
   const CallResult stalled = Call(MakeChannel(proxy.address(), options), "four");
-  EXPECT_THAT(stalled.end.status.error_message(), HasSubstr("timed out while connecting"));
-  EXPECT_FALSE(stalled.end.maybe_processed);
+  EXPECT_THAT(stalled.outcome.status.error_message(), HasSubstr("timed out while connecting"));
+  EXPECT_FALSE(stalled.outcome.maybe_processed);
   // A call that waits for a connection still observes its own deadline.
   const CallResult late =
       Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
-  EXPECT_EQ(late.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  EXPECT_EQ(late.outcome.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
 
   proxy.Unstall();
   const TimePoint resumed_at = SystemClock().Now();
-  while (!Call(channel, "five").end.status.ok()) {
+  while (!Call(channel, "five").outcome.status.ok()) {
     ASSERT_LT(SystemClock().Now() - resumed_at, seconds(20));
   }
 }
 
-// The parameter is whether to use TLS.
+// An urgent client is one that the server handles on a dedicated high-priority thread. The test
+// parameter is whether to use TLS.
 class UrgentClientTest : public ClientChannelTest, public ::testing::WithParamInterface<bool> {};
 INSTANTIATE_TEST_SUITE_P(, UrgentClientTest, ::testing::Bool());
 
@@ -288,10 +290,11 @@ TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
   CondVar changed;
   bool is_busy = false;
   bool is_finished = false;
-  // Blocks the server thread that handles it.
-  class Busy final : public Service {
+  // A call to this service blocks the server thread that handles the call.
+  class BlockingService final : public Service {
    public:
-    explicit Busy(std::function<void()> work) : Service("test.Busy"), work_(std::move(work)) {
+    explicit BlockingService(std::function<void()> work)
+        : Service("test.BlockingService"), work_(std::move(work)) {
       AddMethod("Work", [this] {
         work_();
         return std::make_shared<Echo>(&count_, &count_);
@@ -302,7 +305,7 @@ TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
     const std::function<void()> work_;
     std::atomic<int> count_{0};
   };
-  Busy busy([&] {
+  BlockingService busy([&] {
     MutexLock lock(mutex);
     is_busy = true;
     changed.NotifyAll();
@@ -314,8 +317,9 @@ TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
                                           .tls = options.connection.tls},
                                          {&echo_, &busy});
   Thread other("other", ThreadPriority::kNormal, [&] {
-    EXPECT_TRUE(Call(MakeChannel(server->address(), options), "x", {.method = "/test.Busy/Work"})
-                    .end.status.ok());
+    EXPECT_TRUE(
+        Call(MakeChannel(server->address(), options), "x", {.method = "/test.BlockingService/Work"})
+            .outcome.status.ok());
   });
   {
     MutexLock lock(mutex);
@@ -326,7 +330,7 @@ TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
   const auto urgent = MakeChannel(server->address(), urgent_options);
   EXPECT_EQ(Call(urgent, "now").response, "now");
   // The urgent thread serves only the urgent services.
-  EXPECT_EQ(Call(urgent, "x", {.method = "/test.Busy/Work"}).end.status.error_code(),
+  EXPECT_EQ(Call(urgent, "x", {.method = "/test.BlockingService/Work"}).outcome.status.error_code(),
             grpc::StatusCode::UNIMPLEMENTED);
   {
     MutexLock lock(mutex);
@@ -353,10 +357,10 @@ class TlsChannelTest : public ClientChannelTest {
   }
   // Returns the error of a call that must fail before it is sent.
   static std::string ExpectRejected(const std::shared_ptr<ClientChannel>& channel) {
-    const CallEnd end = Call(channel, "x").end;
-    EXPECT_EQ(end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-    EXPECT_FALSE(end.maybe_processed);
-    return end.status.error_message();
+    const CallOutcome outcome = Call(channel, "x").outcome;
+    EXPECT_EQ(outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+    EXPECT_FALSE(outcome.maybe_processed);
+    return outcome.status.error_message();
   }
 
   const CertificateAuthority trusted_ca_;
@@ -366,27 +370,27 @@ class TlsChannelTest : public ClientChannelTest {
 
 TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
   StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"));
-  const auto channel = TlsChannel(trusted_ca_.Anonymous());
+  const auto channel = TlsChannel(trusted_ca_.TrustOnlyCredentials());
   RunInParallel("caller", 3, [&](int caller) {
     for (const size_t bytes : {0, 10, 20'000, 5'000'000}) {
       const std::string text(bytes, static_cast<char>('a' + caller));
       const CallResult result = Call(channel, text);
-      ASSERT_TRUE(result.end.status.ok()) << result.end.status.error_message();
+      ASSERT_TRUE(result.outcome.status.ok()) << result.outcome.status.error_message();
       ASSERT_TRUE(result.response == text);
     }
   });
-  EXPECT_THAT(Call(MakeChannel(server_->address()), "x").end.status.error_message(),
+  EXPECT_THAT(Call(MakeChannel(server_->address()), "x").outcome.status.error_message(),
               HasSubstr("this port requires TLS"));
 }
 
 TEST_F(TlsChannelTest, VerifiesServerCertificateAndName) {
   StartTlsServer(trusted_ca_.Issue("DNS:node.test"));
-  EXPECT_EQ(Call(TlsChannel(trusted_ca_.Anonymous(), "node.test"), "x").response, "x");
-  EXPECT_THAT(ExpectRejected(TlsChannel(trusted_ca_.Anonymous(), "other.test")),
+  EXPECT_EQ(Call(TlsChannel(trusted_ca_.TrustOnlyCredentials(), "node.test"), "x").response, "x");
+  EXPECT_THAT(ExpectRejected(TlsChannel(trusted_ca_.TrustOnlyCredentials(), "other.test")),
               HasSubstr("hostname mismatch"));
-  EXPECT_THAT(ExpectRejected(TlsChannel(trusted_ca_.Anonymous())),
+  EXPECT_THAT(ExpectRejected(TlsChannel(trusted_ca_.TrustOnlyCredentials())),
               HasSubstr("IP address mismatch"));
-  EXPECT_THAT(ExpectRejected(TlsChannel(untrusted_ca_.Anonymous(), "node.test")),
+  EXPECT_THAT(ExpectRejected(TlsChannel(untrusted_ca_.TrustOnlyCredentials(), "node.test")),
               HasSubstr("TLS handshake failed"));
 }
 
@@ -395,7 +399,7 @@ TEST_F(TlsChannelTest, CanRequireClientCertificates) {
   credentials.requires_client_certificate = true;
   StartTlsServer(credentials);
   EXPECT_EQ(Call(TlsChannel(trusted_ca_.Issue("DNS:client")), "x").response, "x");
-  ExpectRejected(TlsChannel(trusted_ca_.Anonymous()));
+  ExpectRejected(TlsChannel(trusted_ca_.TrustOnlyCredentials()));
   TlsCredentials untrusted = untrusted_ca_.Issue("DNS:client");
   untrusted.trusted_roots = credentials.trusted_roots;
   ExpectRejected(TlsChannel(untrusted));
@@ -403,7 +407,7 @@ TEST_F(TlsChannelTest, CanRequireClientCertificates) {
 
 TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
   StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"));
-  const auto established = TlsChannel(trusted_ca_.Anonymous());
+  const auto established = TlsChannel(trusted_ca_.TrustOnlyCredentials());
   EXPECT_EQ(Call(established, "x").response, "x");
   TlsCredentials next = untrusted_ca_.Issue("IP:127.0.0.1");
   ASSERT_TRUE(tls_->Reload(next).ok());
@@ -413,8 +417,8 @@ TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
   EXPECT_EQ(ReasonOf(tls_->Reload({.trusted_roots = "garbage"})), Reason::kInvalidArgument);
 
   EXPECT_EQ(Call(established, "x").response, "x");
-  EXPECT_EQ(Call(TlsChannel(untrusted_ca_.Anonymous()), "x").response, "x");
-  ExpectRejected(TlsChannel(trusted_ca_.Anonymous()));
+  EXPECT_EQ(Call(TlsChannel(untrusted_ca_.TrustOnlyCredentials()), "x").response, "x");
+  ExpectRejected(TlsChannel(trusted_ca_.TrustOnlyCredentials()));
 }
 
 TEST_F(TlsChannelTest, ServerClosesConnectionAfterHandshakeTimeout) {
@@ -450,12 +454,12 @@ class StreamingCall final : public ClientCall {
   }
   grpc::Status WaitForEnd() {
     MutexLock lock(mutex_);
-    while (!end_.has_value()) changed_.Wait(mutex_);
-    return end_->status;
+    while (!outcome_.has_value()) changed_.Wait(mutex_);
+    return outcome_->status;
   }
 
  private:
-  Next TakeNext(std::string* message) override {
+  Next TakeNextMessage(std::string* message) override {
     MutexLock lock(mutex_);
     if (queue_.empty()) return is_ended_ ? Next::kEnd : Next::kNothing;
     *message = std::move(queue_.front());
@@ -467,9 +471,9 @@ class StreamingCall final : public ClientCall {
     received_.push_back(std::move(message));
     changed_.NotifyAll();
   }
-  void OnEnd(CallEnd end) override {
+  void OnEnd(CallOutcome outcome) override {
     MutexLock lock(mutex_);
-    end_ = std::move(end);
+    outcome_ = std::move(outcome);
     changed_.NotifyAll();
   }
 
@@ -478,7 +482,7 @@ class StreamingCall final : public ClientCall {
   std::deque<std::string> queue_ ABSL_GUARDED_BY(mutex_);
   bool is_ended_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::string> received_ ABSL_GUARDED_BY(mutex_);
-  std::optional<CallEnd> end_ ABSL_GUARDED_BY(mutex_);
+  std::optional<CallOutcome> outcome_ ABSL_GUARDED_BY(mutex_);
 };
 
 TEST_F(ClientChannelTest, StreamStaysOpenUntilClientEndsIt) {
@@ -505,7 +509,7 @@ TEST_F(ClientChannelTest, CloseEndsInFlightCalls) {
   stream->WaitFor(1);
   channel->Close();
   EXPECT_FALSE(stream->WaitForEnd().ok());
-  EXPECT_THAT(Call(channel, "x").end.status.error_message(), HasSubstr("closed"));
+  EXPECT_THAT(Call(channel, "x").outcome.status.error_message(), HasSubstr("closed"));
 }
 
 TEST_F(ClientChannelTest, CanBeClosedWhileConnecting) {
@@ -526,8 +530,8 @@ TEST_F(ClientChannelTest, StoppingLoopEndsAllCalls) {
   stream->WaitFor(1);
   loop_->Stop();
   EXPECT_FALSE(stream->WaitForEnd().ok());
-  EXPECT_FALSE(Call(channel, "x").end.status.ok());
-  EXPECT_FALSE(Call(MakeChannel(address_), "x").end.status.ok());
+  EXPECT_FALSE(Call(channel, "x").outcome.status.ok());
+  EXPECT_FALSE(Call(MakeChannel(address_), "x").outcome.status.ok());
 }
 
 TEST_F(ClientChannelTest, DestroyingChannelClosesConnection) {

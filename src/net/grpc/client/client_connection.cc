@@ -13,10 +13,11 @@ namespace {
 
 // Bounds how late a call's deadline or cancellation is noticed.
 constexpr std::chrono::milliseconds kPollPeriod{10};
-// A tick this late means that the loop was stalled, so the delay does not count toward the
-// keepalive timeout.
+// If the periodic timer fires this late, the local event loop was stalled. That delay does not
+// count toward the keepalive timeout.
 constexpr std::chrono::milliseconds kStallThreshold{200};
-// Round trips added to the keepalive timeout, enough for a ping to be retransmitted.
+// The keepalive timeout is extended by this many round-trip times, so that TCP can retransmit a
+// lost ping.
 constexpr int kPingRoundTrips = 4;
 // Limit on unsent data in the kernel's send buffer, where heartbeats and pings cannot overtake bulk
 // data. By default the buffer holds megabytes, which can take longer than an election timeout to
@@ -40,7 +41,7 @@ void ClientConnection::Connect(const HostPort& server, const std::string& ip) {
   Open(std::min(
       {options_.connect_timeout, options_.keepalive_interval, options_.keepalive_timeout}));
   stream().Connect(ip, server.port,
-                   [self = Shared(this), host = server.host](const Status& status) {
+                   [self = SharedFromThis(this), host = server.host](const Status& status) {
                      if (!status.ok()) return self->Fail(std::string(status.message()));
                      const std::string& name = self->options_.tls_server_name;
                      self->OnConnected(name.empty() ? host : name);
@@ -50,15 +51,17 @@ void ClientConnection::Connect(const HostPort& server, const std::string& ip) {
 void ClientConnection::OnConnected(const std::string& server_name) {
   setsockopt(stream().native_handle(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax,
              sizeof(kUnsentBytesMax));
-  stream().Handshake(options_.tls.get(), kAlpnProtocol, server_name,
-                     [self = Shared(this)](const Status& status) { self->OnHandshake(status); });
+  stream().Handshake(
+      options_.tls.get(), kAlpnProtocol, server_name,
+      [self = SharedFromThis(this)](const Status& status) { self->OnHandshake(status); });
 }
 
 bool ClientConnection::Start(const std::shared_ptr<ClientCall>& call) {
   if (!session_.Start(call)) return false;
-  call->connection_ = Shared(this);
-  // Bind before the first TakeNext, so that Resume cannot miss a later message.
-  call->is_bound_.store(true, std::memory_order_release);
+  call->connection_ = SharedFromThis(this);
+  // ClientCall::Resume does nothing until this flag is set. Set it before the first call to
+  // TakeNextMessage, so that a message that is queued after that call is not missed.
+  call->has_connection_.store(true, std::memory_order_release);
   if (call->NeedsPolling() && !std::exchange(polls_calls_, true)) ScheduleTick(kPollPeriod);
   ScheduleFlush();
   return true;
@@ -66,7 +69,7 @@ bool ClientConnection::Start(const std::shared_ptr<ClientCall>& call) {
 
 void ClientConnection::Resume(int32_t id) {
   if (is_closed_.load()) return;
-  loop().Dispatch([self = Shared(this), id] {
+  loop().Dispatch([self = SharedFromThis(this), id] {
     self->session_.Resume(id);
     self->ScheduleFlush();
   });
@@ -74,8 +77,8 @@ void ClientConnection::Resume(int32_t id) {
 
 void ClientConnection::DeliverEvents() {
   for (ClientEvent& event : session_.TakeEvents()) {
-    if (event.end.has_value()) {
-      event.call->OnEnd(*std::move(event.end));
+    if (event.outcome.has_value()) {
+      event.call->OnEnd(*std::move(event.outcome));
     } else {
       event.call->OnMessage(std::move(event.message));
     }
@@ -85,7 +88,7 @@ void ClientConnection::DeliverEvents() {
 void ClientConnection::OnReceived(std::string_view bytes) {
   if (!session_.Receive(bytes)) return Fail("the server does not speak gRPC");
   if (session_.settings_received() && !std::exchange(is_ready_, true)) {
-    if (const auto owner = owner_.lock()) owner->OnReady(Shared(this));
+    if (const auto owner = owner_.lock()) owner->OnReady(SharedFromThis(this));
   }
   DeliverEvents();
 }
@@ -155,7 +158,7 @@ void ClientConnection::OnClosed(std::string_view cause) {
   const std::string message = fmt::format("{}: {}", options_.address, cause);
   session_.Close({grpc::StatusCode::UNAVAILABLE, message});
   if (const auto owner = owner_.lock()) {
-    owner->OnClosed(Shared(this), MakeError(Reason::kUnavailable, message));
+    owner->OnClosed(SharedFromThis(this), MakeError(Reason::kUnavailable, message));
   }
   DeliverEvents();
 }

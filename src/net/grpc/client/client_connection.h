@@ -28,7 +28,8 @@ struct ClientConnectionOptions {
   std::chrono::milliseconds keepalive_timeout{2'000};
   // Send keepalive pings even when no calls are in flight.
   bool keepalive_without_calls = false;
-  // Requests must not queue behind those of other clients. See GrpcServerOptions::urgent_services.
+  // Asks the server to handle this connection on its high-priority thread, so that the requests do
+  // not queue behind those of other clients. See GrpcServerOptions::urgent_services.
   bool is_urgent = false;
   std::shared_ptr<TlsContext> tls = nullptr;  // Null means plaintext.
   // The name that the server's certificate must have. If empty, the host of `address`.
@@ -44,7 +45,7 @@ class ClientConnection final : public Http2Transport {
     virtual ~Owner() = default;
     // Called when the server has responded and calls can start.
     virtual void OnReady(const std::shared_ptr<ClientConnection>& connection) = 0;
-    // Called exactly once and last. The calls of the connection end right afterwards.
+    // The last callback. Called exactly once, just before the connection's calls are failed.
     virtual void OnClosed(const std::shared_ptr<ClientConnection>& connection,
                           const Status& cause) = 0;
   };

@@ -4,8 +4,8 @@
 
 namespace vectron::net {
 
-// The event loop that client channels run on. Its thread does their I/O and runs call callbacks.
-// Stopping the loop fails all in-flight calls.
+// The event loop that client channels run on. Its thread does their I/O and runs the callbacks of
+// their calls. Stopping the loop fails all in-flight calls.
 using ClientLoop = EventLoop;
 
 }  // namespace vectron::net

@@ -49,9 +49,9 @@ struct ClientSession::Callbacks {
     SessionOf(self).OnStreamClosed(id, error);
     return 0;
   }
-  static ssize_t ReadRequest(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
-                             uint32_t* flags, nghttp2_data_source*, void* self) {
-    return SessionOf(self).ReadRequest(id, out, bytes_max, flags);
+  static ssize_t ProvideRequestData(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
+                                    uint32_t* flags, nghttp2_data_source*, void* self) {
+    return SessionOf(self).ProvideRequestData(id, out, bytes_max, flags);
   }
 
   static const nghttp2_session_callbacks* All() {
@@ -138,7 +138,7 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
     headers.push_back(Header("grpc-timeout", timeout, kNoCopyName | NGHTTP2_NV_FLAG_NO_INDEX));
   }
   const nghttp2_data_provider provider{.source = {.ptr = nullptr},
-                                       .read_callback = Callbacks::ReadRequest};
+                                       .read_callback = Callbacks::ProvideRequestData};
   const int32_t id = nghttp2_submit_request(http_.get(), nullptr, headers.data(), headers.size(),
                                             &provider, nullptr);
   if (id < 0) return false;
@@ -156,27 +156,28 @@ ClientCall* ClientSession::Find(int32_t id) const {
   return found == calls_.end() ? nullptr : found->second.get();
 }
 
-bool ClientSession::TakeNext(ClientCall* call) {
-  if (call->is_last_taken_) return false;
+bool ClientSession::TakeNextMessage(ClientCall* call) {
+  if (call->request_ended_) return false;
   std::string message;
-  const ClientCall::Next next = call->TakeNext(&message);
+  const ClientCall::Next next = call->TakeNextMessage(&message);
   if (next == ClientCall::Next::kNothing) return false;
-  if (next != ClientCall::Next::kMessage) call->is_last_taken_ = true;
+  if (next != ClientCall::Next::kMessage) call->request_ended_ = true;
   if (next == ClientCall::Next::kEnd) return false;
   call->outgoing_.Set(std::move(message));
   return true;
 }
 
-ssize_t ClientSession::ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
+ssize_t ClientSession::ProvideRequestData(int32_t id, uint8_t* out, size_t bytes_max,
+                                          uint32_t* flags) {
   ClientCall* const call = Find(id);
   // The call was aborted and RST_STREAM is queued.
   if (call == nullptr) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
   size_t bytes = 0;
-  while (bytes < bytes_max && (call->outgoing_.unsent_bytes() > 0 || TakeNext(call))) {
+  while (bytes < bytes_max && (call->outgoing_.unsent_bytes() > 0 || TakeNextMessage(call))) {
     bytes += call->outgoing_.Take(reinterpret_cast<char*>(out) + bytes, bytes_max - bytes);
   }
-  if (call->is_last_taken_ && call->outgoing_.unsent_bytes() == 0) {
-    call->is_sent_ = true;
+  if (call->request_ended_ && call->outgoing_.unsent_bytes() == 0) {
+    call->request_sent_ = true;
     *flags |= NGHTTP2_DATA_FLAG_EOF;
   } else if (bytes == 0) {
     return NGHTTP2_ERR_DEFERRED;
@@ -236,27 +237,27 @@ void ClientSession::OnData(int32_t id, std::string_view bytes) {
 void ClientSession::OnResponseEnd(int32_t id) {
   const ClientCall* const call = Find(id);
   if (call == nullptr) return;
-  CallEnd end;
+  CallOutcome outcome;
   if (!call->code_.has_value()) {
-    end.status = {
+    outcome.status = {
         grpc::StatusCode::UNAVAILABLE,
         fmt::format("{} returned HTTP {} without a gRPC status; it is not a Vectron gRPC server",
                     authority_, call->http_status_)};
   } else if (*call->code_ != grpc::StatusCode::OK) {
-    end.status = {*call->code_, call->error_, call->details_};
+    outcome.status = {*call->code_, call->error_, call->details_};
   } else if (!call->assembler_.is_empty()) {
-    end.status = {grpc::StatusCode::INTERNAL, "the response ends in the middle of a message"};
+    outcome.status = {grpc::StatusCode::INTERNAL, "the response ends in the middle of a message"};
   }
   if (nghttp2_session_get_stream_local_close(http_.get(), id) == 0) {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
   }
-  End(id, std::move(end));
+  End(id, std::move(outcome));
 }
 
 void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
   const ClientCall* const call = Find(id);
   if (call == nullptr) return;
-  const bool maybe_processed = call->is_sent_ && error != NGHTTP2_REFUSED_STREAM;
+  const bool maybe_processed = call->request_sent_ && error != NGHTTP2_REFUSED_STREAM;
   End(id, {{grpc::StatusCode::UNAVAILABLE,
             fmt::format("{} reset the stream: {}", authority_, nghttp2_http2_strerror(error))},
            maybe_processed});
@@ -265,14 +266,14 @@ void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
 // Call termination -----------------------------------------------------------
 
 void ClientSession::Abort(int32_t id, grpc::Status cause) {
-  const bool maybe_processed = Find(id)->is_sent_;
+  const bool maybe_processed = Find(id)->request_sent_;
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
   End(id, {std::move(cause), maybe_processed});
 }
 
-void ClientSession::End(int32_t id, CallEnd end) {
+void ClientSession::End(int32_t id, CallOutcome outcome) {
   const auto found = calls_.find(id);
-  events_.push_back({std::move(found->second), {}, std::move(end)});
+  events_.push_back({std::move(found->second), {}, std::move(outcome)});
   calls_.erase(found);
 }
 
@@ -291,7 +292,7 @@ bool ClientSession::AbortExpiredCalls(TimePoint now) {
 void ClientSession::Close(const grpc::Status& cause) {
   while (!calls_.empty()) {
     const auto& [id, call] = *calls_.begin();
-    End(id, {cause, call->is_sent_});
+    End(id, {cause, call->request_sent_});
   }
   http_.reset();
 }

@@ -18,7 +18,7 @@ namespace vectron::net {
 struct ClientEvent {
   std::shared_ptr<ClientCall> call;
   std::string message;
-  std::optional<CallEnd> end = std::nullopt;
+  std::optional<CallOutcome> outcome = std::nullopt;
 };
 using ClientEvents = absl::InlinedVector<ClientEvent, 2>;
 
@@ -28,7 +28,7 @@ using ClientEvents = absl::InlinedVector<ClientEvent, 2>;
 class ClientSession {
  public:
   struct Options {
-    bool is_urgent;  // See ClientConnectionOptions.
+    bool is_urgent;  // Asks the server to use its high-priority thread for this connection.
     bool uses_tls;
   };
 
@@ -55,7 +55,7 @@ class ClientSession {
   // Resumes sending the request messages of the call with that stream id.
   void Resume(int32_t id);
   // Ends calls that were cancelled or are past their deadline. Returns true if any of the
-  // remaining calls needs polling.
+  // remaining calls can still time out or be cancelled, and so must be checked again.
   bool AbortExpiredCalls(TimePoint now);
   void Ping();
   // Called when the connection is gone. Fails all calls.
@@ -76,13 +76,13 @@ class ClientSession {
   void OnData(int32_t id, std::string_view bytes);
   void OnResponseEnd(int32_t id);
   void OnStreamClosed(int32_t id, uint32_t error);
-  ssize_t ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
+  ssize_t ProvideRequestData(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
   // Loads the next message into `call->outgoing_`. Returns false if there is none.
-  static bool TakeNext(ClientCall* call);
+  static bool TakeNextMessage(ClientCall* call);
 
   // Aborts the call from the client side with RST_STREAM.
   void Abort(int32_t id, grpc::Status cause);
-  void End(int32_t id, CallEnd end);
+  void End(int32_t id, CallOutcome outcome);
 
   const std::string authority_;
   const std::string_view scheme_;

@@ -5,6 +5,7 @@
 namespace vectron::net {
 namespace {
 
+// The minimum time between two DNS lookups of the same host.
 constexpr std::chrono::milliseconds kLookupInterval{250};
 constexpr size_t kRecordedHostsMax = 4'096;
 constexpr size_t kHostBytesMax = 255;

@@ -13,13 +13,13 @@ namespace vectron::net {
 class UnaryClientCall final : public ClientCall {
  public:
   // Called exactly once. `response` is valid only if the status is OK.
-  using Done = absl::AnyInvocable<void(CallEnd end, std::string response)>;
+  using Done = absl::AnyInvocable<void(CallOutcome outcome, std::string response)>;
 
   UnaryClientCall(const Options& options, std::string request, Done done)
       : ClientCall(options), request_(std::move(request)), done_(std::move(done)) {}
 
  private:
-  Next TakeNext(std::string* message) override {
+  Next TakeNextMessage(std::string* message) override {
     *message = std::move(request_);
     return Next::kLastMessage;
   }
@@ -27,11 +27,12 @@ class UnaryClientCall final : public ClientCall {
     response_ = std::move(message);
     has_response_ = true;
   }
-  void OnEnd(CallEnd end) override {
-    if (end.status.ok() && !has_response_) {
-      end.status = {grpc::StatusCode::INTERNAL, "the call succeeded without a response message"};
+  void OnEnd(CallOutcome outcome) override {
+    if (outcome.status.ok() && !has_response_) {
+      outcome.status = {grpc::StatusCode::INTERNAL,
+                        "the call succeeded without a response message"};
     }
-    done_(std::move(end), std::move(response_));
+    done_(std::move(outcome), std::move(response_));
   }
 
   std::string request_;

@@ -14,15 +14,16 @@ namespace vectron::cluster {
 
 // Passes incoming Raft messages and snapshots to this node's consensus::Host, and reports lost
 // peers to it. Thread-safe.
-class Delivery {
+class RaftDispatcher {
  public:
   // See consensus::Transport.
   void SetReceiver(consensus::TransportReceiver* receiver);
 
   // Called when a stream from or to `node` is established.
   void OnStreamOpened(NodeId node);
-  // Called when a stream from or to `node` breaks. A crash breaks all of a node's streams, so the
-  // loss is reported only once, unless the host has received something from the node in between.
+  // Called when a stream from or to `node` breaks. A crash breaks all of a node's streams, so only
+  // the first break is reported as a lost peer. The node can be reported again after a stream has
+  // been opened or a message has arrived from it.
   void OnStreamBroken(NodeId node);
 
   void Deliver(NodeId from, std::vector<consensus::GroupMessage> messages);

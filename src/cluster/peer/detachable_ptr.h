@@ -7,45 +7,46 @@
 
 namespace vectron::cluster {
 
-// A replaceable pointer from a service to the component that it exposes. The component is created
-// after the service and destroyed before it. Thread-safe.
+// A non-owning pointer from an RPC service to the component that handles its calls. The component
+// is created after the service and destroyed before it, so it is attached and detached at run time.
+// Thread-safe.
 template <typename T>
-class Attached {
+class DetachablePtr {
  public:
   // A guard that keeps the component attached during a call. Empty if none is attached.
-  class Use {
+  class Guard {
    public:
-    Use(Attached* owner, T* component) : owner_(owner), component_(component) {}
-    ~Use() {
-      if (component_ != nullptr) owner_->Leave();
+    Guard(DetachablePtr* owner, T* component) : owner_(owner), component_(component) {}
+    ~Guard() {
+      if (component_ != nullptr) owner_->Release();
     }
-    Use(const Use&) = delete;
-    Use& operator=(const Use&) = delete;
+    Guard(const Guard&) = delete;
+    Guard& operator=(const Guard&) = delete;
 
     explicit operator bool() const { return component_ != nullptr; }
     T* operator->() const { return component_; }
     T& operator*() const { return *component_; }
 
    private:
-    Attached* const owner_;
+    DetachablePtr* const owner_;
     T* const component_;
   };
 
-  // Attaches `component`. Passing null detaches, and blocks until all current uses have ended.
+  // Attaches `component`. Passing null detaches, and blocks until every Guard is destroyed.
   void Set(T* component) {
     MutexLock lock(mutex_);
     component_ = component;
     while (component == nullptr && use_count_ > 0) unused_.Wait(mutex_);
   }
 
-  Use Enter() {
+  Guard Acquire() {
     MutexLock lock(mutex_);
     if (component_ != nullptr) ++use_count_;
-    return Use(this, component_);
+    return Guard(this, component_);
   }
 
  private:
-  void Leave() {
+  void Release() {
     MutexLock lock(mutex_);
     if (--use_count_ == 0) unused_.NotifyAll();
   }

@@ -1,25 +1,25 @@
-#include "cluster/raft/delivery.h"
+#include "cluster/raft/raft_dispatcher.h"
 
 #include <utility>
 
 namespace vectron::cluster {
 
-void Delivery::SetReceiver(consensus::TransportReceiver* receiver) {
+void RaftDispatcher::SetReceiver(consensus::TransportReceiver* receiver) {
   MutexLock lock(mutex_);
   receiver_ = receiver;
 }
 
-void Delivery::OnStreamOpened(NodeId node) {
+void RaftDispatcher::OnStreamOpened(NodeId node) {
   MutexLock lock(mutex_);
   live_peers_.insert(node);
 }
 
-void Delivery::OnStreamBroken(NodeId node) {
+void RaftDispatcher::OnStreamBroken(NodeId node) {
   MutexLock lock(mutex_);
   if (live_peers_.erase(node) > 0 && receiver_ != nullptr) receiver_->OnPeerLost(node);
 }
 
-void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
+void RaftDispatcher::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
   MutexLock lock(mutex_);
   live_peers_.insert(from);
   // Call the receiver even if `messages` is empty, because a fragment of a large message shows that
@@ -27,8 +27,8 @@ void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> message
   if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
 }
 
-StatusOr<std::string> Delivery::OfferSnapshot(NodeId from, GroupId group, const std::string& name,
-                                              uint64_t bytes) {
+StatusOr<std::string> RaftDispatcher::OfferSnapshot(NodeId from, GroupId group,
+                                                    const std::string& name, uint64_t bytes) {
   MutexLock lock(mutex_);
   if (receiver_ == nullptr) {
     return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
@@ -36,7 +36,7 @@ StatusOr<std::string> Delivery::OfferSnapshot(NodeId from, GroupId group, const 
   return receiver_->OnSnapshotOffered(from, group, name, bytes);
 }
 
-bool Delivery::Deliver(NodeId from, consensus::SnapshotTransfer transfer) {
+bool RaftDispatcher::Deliver(NodeId from, consensus::SnapshotTransfer transfer) {
   MutexLock lock(mutex_);
   if (receiver_ == nullptr) return false;
   receiver_->OnSnapshot(from, std::move(transfer));

@@ -14,8 +14,9 @@
 
 namespace vectron::consensus {
 
-// Output that one step worker pass collects from all its groups and then flushes together.
-struct Round {
+// The output of one round, that is, one iteration of a StepWorker's event loop. The worker collects
+// the messages and log writes of all its Raft groups here and then flushes them together.
+struct RoundContext {
   // A replica that is waiting for its Ready `number` to become durable.
   struct PendingPersist {
     std::shared_ptr<Replica> replica;
