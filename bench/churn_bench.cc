@@ -31,15 +31,16 @@ struct Arguments {
   std::string base;
   std::string queries;
   size_t count = 100'000;
-  // 1,000 queries are too few: the standard error of the recall loss would be two thirds of
-  // kRecallLossMax.
+  // The default is large enough to keep the standard error of the measured recall loss well below
+  // the pass/fail limit, kRecallLossMax.
   size_t query_limit = 10'000;
   size_t rounds = 10;
   int threads = 1;
   uint32_t ef = 64;
   double replacement_us_max = 250;
-  // The writer helps with graph construction while more than this many vectors are unindexed. A
-  // value above `count` replaces vectors as fast as they can be inserted, as a database client may.
+  // While more than this many vectors are unindexed, the inserting thread stops inserting and helps
+  // to build the graph. Set it above `count` to disable this throttling, which simulates a client
+  // that writes as fast as it can.
   uint64_t pending_max = 2000;
 };
 
@@ -52,8 +53,8 @@ constexpr int kIdlePolls = 100;
 constexpr double kRecallLossMax = 0.003;
 constexpr double kRecallLossWhileIngestingMax = 0.005;
 constexpr double kMemoryFactorMax = 1.3;
-// The replacement time limit is relative to hnswlib's update time, because machine speeds can
-// differ by a factor of two.
+// Limit on the time per replacement, as a fraction of hnswlib's time per update. Unlike
+// Arguments::replacement_us_max, this limit does not depend on the speed of the machine.
 constexpr double kReplacementFactorMax = 0.25;
 
 // Number of hnswlib updates to time. Each takes about a millisecond.
@@ -112,7 +113,8 @@ class ChurnBenchmark {
       const IndexMeasurement state =
           MeasureAndPrint(fmt::format("round {}", round), *index_, seconds);
       memory_bytes = std::max(memory_bytes, state.memory_bytes);
-      // Recall depends on the data, so compare with a fresh index of the same vectors.
+      // Measure the recall loss after the first and last rounds only. Recall depends on the data,
+      // so the baseline is a fresh index of the same vectors.
       if (round != 1 && round != arguments_.rounds) continue;
       const RecallLoss round_loss = ComputeRecallLoss(BuildFreshIndex(round), state);
       fmt::print("loss       {:.4f} +- {:.4f}\n", round_loss.mean, round_loss.error);

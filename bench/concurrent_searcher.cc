@@ -13,7 +13,7 @@
 namespace vectron::bench {
 namespace {
 
-// Only one in this many searches is checked, because a check costs two full scans.
+// Recall is measured only once per this many searches, because it takes two brute-force searches.
 constexpr size_t kCheckInterval = 256;
 
 double Percentile(std::vector<double> seconds, double fraction) {
@@ -60,11 +60,14 @@ void ConcurrentSearcher::TimeSearch(size_t i) {
 }
 
 void ConcurrentSearcher::CheckRecall(size_t i) {
-  const auto before = Search(i, true);
-  const auto hits = Search(i, false);
-  const auto after = Search(i, true);
-  const bool is_short = hits.empty() || hits.size() < after.size();
-  const float farthest = is_short ? std::numeric_limits<float>::infinity() : hits.back().distance;
+  // The index is changing, so the ground truth is limited to the vectors that an exact search
+  // returns both before and after the approximate search.
+  const auto before = Search(i, /*exact=*/true);
+  const auto hits = Search(i, /*exact=*/false);
+  const auto after = Search(i, /*exact=*/true);
+  const bool has_too_few_hits = hits.empty() || hits.size() < after.size();
+  const float farthest =
+      has_too_few_hits ? std::numeric_limits<float>::infinity() : hits.back().distance;
   for (const index::Hit& hit : before) {
     if (std::find(after.begin(), after.end(), hit) == after.end()) continue;
     if (hit.distance > farthest) continue;

@@ -12,11 +12,12 @@
 namespace vectron::bench {
 
 // A thread that searches continuously, from construction until Stop, while other threads modify the
-// index. It times each search and checks the results of a sample.
+// index. It measures the latency of the searches, and the recall of some of them.
 //
-// To measure recall on a changing index, one exact search runs before the sampled search and one
-// after it. A vector that both exact searches return existed during the sampled search. The sampled
-// search is expected to return that vector, unless all of its k results are nearer to the query.
+// To measure recall on a changing index, the thread runs an exact search, an approximate search and
+// another exact search for the same query. If both exact searches return a vector, that vector
+// existed during the approximate search. The approximate search is expected to return it too,
+// unless that search found k vectors that are nearer to the query.
 class ConcurrentSearcher {
  public:
   // `index` and `queries` must outlive this object.

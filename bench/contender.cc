@@ -69,7 +69,9 @@ Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
   baseline.build_seconds = Seconds(options.clock_type) - start;
   baseline.bytes_per_vector =
       static_cast<double>(index->memory_bytes()) / static_cast<double>(data.count());
-  baseline.hot_bytes_per_vector = baseline.bytes_per_vector;  // Its graph search reads the floats.
+  // Hot bytes are the memory that a graph search reads. hnswlib searches on the float vectors
+  // rather than on quantized codes, so all of its memory is hot.
+  baseline.hot_bytes_per_vector = baseline.bytes_per_vector;
   baseline.set_ef = [index](uint32_t ef) { index->SetEf(ef); };
   baseline.search = [index, k = data.k](const float* query, std::vector<uint32_t>* labels) {
     index->Search(query, k, labels);
@@ -77,7 +79,7 @@ Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
   return baseline;
 }
 
-double QpsAt(const Contender& contender, double recall) {
+double QpsAtRecall(const Contender& contender, double recall) {
   const SweepPoint* before = nullptr;
   for (const SweepPoint& point : contender.points) {
     if (point.recall >= recall) {

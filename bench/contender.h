@@ -16,14 +16,16 @@ namespace vectron::bench {
 struct SweepPoint {
   uint32_t ef = 0;
   double recall = 0;
-  double qps = 0;  // Single-threaded, median over the rounds.
+  double qps = 0;  // Single-threaded. The median of repeated measurements.
 };
 
 // Recall at one commonly used ef.
 struct RecallSample {
   uint32_t ef = 0;
   double recall = 0;
-  double outlier_recall = 0;  // Fraction of outliers that a search for their own vector finds.
+  // Each outlier (an indexed vector that is far from all others) is used as a query. This is the
+  // fraction of those queries that return the outlier itself.
+  double outlier_recall = 0;
 };
 
 // Throughput scaling from one search thread to several.
@@ -31,7 +33,7 @@ struct ThreadScaling {
   uint32_t ef = 0;
   double single_thread_qps = 0;
   double multi_thread_qps = 0;  // Total over all threads.
-  double ratio = 0;             // Median of the per-round ratios.
+  double ratio = 0;             // Multi-thread QPS / single-thread QPS; median of repeated runs.
 };
 
 struct BuildOptions {
@@ -40,8 +42,8 @@ struct BuildOptions {
   uint32_t ef_construction = 200;
   int threads = 2;
   ClockType clock_type = ClockType::kWall;
-  // Whether Vectron scans an index when that is no more expensive than a graph search, as it does
-  // in the database.
+  // Whether Vectron uses brute-force search if the index is so small that a graph search would be
+  // no cheaper. The database server always has this enabled.
   bool scan_small_indexes = true;
 };
 
@@ -49,9 +51,10 @@ struct BuildOptions {
 struct Contender {
   std::string name;
   double build_seconds = 0;
-  double put_seconds = 0;  // Part of `build_seconds` spent inserting vectors.
+  // The part of `build_seconds` spent storing the vectors, before the graph is built. Vectron only.
+  double put_seconds = 0;
   double bytes_per_vector = 0;
-  // Excludes float vectors that are read only for rescoring.
+  // Like `bytes_per_vector`, but excludes float vectors that are needed only for rescoring.
   double hot_bytes_per_vector = 0;
   // Sets ef for subsequent searches. Must not be called while a search is running.
   std::function<void(uint32_t ef)> set_ef;
@@ -70,6 +73,6 @@ Contender BuildHnswlib(const BuildOptions& options, const DataSet& data);
 
 // Returns the QPS at `recall`, interpolated on a logarithmic scale between the two adjacent
 // measurements. Returns NaN if no measurement reached `recall`.
-double QpsAt(const Contender& contender, double recall);
+double QpsAtRecall(const Contender& contender, double recall);
 
 }  // namespace vectron::bench

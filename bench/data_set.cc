@@ -75,14 +75,15 @@ StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric) {
   VECTRON_ASSIGN_OR_RETURN(data.base, ReadRows(base, files.base, files.base_limit, metric));
   VECTRON_ASSIGN_OR_RETURN(data.queries,
                            ReadRows(queries, files.queries, files.query_limit, metric));
+  // The ground truth file is valid only if all base vectors were read.
   if (files.truth.empty() || data.count() < base.count()) return data;
   VECTRON_ASSIGN_OR_RETURN(const IdFile truth, IdFile::Open(files.truth));
-  if (truth.count() < data.query_count() || truth.width() < kK) {
+  if (truth.count() < data.query_count() || truth.width() < kTopK) {
     return InvalidArgument(fmt::format(
-        "the ground truth has fewer rows than there are queries, or fewer than {} columns", kK));
+        "the ground truth has fewer rows than there are queries, or fewer than {} columns", kTopK));
   }
   for (size_t i = 0; i < data.query_count(); ++i) {
-    const auto row = truth.Row(i).first(kK);
+    const auto row = truth.Row(i).first(kTopK);
     for (const int32_t id : row) {
       if (id >= 0 && static_cast<size_t>(id) < data.count()) continue;
       return InvalidArgument(
@@ -136,10 +137,11 @@ size_t CountFound(const std::vector<uint32_t>& labels, const std::vector<uint32_
 void FindOutliers(const index::VectorIndex& index, DataSet* data) {
   constexpr size_t kSampleSize = 2000;
   constexpr size_t kOutlierCount = 100;
-  // Outliers are not defined for the inner product.
+  // An outlier is a vector that is far from its nearest neighbor. The inner product is not a
+  // distance, so it has no outliers.
   if (data->metric == Metric::kDot) return;
   index::SearchOptions search;
-  search.k = 2;
+  search.k = 2;  // The vector itself and its nearest neighbor.
   search.exact = true;
   std::vector<std::pair<float, uint32_t>> nearest;
   const size_t step = std::max<size_t>(data->count() / kSampleSize, 1);
@@ -181,9 +183,9 @@ std::vector<double> KthNeighborDistances(const DataSet& data) {
 size_t CountWithinDistance(const DataSet& data, const float* query,
                            const std::vector<uint32_t>& labels, double bound) {
   constexpr double kRelativeTolerance = 1e-6;  // The indexes compute distances in float.
-  const double end = bound + kRelativeTolerance * std::abs(bound);
+  const double distance_max = bound + kRelativeTolerance * std::abs(bound);
   return static_cast<size_t>(std::count_if(labels.begin(), labels.end(), [&](uint32_t label) {
-    return DistanceOf(data, query, label) <= end;
+    return DistanceOf(data, query, label) <= distance_max;
   }));
 }
 

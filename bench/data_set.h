@@ -13,7 +13,7 @@
 namespace vectron::bench {
 
 // Number of neighbors requested when measuring recall.
-inline constexpr size_t kK = 10;
+inline constexpr size_t kTopK = 10;
 
 // The files of a data set, and limits on the number of rows read from them.
 struct DataSetFiles {
@@ -28,7 +28,7 @@ struct DataSetFiles {
 struct DataSet {
   Metric metric = Metric::kL2;
   size_t dimension = 0;
-  uint32_t k = kK;  // Number of neighbors per query.
+  uint32_t k = kTopK;  // Number of neighbors per query.
   std::vector<float> base;
   std::vector<float> queries;
   std::vector<std::vector<uint32_t>> truth;  // The k nearest rows for each query.
@@ -40,24 +40,25 @@ struct DataSet {
   const float* Query(size_t i) const { return queries.data() + i * dimension; }
 };
 
-// Validates the first `limit` rows of `file`. Returns INVALID_ARGUMENT, mentioning `name`, if there
-// are no rows, a value is not finite, or a row is zero and the metric is cosine.
+// Validates the first `limit` rows of `file`. Returns INVALID_ARGUMENT if there are no rows, if a
+// value is not finite, or if the metric is cosine and a row is all zeros. `name` identifies the
+// file in the error message.
 Status CheckRows(const VectorFile& file, const std::string& name, size_t limit, Metric metric);
 
-// Reads a data set. For cosine, vectors and queries are normalized, because hnswlib's C++ API has
-// no cosine metric. `truth` is left empty if there is no ground truth file or only part of the base
-// is used.
+// Reads a data set. For cosine, vectors and queries are normalized, because the benchmarks also run
+// hnswlib, whose C++ API has no cosine metric. `truth` is left empty if there is no ground truth
+// file or if only some of the base vectors are read.
 StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric);
 
 // Generates one of the synthetic data sets of index/testing/synthetic_datasets.h. Returns
-// INVALID_ARGUMENT for an unknown name.
+// INVALID_ARGUMENT if `kind` is not the name of one of them.
 StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t query_count,
                               uint64_t seed);
 
-// Both functions run exact searches on `index`, whose labels must be row numbers.
-// ComputeGroundTruth computes the ground truth. FindOutliers samples a few thousand vectors and
-// picks those with the most distant nearest neighbor; it does nothing for the dot product.
+// Fills `data->truth` by exact searches on `index`, whose labels must be row numbers.
 void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data);
+// Samples a few thousand vectors, and fills `data->outliers` with those that are farthest from
+// their nearest neighbor in `index`. Does nothing if the metric is the dot product.
 void FindOutliers(const index::VectorIndex& index, DataSet* data);
 
 // Returns the number of `labels` that are true neighbors.

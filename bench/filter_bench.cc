@@ -1,6 +1,7 @@
-// Benchmarks filtered search. Measures the recall and latency of each plan and of the planner's
-// choice, for several selectivities and spatial distributions of the matching vectors. Each
-// combination is checked against a recall and a latency limit. The exit code is 2 if any fails.
+// Benchmarks filtered search. Measures the recall and latency of each search plan and of the plan
+// that the planner chooses. It does so for several selectivities and several spatial distributions
+// of the matching vectors (MatchLayout). The exit code is 2 if, in any combination, the chosen plan
+// misses the recall or latency limit.
 
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -155,7 +156,7 @@ class Measurement {
   index::SearchOptions Options(size_t query) const {
     const roaring_bitmap_t* set = filters_.ForQuery(query);
     index::SearchOptions options;
-    options.k = kK;
+    options.k = kTopK;
     options.ef = arguments_.ef;
     if (arguments_.predicate) {
       options.filter = [set](index::Slot slot) { return roaring_bitmap_contains(set, slot); };
@@ -211,7 +212,7 @@ StatusOr<bool> Run(const Arguments& arguments) {
       "{} vectors, {} queries, {} dimensions, ef {}; isa: {}; cells show recall@{} and latency in "
       "us\n",
       data.count(), data.query_count(), data.dimension, arguments.ef, index::BestKernels().name,
-      kK);
+      kTopK);
   fmt::print("{:<10} {:>7}  {:^14}  {:^14}  {:^14}  {:^14} {:>7}\n", "layout", "select.", "scan",
              "two-hop", "inline", "chosen", "vs best");
   bool passed = true;

@@ -8,6 +8,7 @@
 namespace vectron::bench {
 namespace {
 
+// With MatchLayout::kVaried, the queries cycle through this many random filters.
 constexpr size_t kVariedSetCount = 16;
 constexpr size_t kPivotCount = 4;
 
@@ -26,7 +27,7 @@ double SquaredDistance(const float* a, const float* b, size_t dimension) {
   return sum;
 }
 
-// Returns the `matches` rows nearest to `pivot`.
+// Returns the rows nearest to the vector `pivot`. `matches` is the number of rows to return.
 Bitmap NearestRows(const DataSet& data, const float* pivot, size_t matches) {
   std::vector<std::pair<double, uint32_t>> order(data.count());
   for (size_t i = 0; i < data.count(); ++i) {
@@ -38,6 +39,8 @@ Bitmap NearestRows(const DataSet& data, const float* pivot, size_t matches) {
   return bitmap;
 }
 
+// Picks a few random rows as pivots, and creates one filter per pivot that matches the rows nearest
+// to it. Each query gets the filter of its nearest pivot if `near`, or else of its farthest pivot.
 FilterSets ClusteredAroundPivots(const DataSet& data, size_t matches, bool near) {
   Random random(7);
   FilterSets filters;

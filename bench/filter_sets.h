@@ -16,7 +16,8 @@ struct BitmapDeleter {
 };
 using Bitmap = std::unique_ptr<roaring_bitmap_t, BitmapDeleter>;
 
-// Filter bitmaps of matching slots. Each query is assigned one of them.
+// The filters of a benchmark. Each is a bitmap of the data set rows that match it. Each query is
+// assigned one filter.
 struct FilterSets {
   std::vector<Bitmap> sets;
   std::vector<size_t> set_of_query;

@@ -1,6 +1,6 @@
-// Benchmarks the vector index against the system's hnswlib with the same data and parameters in one
-// run. Rounds alternate between the two so that background load affects both equally. See README.md
-// for usage.
+// Benchmarks the vector index against the installed hnswlib, with the same data and parameters.
+// Measurements alternate between the two so that background load affects both equally. See
+// README.md for usage.
 
 #include <fmt/format.h>
 
@@ -52,7 +52,8 @@ constexpr uint32_t kEfs[] = {10, 12, 14, 16,  20,  24,  28,  32,  40,  48, 56,
                              64, 80, 96, 112, 128, 160, 192, 256, 384, 512};
 // The ef sweep stops once recall exceeds this value.
 constexpr double kSweepRecallMax = 0.995;
-// Recall is always reported for the default ef of a collection and for a typical high-recall ef.
+// Recall is always reported at these ef values: a collection's default, and a typical choice for
+// high recall.
 constexpr uint32_t kReportedEfs[] = {100, 512};
 // Number of queries in a synthetic data set.
 constexpr size_t kSyntheticQueryCount = 1000;
@@ -112,7 +113,8 @@ void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contende
   }
 }
 
-// Returns the fraction of outliers that a search for their own vector finds.
+// Outliers are base vectors that are far from all others. Uses each outlier as a query, and returns
+// the fraction of these searches that find the outlier itself.
 double OutlierRecall(const DataSet& data, const Contender& contender) {
   std::vector<uint32_t> labels;
   size_t found = 0;
@@ -289,8 +291,8 @@ Status Run(Arguments arguments) {
                            QuantizationFromName(arguments.quantization));
   arguments.build.clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
   VECTRON_ASSIGN_OR_RETURN(const std::vector<DataSetSource> sources, SourcesOf(arguments));
-  // Write the file up front to detect a bad path before a run that takes minutes, and again after
-  // each data set in case the next one fails.
+  // Write the JSON file now, so that a bad path is detected before minutes of measurements. Rewrite
+  // it after each data set, so that the results so far survive if a later data set fails.
   std::vector<IndexReport> reports;
   VECTRON_RETURN_IF_ERROR(WriteJson(arguments, reports));
   for (const DataSetSource& source : sources) {

@@ -9,6 +9,7 @@
 namespace vectron::bench {
 namespace {
 
+// The recall levels at which QPS is reported.
 constexpr double kRecalls[] = {0.90, 0.95, 0.99};
 
 // The recall of Vectron (`candidate`) and hnswlib (`baseline`) at the same ef.
@@ -30,7 +31,7 @@ std::vector<EqualEfRecall> EqualEfRecalls(const IndexReport& report) {
   return rows;
 }
 
-// Returns the minimum of Vectron's recall minus hnswlib's, or NaN if they have no ef in common.
+// Returns the smallest difference (Vectron's recall - hnswlib's recall), or NaN if `rows` is empty.
 double MinRecallDifference(const std::vector<EqualEfRecall>& rows) {
   double min_difference = std::nan("");
   for (const EqualEfRecall& row : rows)
@@ -74,7 +75,7 @@ std::string JsonNumber(double value) {
   return std::isfinite(value) ? fmt::format("{:.6g}", value) : "null";
 }
 
-std::string ThreadsJson(const ThreadScaling& scaling) {
+std::string ThreadScalingJson(const ThreadScaling& scaling) {
   return fmt::format("{{\"ef\": {}, \"qps_on_one\": {}, \"qps\": {}, \"ratio\": {}}}", scaling.ef,
                      JsonNumber(scaling.single_thread_qps), JsonNumber(scaling.multi_thread_qps),
                      JsonNumber(scaling.ratio));
@@ -86,8 +87,9 @@ std::string RatioJson(const IndexReport& report) {
   if (report.contenders.size() == 2) {
     const Contender& baseline = report.contenders[1];
     for (const double recall : kRecalls) {
-      text += fmt::format("\"qps_at_{:.2f}\": {}, ", recall,
-                          JsonNumber(QpsAt(candidate, recall) / QpsAt(baseline, recall)));
+      text +=
+          fmt::format("\"qps_at_{:.2f}\": {}, ", recall,
+                      JsonNumber(QpsAtRecall(candidate, recall) / QpsAtRecall(baseline, recall)));
     }
     text += fmt::format("\"build\": {}, \"bytes_per_vector\": {}, ",
                         JsonNumber(baseline.build_seconds / candidate.build_seconds),
@@ -112,12 +114,14 @@ std::string ContenderJson(const Contender& contender) {
       "{{\"build_seconds\": {}, \"bytes_per_vector\": {}, \"hot_bytes_per_vector\": {}, "
       "\"threads\": {}, \"points\": [",
       JsonNumber(contender.build_seconds), JsonNumber(contender.bytes_per_vector),
-      JsonNumber(contender.hot_bytes_per_vector), ThreadsJson(contender.thread_scaling));
+      JsonNumber(contender.hot_bytes_per_vector), ThreadScalingJson(contender.thread_scaling));
   for (size_t i = 0; i < contender.points.size(); ++i) {
     const SweepPoint& point = contender.points[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"qps\": {}}}", i > 0 ? "," : "",
                         point.ef, JsonNumber(point.recall), JsonNumber(point.qps));
   }
+  // "found" lists the recall at a few fixed values of ef. "far" is the outlier recall: the fraction
+  // of outliers (vectors far from all others) that are found when used as their own query.
   text += "], \"found\": [";
   for (size_t i = 0; i < contender.recall_samples.size(); ++i) {
     const RecallSample& sample = contender.recall_samples[i];
@@ -175,17 +179,18 @@ void PrintTables(const IndexReport& report) {
   for (const double recall : kRecalls) {
     line(
         fmt::format("QPS at recall {:.2f}", recall),
-        [&](const Contender& contender) { return QpsAt(contender, recall); }, 0, false);
+        [&](const Contender& contender) { return QpsAtRecall(contender, recall); }, 0, false);
   }
   line(
       "build seconds", [](const Contender& c) { return c.build_seconds; }, 2, true);
   line(
       "bytes per vector", [](const Contender& c) { return c.bytes_per_vector; }, 0, false);
+  // "Hot" bytes exclude the float vectors that only rescoring reads.
   line(
       "hot bytes per vector", [](const Contender& c) { return c.hot_bytes_per_vector; }, 0, false);
   if (report.search_threads > 1) {
     line(
-        fmt::format("QPS ratio, {} threads/1", report.search_threads),
+        fmt::format("speedup with {} threads", report.search_threads),
         [](const Contender& c) { return c.thread_scaling.ratio; }, 2, false);
   }
   fmt::print("\n");
@@ -194,7 +199,7 @@ void PrintTables(const IndexReport& report) {
                MinRecallDifference(EqualEfRecalls(report)));
   }
   PrintRecallSamples(report);
-  fmt::print("Vectron spent {:.2f} s of the build inserting vectors.\n\n",
+  fmt::print("Vectron's build time includes {:.2f} s for storing the vectors.\n\n",
              contenders[0].put_seconds);
 }
 

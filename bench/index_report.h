@@ -12,17 +12,17 @@ namespace vectron::bench {
 struct CheckpointTimes {
   uint64_t size_bytes = 0;
   double write_seconds = 0;
-  double load_seconds = 0;  // Median over the rounds.
+  double load_seconds = 0;  // Median over the benchmark's repetitions (IndexReport::rounds).
 };
 
-// Results of index_bench for one data set. The contenders are Vectron and, unless skipped, hnswlib,
-// in that order.
+// Results of index_bench for one data set. `contenders` holds the indexes being compared: first
+// Vectron's, and then hnswlib's unless it was skipped.
 struct IndexReport {
   std::string name;  // Name of the data set.
   size_t vectors = 0;
   size_t queries = 0;
   size_t dimension = 0;
-  uint32_t k = kK;
+  uint32_t k = kTopK;
   std::string metric;
   std::string isa;  // Instruction set of Vectron's kernels.
   BuildOptions build;

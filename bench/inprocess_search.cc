@@ -1,5 +1,5 @@
-// Builds an index in this process and searches it on one thread, to measure the cost of a search
-// without a server, for Vectron or for hnswlib.
+// Measures the cost of a search without any server overhead. Builds a Vectron or hnswlib index in
+// this process and searches it on one thread.
 //
 //   inprocess_search vectron|hnswlib BASE QUERIES GROUNDTRUTH M EF_CONSTRUCTION
 //
@@ -8,13 +8,15 @@
 //
 //   EF COUNT PAUSE_US
 //
-// A command runs COUNT searches and sleeps PAUSE_US before each. Back-to-back searches (pause 0)
-// run with warm caches, trained branch predictors and an active CPU, whereas a server thread sleeps
-// until a request arrives. The command interface lets a script alternate between this program and a
-// server, which cancels out drift in machine speed.
+// A command runs COUNT searches and sleeps PAUSE_US microseconds before each. The pause imitates a
+// server thread, which sleeps between requests. Without it, searches are faster than in a server,
+// because the caches and branch predictors stay warm and the CPU never idles.
 //
-// For Vectron, the first line also has the "address" of a minimal gRPC search server
-// (search_service.h), which measures the cost of a server that does nothing but search.
+// Commands let a script alternate between measuring this program and measuring a server, so that
+// changes in machine speed affect both measurements equally.
+//
+// For Vectron, the program also starts a gRPC server that does nothing but search the index
+// (search_service.h), as a baseline for server overhead. The first JSON line has its "address".
 
 #include <fmt/format.h>
 #include <sys/prctl.h>
@@ -57,7 +59,7 @@ class SearchRunner {
   SearchRunner(const DataSet& data, const Contender& contender)
       : data_(data), contender_(contender) {}
 
-  // Runs `count` searches, continuing from the last pass's query, and prints the result.
+  // Runs `count` searches and prints the result. Successive calls cycle through the query set.
   void RunPass(uint32_t ef, size_t count, std::chrono::microseconds pause) {
     contender_.set_ef(ef);
     std::vector<uint32_t> labels;
@@ -76,7 +78,7 @@ class SearchRunner {
         "{{\"searches\": {}, \"cpu_us_per_query\": {:.2f}, \"queries_per_second\": {:.1f}, "
         "\"recall\": {:.5f}}}\n",
         count, cpu * 1e6 / searches, searches / (Seconds(ClockType::kWall) - start),
-        static_cast<double>(found) / (searches * kK));
+        static_cast<double>(found) / (searches * kTopK));
     std::fflush(stdout);
   }
 
@@ -131,7 +133,8 @@ Status Run(char** argv) {
   size_t count = 0;
   uint64_t pause_us = 0;
   while (std::cin >> ef >> count >> pause_us) {
-    if (ef < kK || ef > kEfMax || count == 0 || count > kSearchCountMax || pause_us > kPauseMaxUs) {
+    if (ef < kTopK || ef > kEfMax || count == 0 || count > kSearchCountMax ||
+        pause_us > kPauseMaxUs) {
       return InvalidArgument("invalid input line; expected EF COUNT PAUSE_US");
     }
     searches.RunPass(ef, count, std::chrono::microseconds(pause_us));

@@ -19,8 +19,8 @@
 #include "net/grpc/grpc_server.h"
 
 // Measures the client and server CPU cost of an RPC between two processes at several concurrency
-// levels. Covers an empty RPC, using both the gRPC library's client and Vectron's, and a search and
-// a write against a no-op worker.
+// levels. There are four workloads: an empty RPC sent with the gRPC library's client, the same RPC
+// sent with Vectron's own client, a search, and a write. The server returns canned responses.
 
 namespace vectron::bench {
 namespace {
@@ -43,6 +43,7 @@ class NoopWorker final : public cluster::WorkerApi {
     }
     done(std::move(response));
   }
+  // The benchmark does not call the remaining RPCs.
   void Get(cluster::GetRequest, Callback<cluster::GetResponse>) override {}
   void Scroll(cluster::ScrollRequest, Callback<cluster::ScrollResponse>) override {}
   void Count(cluster::CountRequest, Callback<cluster::CountResponse>) override {}
@@ -171,7 +172,7 @@ int Run(int argc, char** argv) {
   uint32_t dimension = 128;
   CLI::App app("Benchmark the CPU cost of RPCs between processes");
   app.add_option("--calls", count, "number of calls per measurement");
-  app.add_option("--rounds", rounds, "number of interleaved rounds");
+  app.add_option("--rounds", rounds, "number of times to repeat all measurements");
   app.add_option("--dimension", dimension, "vector dimension");
   CLI11_PARSE(app, argc, argv);
 

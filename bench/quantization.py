@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Compares Vectron's RaBitQ codes with Faiss's on a data set, and prints two Markdown tables.
 
+The first table describes Vectron's HNSW index with each quantization type. The second compares the
+accuracy of the distances that the two libraries estimate from their codes.
 The estimation error is measured between every base vector and each of the first 100 queries. It is
 the error of the squared Euclidean distance for l2, and of the inner product for cosine and dot.
 Faiss's RaBitQ index does not rotate its input, so this script applies a dense random rotation
@@ -17,13 +19,15 @@ import numpy as np
 K = 10
 ESTIMATOR_QUERY_COUNT = 100  # as in quantization_bench.cc
 BIT_WIDTHS = (4, 2, 1)
+# "compared" and "rescored" count vectors per query. "code_bytes" and "hot_bytes" are per vector.
+# "hot_bytes" is the index's memory without the full-precision vectors, which only rescoring reads.
 INDEX_COLUMNS = ("recall", "compared", "rescored", "code_bytes", "hot_bytes")
 
 
 def read_vectors(path, count, metric):
     """Returns the first `count` rows of an .fvecs file, normalized for cosine."""
-    words = np.memmap(path, np.float32, "r")
-    rows = np.array(words.reshape(-1, words[:1].view(np.int32)[0] + 1)[:count, 1:])
+    values = np.memmap(path, np.float32, "r")
+    rows = np.array(values.reshape(-1, values[:1].view(np.int32)[0] + 1)[:count, 1:])
     return rows / np.linalg.norm(rows, axis=1, keepdims=True) if metric == "cosine" else rows
 
 

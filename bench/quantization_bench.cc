@@ -1,6 +1,12 @@
-// Measures each quantization on a data set, and prints one line of JSON for each: the error and
-// recall of the estimated distances alone (no graph search or rescoring), and the recall, cost and
-// memory of an index at default settings. quantization.py compares the results with Faiss.
+// Measures each quantization type on a data set, and prints one line of JSON per type with:
+// - the error of the distances estimated from the quantized codes, and the recall of a brute-force
+//   search on those estimates, without rescoring;
+// - the recall, search cost and memory use of an HNSW index with default settings. "hot_bytes" is
+//   the memory per vector, excluding full-precision vectors that are read only for rescoring.
+//   "fallback_rate" is the fraction of recent index operations that were repeated at full precision
+//   because the codes were too inaccurate.
+//
+// quantization.py compares the results with Faiss.
 
 #include <fmt/format.h>
 
@@ -19,8 +25,8 @@ namespace {
 
 double CpuSeconds() { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; }
 
-// Compares estimated with exact distances, between each of the first 100 queries and every vector.
-// Distances are squared for l2.
+// Computes the estimated and the exact distance from each of the first 100 queries to every base
+// vector, and compares the two. Distances are squared for l2.
 std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) {
   const size_t query_count = std::min<size_t>(data.query_count(), 100);
   const index::EpochManager::Guard guard = core.epochs.Enter();
@@ -45,20 +51,20 @@ std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) 
       squares += error * error;
     }
     std::iota(rows.begin(), rows.end(), 0);
-    std::partial_sort(rows.begin(), rows.begin() + kK, rows.end(),
+    std::partial_sort(rows.begin(), rows.begin() + kTopK, rows.end(),
                       [&](uint32_t a, uint32_t b) { return estimates[a] < estimates[b]; });
-    found_count += CountFound({rows.begin(), rows.begin() + kK}, data.truth[q]);
+    found_count += CountFound({rows.begin(), rows.begin() + kTopK}, data.truth[q]);
   }
   const auto pair_count = static_cast<double>(query_count * data.count());
   return fmt::format(R"("bias":{:.3g},"rms_error":{:.3g},"estimator_recall":{:.3f})",
                      sum / pair_count, std::sqrt(squares / pair_count),
-                     static_cast<double>(found_count) / static_cast<double>(query_count * kK));
+                     static_cast<double>(found_count) / static_cast<double>(query_count * kTopK));
 }
 
 StatusOr<std::string> MeasureSearches(const index::VectorIndex& index, const DataSet& data,
                                       uint32_t ef) {
   index::SearchOptions options;
-  options.k = kK;
+  options.k = kTopK;
   options.ef = ef;
   std::vector<std::vector<uint32_t>> found(data.query_count());
   const index::SearchTrace trace;
@@ -80,10 +86,11 @@ Status Measure(Quantization quantization, uint32_t ef, DataSet* data) {
   options.dimension = static_cast<uint32_t>(data->dimension);
   options.metric = data->metric;
   options.quantization = quantization;
-  options.scanned_components_max = 0;
+  options.scanned_components_max = 0;  // Disables the brute-force search of small indexes.
   VECTRON_ASSIGN_OR_RETURN(const auto index, index::VectorIndex::Create(options));
   const double start = CpuSeconds();
-  // Index the vectors as they arrive, so that the quantizer is trained as it is in a server.
+  // Insert each vector into the graph right after adding it, as a server does, so that the
+  // quantizer is trained in the same way as in a server.
   for (size_t i = 0; i < data->count(); ++i) {
     VECTRON_RETURN_IF_ERROR(index->Put({data->Row(i), data->dimension}, i).status());
     index->IndexPending(1);
@@ -119,8 +126,8 @@ Status Run(const Arguments& arguments) {
       DataSet data, arguments.synthetic.empty()
                         ? ReadDataSet(files, metric)
                         : MakeDataSet(arguments.synthetic, files.base_limit, files.query_limit, 1));
-  if (data.count() < kK) return InvalidArgument("the data set has too few vectors");
-  data.k = kK;
+  if (data.count() < kTopK) return InvalidArgument("the data set has too few vectors");
+  data.k = kTopK;
   for (const std::string& name : arguments.quantizations) {
     VECTRON_ASSIGN_OR_RETURN(const Quantization quantization, QuantizationFromName(name));
     VECTRON_RETURN_IF_ERROR(Measure(quantization, arguments.ef, &data));

@@ -17,8 +17,9 @@
 
 // Property: any checkpoint file that loads successfully yields a working index.
 //
-// Input: one byte that selects the index options, one byte that selects whether the hashes are
-// recomputed (otherwise almost every mutation is rejected by them), and the file contents.
+// Input: one byte that selects the index options, one byte that selects whether the file's
+// checksums are recomputed, and the file contents. Unless the checksums are recomputed, almost
+// every mutated file fails checksum verification.
 
 using namespace vectron::index;
 
@@ -26,7 +27,7 @@ namespace {
 
 // Layout of `option_bits`, the byte that selects the index options. Bits 1 and 2 select the metric.
 constexpr uint8_t kNotQuantized = 1;
-constexpr uint8_t kOnDisk = 8;         // Overrides kNotQuantized, as in a shard.
+constexpr uint8_t kOnDisk = 8;         // If set, kNotQuantized is ignored.
 constexpr int kQuantizationShift = 4;  // Two bits that index kQuantizations.
 constexpr vectron::Quantization kQuantizations[] = {
     vectron::Quantization::kSq8, vectron::Quantization::kRabitq1, vectron::Quantization::kRabitq2,
@@ -73,7 +74,7 @@ IndexOptions OptionsOf(uint8_t option_bits) {
   }
   options.m = 2;
   options.ef_construction = 8;
-  options.scanned_components_max = 0;  // Otherwise such small indexes are always scanned.
+  options.scanned_components_max = 0;  // Use the graph even though the index is small.
   return options;
 }
 
@@ -167,8 +168,8 @@ void CheckIndexWorks(VectorIndex& index) {
 }
 
 // Returns the checkpoint of an index that has deleted, indexed and unindexed vectors. Inserts
-// `count` vectors and deletes all after the first `kept_count`, so that a small checkpoint can
-// still have quantized codes.
+// `count` vectors and deletes all after the first `kept_count`. A large `count` trains the
+// quantizer, and a small `kept_count` keeps the checkpoint small.
 std::string CheckpointOf(uint8_t option_bits, size_t count, size_t kept_count) {
   const auto index = VectorIndex::Create(OptionsOf(option_bits));
   VECTRON_CHECK(index.ok());

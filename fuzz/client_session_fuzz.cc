@@ -9,8 +9,8 @@
 #include "net/grpc/http2_session.h"
 #include "net/testing/http2_peer.h"
 
-// Input: a server's response bytes for a few calls, delivered in chunks. Property: every call ends
-// exactly once, whatever the input.
+// Fuzzes the gRPC client's HTTP/2 session. The input is treated as the bytes that a server sends in
+// response to three calls, and is delivered in chunks. Every call must end exactly once.
 
 namespace {
 
@@ -78,15 +78,16 @@ class Client {
   size_t ended_count_ = 0;
 };
 
-// Returns the bytes that our own server sends in response: a message if `with_message`, otherwise
-// an error.
+// Returns the bytes that Vectron's gRPC server sends in response to Client's calls. Each call gets
+// a response message if `with_message` is true, and an error status otherwise.
 std::string ServerResponses(bool with_message) {
   std::atomic<size_t> received_bytes{0};
   std::vector<std::unique_ptr<Http2Stream>> streams;
   Http2Session server(
       {.message_bytes_max = 1 << 20, .streams_max = 10, .received_bytes_max = 1 << 20},
       &received_bytes, [&](int32_t id, vectron::net::CallHead) {
-        // The session never dereferences the call pointer; it only returns it in events.
+        // A dummy pointer is enough: the session copies `call` into its events but never
+        // dereferences it.
         auto* const call = reinterpret_cast<vectron::net::ServerCall*>(&streams);
         streams.push_back(std::make_unique<Http2Stream>(call, id, 1 << 20));
         return streams.back().get();
@@ -99,6 +100,7 @@ std::string ServerResponses(bool with_message) {
     if (with_message) {
       server.WriteAndFinish(stream.get(), std::string(3'000, 'y'));
     } else {
+      // The '%' exercises the percent-encoding of the grpc-message trailer.
       server.Finish(stream.get(), {grpc::StatusCode::NOT_FOUND, "50% of it", "details"});
     }
   }

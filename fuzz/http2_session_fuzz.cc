@@ -8,8 +8,9 @@
 #include "net/testing/http2_peer.h"
 
 // Input: the bytes a client sends to the gRPC port, delivered in chunks. The server echoes each
-// message and finishes a call when its input ends. Properties: every call is notified of its end
-// exactly once, and the count of buffered request bytes returns to zero.
+// message, and finishes a call once the call has no more request messages. Checks that every call
+// gets exactly one kClosed or kAborted event, and that the count of buffered request bytes returns
+// to zero.
 
 namespace {
 
@@ -22,7 +23,8 @@ using vectron::testing::WithGrpcPrefix;
 constexpr size_t kMessageBytesMax = 1 << 16;
 constexpr size_t kReceivedBytesMax = 1 << 18;
 
-// A stand-in for ServerCall, which the session never dereferences.
+// A stand-in for ServerCall. Casting it to ServerCall* is safe, because the session never
+// dereferences that pointer.
 struct Call {
   explicit Call(int32_t id)
       : stream(reinterpret_cast<vectron::net::ServerCall*>(this), id, kMessageBytesMax) {}

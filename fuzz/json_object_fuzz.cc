@@ -3,8 +3,8 @@
 #include "fuzz_target.h"
 #include "model/payload/edit.h"
 
-// Property: merging and removing accept every object that ValidateJsonObject accepts, and return
-// valid objects.
+// Property: the functions that merge, remove or select members of a JSON object accept every object
+// that ValidateJsonObject accepts, and return valid objects.
 
 namespace {
 constexpr vectron::JsonLimits kLimits{.bytes_max = 1 << 16, .depth_max = 32};
@@ -34,8 +34,8 @@ void FuzzOne(std::string_view input) {
       VECTRON_CHECK(vectron::ValidateJsonObject(*part, kResultLimits).ok());
     }
   }
-  const auto self = vectron::MergeJsonObjects(input, input);
-  VECTRON_CHECK(self.ok() && vectron::ValidateJsonObject(*self, kResultLimits).ok());
+  const auto self_merged = vectron::MergeJsonObjects(input, input);
+  VECTRON_CHECK(self_merged.ok() && vectron::ValidateJsonObject(*self_merged, kResultLimits).ok());
 }
 
 std::vector<std::string> FuzzSeeds() {

@@ -14,7 +14,7 @@
 #include "fuzz_target.h"
 
 // Input: one byte that selects a peer message type, followed by the message. Property: a message
-// that decodes can be encoded and decoded again to an equivalent message.
+// that decodes can be encoded and decoded again to a message of the same encoded size.
 
 namespace {
 

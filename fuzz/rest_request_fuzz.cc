@@ -15,9 +15,9 @@
 #include "base/json_object.h"
 #include "fuzz_target.h"
 
-// Input: the body or target of a REST request. Properties: an accepted body is also valid JSON for
-// an independent parser, and the parsed values meet the gateway's assumptions (floats are finite,
-// payloads are objects).
+// Passes the input to the REST API's parsers, as a request body, a URL path with a query string, a
+// point id and a session token. Checks that simdjson, an independent parser, also accepts every
+// body that they accept. Also checks that parsed floats are finite and payloads are JSON objects.
 
 namespace {
 

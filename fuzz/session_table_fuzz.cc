@@ -2,8 +2,10 @@
 #include "consensus/session_table.h"
 #include "fuzz_target.h"
 
-// Property: any stored session table (the record of write outcomes that deduplicates retries) that
-// loads is usable. It can record the outcome of a new write, and a dump of it loads again.
+// A session table stores the outcome of each write, so that retries can be deduplicated.
+//
+// Property: if a table loads without error, then it can record the outcome of a new write, and its
+// dump also loads without error.
 //
 // Input: alternating keys and values, each prefixed with a length byte.
 
@@ -16,9 +18,9 @@ namespace {
 std::string_view TakeLengthPrefixed(std::string_view* input) {
   if (input->empty()) return {};
   const size_t size = static_cast<unsigned char>(input->front());
-  const std::string_view prefix = input->substr(1, size);
-  input->remove_prefix(1 + prefix.size());
-  return prefix;
+  const std::string_view bytes = input->substr(1, size);
+  input->remove_prefix(1 + bytes.size());
+  return bytes;
 }
 
 void AppendLengthPrefixed(std::string_view bytes, std::string* out) {
@@ -50,11 +52,11 @@ void FuzzOne(std::string_view input) {
     VECTRON_CHECK(copy.Load(change.key, *change.value).ok());
   }
   VECTRON_CHECK(copy.FinishLoad().ok());
-  const LogIndex next(~uint64_t{0} - 1);
+  const LogIndex log_index(~uint64_t{0} - 1);
   std::vector<vectron::consensus::SessionChange> changes;
   const WriteSession write{.session = 7, .sequence = 5, .acked_below = 2};
   if (!table.Find(write).has_value()) {
-    table.Record(write, next, std::string("done"), &changes);
+    table.Record(write, log_index, std::string("done"), &changes);
     VECTRON_CHECK(table.Find(write).has_value());
   }
 }

@@ -4,7 +4,8 @@
 #include "fuzz_target.h"
 #include "shard/command.h"
 
-// Property: a log entry that decodes survives an encode/decode round trip unchanged.
+// Property: if the input is a valid shard command (a Raft log entry), encoding the command and
+// decoding it again gives the same command.
 
 using vectron::NamedVector;
 using vectron::Point;

@@ -7,12 +7,14 @@
 #include "base/random.h"
 #include "fuzz_target.h"
 
-// Usage: fuzz_<name> [ITERATIONS [SEED]], or fuzz_<name> FILE to run a single input.
+// Runs a fuzz target without libFuzzer, on random mutations of the target's seed inputs.
+//
+// Usage: fuzz_<name> [ITERATIONS [RANDOM_SEED]], or fuzz_<name> FILE to run a single input.
 
 namespace {
 
 // Applies one to four random mutations to `input`: flipping a bit, replacing, erasing or
-// duplicating bytes, writing extreme values, or splicing with another seed.
+// duplicating bytes, writing extreme values, or splicing with one of the seed inputs.
 std::string Mutate(std::string input, const std::vector<std::string>& seeds,
                    vectron::Random* random) {
   const int change_count = 1 + static_cast<int>(random->Below(4));
@@ -65,15 +67,15 @@ int main(int argc, char** argv) {
   char* end = nullptr;
   const unsigned long iterations = argc > 1 ? std::strtoul(argv[1], &end, 10) : 20'000;
   if (argc > 1 && *end != '\0') return RunFile(argv[1]);
-  const uint64_t seed = argc > 2 ? std::strtoull(argv[2], nullptr, 10) : 1;
+  const uint64_t random_seed = argc > 2 ? std::strtoull(argv[2], nullptr, 10) : 1;
   const std::vector<std::string> seeds = FuzzSeeds();
   VECTRON_CHECK(!seeds.empty());
   for (const std::string& input : seeds) FuzzOne(input);
-  vectron::Random random(seed);
+  vectron::Random random(random_seed);
   for (unsigned long i = 0; i < iterations; ++i) {
     FuzzOne(Mutate(seeds[random.Below(seeds.size())], seeds, &random));
   }
-  std::printf("%zu seeds, %lu mutations from seed %llu: no crash\n", seeds.size(), iterations,
-              static_cast<unsigned long long>(seed));
+  std::printf("%zu seed inputs, %lu mutations with random seed %llu: no crash\n", seeds.size(),
+              iterations, static_cast<unsigned long long>(random_seed));
   return 0;
 }

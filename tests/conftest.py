@@ -111,7 +111,7 @@ def vectors(tmp_path_factory):
 
 
 def import_file(path):
-    """Imports a module that is not on sys.path, and registers it under its file name."""
+    """Imports a module that is not on sys.path, and adds it to sys.modules."""
     spec = importlib.util.spec_from_file_location(path.stem, path)
     module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)

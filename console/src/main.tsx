@@ -24,9 +24,9 @@ const theme = createTheme({
   },
 });
 
-// The router applies decodeURI, which decodes "%25" but not "%2B", so its result is ambiguous. This
-// hook escapes each "%" first, so that decodeURI returns the original location. The routes then
-// decode their own parameters.
+// The router applies decodeURI to the location. This loses information: "%2B" and "%252B" both
+// become "%2B". This hook therefore escapes each "%" first, so that decodeURI returns the original
+// location. The routes then decode their own parameters.
 function useEncodedLocation(): ReturnType<typeof useHashLocation> {
   const [location, navigate] = useHashLocation();
   return [location.replaceAll("%", "%25"), navigate];

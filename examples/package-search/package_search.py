@@ -43,7 +43,7 @@ class Embedder:
 
 
 def read_packages(count):
-    """Returns `count` packages (0: all). Those with the most tags come first."""
+    """Returns the `count` packages with the most tags, or all packages if `count` is 0."""
     lists = subprocess.run(["apt-cache", "dumpavail"], check=True, capture_output=True, text=True)
     packages = {}
     for stanza in lists.stdout.split("\n\n"):

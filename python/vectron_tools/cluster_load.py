@@ -24,11 +24,12 @@ class Request:
 
 
 class Load:
-    """Rate-limited clients that each use one node and fail over to the next when it is down.
+    """Rate-limited clients that each use one node. If that node is down, they use the next one.
 
     A request that cannot reach a node is retried, and its latency counts from the first attempt.
 
-    `make_write(number)` and `make_search(rng)` return (method, path, body).
+    `make_write(number)` and `make_search(rng)` return (method, path, body). `number` is the
+    sequence number of the write, starting at 0.
     `check_search(response)` returns an error message, or "" if the response is correct.
     """
 
@@ -46,7 +47,7 @@ class Load:
         self.requests = []
         self.failures = []  # requests that returned an error or reached no node
         self.incorrect = []  # messages from check_search
-        self.written = 0  # number of writes started
+        self.writes_started = 0
         self._make_request = {"write": make_write, "search": make_search}
         self._check_search = check_search
         self._lock = threading.Lock()
@@ -85,7 +86,7 @@ class Load:
     def max_latency(self, kind, begin, end, excluded_node=None):
         """Returns the highest latency among requests in flight during [begin, end].
 
-        Requests served by `excluded_node`, such as a paused one, are ignored.
+        Ignores requests served by `excluded_node`, for example a node that the caller has paused.
         """
         with self._lock:
             return max(
@@ -111,8 +112,8 @@ class Load:
             due = max(due + rng.expovariate(rate), time.monotonic() - 1)
             if kind == "write":
                 with self._lock:
-                    self.written += 1
-                    arguments = self._make_request[kind](self.written - 1)
+                    self.writes_started += 1
+                    arguments = self._make_request[kind](self.writes_started - 1)
             else:
                 arguments = self._make_request[kind](rng)
             begin = time.monotonic()

@@ -6,10 +6,10 @@ import subprocess
 
 
 class Credentials:
-    """A new CA, a certificate that all nodes share, and an API key, in `directory`.
+    """Creates a CA and a certificate for all nodes in `directory`, and generates an API key.
 
-    Pass `environment()` as the `env` of a vectron_process.Server or a local_cluster.Cluster. `names`
-    are further DNS names for the certificate, which is always valid for loopback.
+    The certificate is valid for the loopback addresses and for the DNS names in `names`. Pass the
+    result of `environment()` as the `env` of a vectron_process.Server or a local_cluster.Cluster.
     """
 
     def __init__(self, binary, directory, names=()):

@@ -1,8 +1,9 @@
 """Generates REST requests that are legal and small, but expensive to execute.
 
-The cost of each request grows with its size multiplied by the size of the data that `load` stores
-(for example, the number of filter conditions times the number of payload values). While the
-requests run, `Probe` checks that another collection and the placement driver keep responding.
+`load` stores the test data. The cost of each request is proportional to the request's size times
+the data's size (for example, the number of filter conditions times the number of payload values).
+While the requests run, `Probe` checks that the nodes still serve another collection and can still
+list the collections.
 """
 
 import concurrent.futures
@@ -187,7 +188,7 @@ def unfiltered(rng):
 
 
 class Probe:
-    """Context manager that sends background requests for a separate collection to every node.
+    """Context manager that queries every node in the background, using a collection of its own.
 
     On exit, raises if a request failed or took longer than `timeout_s`.
     """

@@ -23,7 +23,10 @@ class _ExternalProcess:
         self._data_dir = str(data_dir)
 
     def poll(self):
-        """Returns None while the process runs, then 0: only its parent can see the exit code."""
+        """Returns None while the process runs, and 0 after it has exited.
+
+        The real exit code is available only to the parent process.
+        """
         try:
             command = pathlib.Path(f"/proc/{self.pid}/cmdline").read_bytes().split(b"\0")
             state = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[0]
@@ -103,9 +106,10 @@ class Node(vectron_process.Server):
 
 
 class Cluster:
-    """Nodes node-1, node-2, ... with their data directories under `directory`.
+    """A cluster of nodes named node-1, node-2, ..., with their data directories under `directory`.
 
-    The state is saved there too, so another program can take over a running cluster.
+    The nodes' ports, flags and pids are saved in `directory` too, so that another program can take
+    over a running cluster.
     """
 
     def __init__(self, binary, directory, extra_args=(), env=None, node_args=()):
@@ -218,9 +222,10 @@ class Cluster:
             time.sleep(0.1)
 
     def check_replicas(self, timeout_s=30):
-        """Raises unless all replicas of every shard are equal.
+        """Raises ServerFailed unless all replicas of every shard hold the same data.
 
-        Retries incomplete comparisons, because a node may still be reconnecting after a partition.
+        Retries if some replicas could not be compared, because a node may still be reconnecting
+        after a network partition.
         """
         deadline = time.monotonic() + timeout_s
         while True:

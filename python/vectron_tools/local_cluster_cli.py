@@ -40,9 +40,8 @@ def parse_arguments():
     )
     arguments = parser.parse_args()
     if (arguments.command in ("kill", "pause", "resume", "wipe")) != (arguments.node is not None):
-        parser.error(
-            f"{arguments.command} {'takes no' if arguments.node is not None else 'needs a'} node"
-        )
+        requirement = "takes no" if arguments.node is not None else "needs a"
+        parser.error(f"`{arguments.command}` {requirement} node number")
     return arguments
 
 
@@ -57,7 +56,7 @@ def describe(cluster):
 
 
 def show_status(cluster):
-    """Prints the status from the first node that responds; others may be paused."""
+    """Prints the cluster's status. Tries each running node in turn, as some may be paused."""
     for node in cluster.running:
         address = f"127.0.0.1:{node.fixed_ports['grpc']}"
         command = [cluster.binary, "admin", "status", "--server", address, "--timeout", "4"]

@@ -1,4 +1,4 @@
-"""Runs MinIO for tests: the program in VECTRON_MINIO, or `minio` on PATH."""
+"""Runs MinIO for tests. The executable is $VECTRON_MINIO if set, otherwise `minio` on PATH."""
 
 import contextlib
 import http.client
@@ -25,7 +25,10 @@ def _is_ready(address):
 
 @contextlib.contextmanager
 def bucket(directory, host="127.0.0.1"):
-    """Runs MinIO with one bucket, and yields its backup target URL. Servers need CREDENTIALS."""
+    """Runs MinIO with one bucket, and yields the bucket's URL for use with --backup-target.
+
+    To access the bucket, a Vectron server needs the variables in CREDENTIALS in its environment.
+    """
     (directory / "data/bucket").mkdir(parents=True)
     address = f"{host}:{local_cluster.free_ports(1)[0]}"
     env = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD, "HOME": str(directory)}

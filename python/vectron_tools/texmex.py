@@ -1,4 +1,7 @@
-"""Reads and writes the data sets of the demo and the benchmarks: TEXMEX files, Fashion-MNIST."""
+"""Reads and writes data sets in the TEXMEX formats (.fvecs, .bvecs and .ivecs).
+
+Also converts Fashion-MNIST to .bvecs. Used by the demo and the benchmarks.
+"""
 
 import gzip
 import os
@@ -68,7 +71,7 @@ def read_idx(path, dimensions):
     with gzip.open(path) as file:
         data = file.read()
     if data[:4] != bytes([0, 0, 8, dimensions]):
-        raise DataError(f"{path}: not an IDX file of bytes in {dimensions} dimensions")
+        raise DataError(f"{path}: not an IDX file with a {dimensions}-dimensional byte array")
     shape = struct.unpack_from(f">{dimensions}i", data, 4)
     body = data[4 + 4 * dimensions :]
     size = 1

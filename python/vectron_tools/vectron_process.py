@@ -95,8 +95,9 @@ class Server:
         ]
         with open(self.log_path, "ab") as log:
             # With a separate process group, Ctrl-C reaches only the caller, which then stops the
-            # server gracefully. Avoid setsid: Linux autogroups would give each server an equal CPU
-            # share, so one server's background threads could delay another's requests.
+            # server gracefully. Do not use setsid: Linux gives each session an equal CPU share
+            # (autogroups), regardless of nice values. One server's low-priority threads could then
+            # delay another server's requests.
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env, process_group=0
             )  # process_group requires Python 3.11
@@ -107,7 +108,7 @@ class Server:
         return self
 
     def wait_ports(self, timeout_s=60):
-        """Waits until this process has written the addresses it listens on."""
+        """Waits until the server has written its listen addresses to ports.json."""
         path = self.data_dir / "ports.json"
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
@@ -206,7 +207,10 @@ class Server:
         return urllib.request.urlopen(request, timeout=timeout_s, context=context)
 
     def client(self, *args, timeout_s=600, check=True, progress=False):
-        """Runs `vectron ARGS --server <this one>` and returns the CompletedProcess."""
+        """Runs the command `vectron ARGS` against this server and returns the CompletedProcess.
+
+        If `progress` is true, the command's stderr is shown instead of captured.
+        """
         command = [str(self.binary), *map(str, args), "--server", self.grpc_address]
         completed = subprocess.run(
             command,

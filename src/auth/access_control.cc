@@ -72,8 +72,9 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
     principal->permissions.global = access;
     return OkStatus();
   };
-  // A named API key (one stored in the cluster map) is verified even if the node allows anonymous
-  // access. Otherwise, a request with a tenant's key would count as anonymous and get full access.
+  // A named API key is stored in the cluster metadata instead of the node's configuration. It is
+  // verified even if the node allows anonymous access. Without this check, a request with a key
+  // that is limited to one tenant would count as anonymous and get full access.
   const bool is_named_key = credential.starts_with(kApiKeySecretPrefix);
   if (!requires_credentials() && !is_named_key) {
     principal->is_anonymous = true;

@@ -23,7 +23,8 @@ struct AccessControlOptions {
   const Clock* clock = nullptr;
   MetricsRegistry* metrics = nullptr;  // May be null.
   AuditLog* audit = nullptr;           // May be null.
-  // If both keys are empty, a request without a named API key (one stored in the cluster map) is
+  // The API keys from the node's configuration. Clients may also use named API keys, which are
+  // stored in the cluster metadata. If both keys below are empty, a request without a named key is
   // anonymous and has full access (Access::kManage) until RequireCredentials is called.
   std::string api_key = {};
   std::string read_only_api_key = {};
@@ -31,25 +32,25 @@ struct AccessControlOptions {
 
 // The request data that is available before the body is read.
 struct RequestHead {
-  std::string_view api_key;        // The `api-key` header, which takes precedence.
+  std::string_view api_key;        // The `api-key` header. Overrides `authorization`.
   std::string_view authorization;  // The `Authorization` header.
   std::string_view operation;      // For the audit log: the route or the gRPC method.
   std::string_view peer;           // For the audit log: the client's address.
 };
 
-// Whether the reason is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.
+// Whether `status` is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.
 bool IsDenial(const Status& status);
 
 // Authenticates client requests. The REST and gRPC handlers can reach the gateway only through the
-// returned Session, so they cannot skip authorization (docs/adr/0062). Thread-safe. Must outlive
-// all gateway calls that its sessions have started.
+// Session that Authenticate returns, so they cannot skip authorization (docs/adr/0062).
+// Thread-safe. Must outlive all gateway calls that its sessions have started.
 class AccessControl {
  public:
   explicit AccessControl(AccessControlOptions options);
 
   // Identifies the sender of one request and counts it toward their rate limit. Does not block.
-  // Returns UNAUTHENTICATED, RATE_LIMITED or, for a named API key, an error from
-  // Gateway::MapForAuth.
+  // Errors: UNAUTHENTICATED or RATE_LIMITED. For a named API key, also any error from
+  // Gateway::MapForAuth, which provides the cluster metadata that stores these keys.
   StatusOr<std::shared_ptr<Session>> Authenticate(const RequestHead& head);
 
   bool requires_credentials() const { return requires_credentials_.load(); }

@@ -15,6 +15,8 @@ class AccessControlTest : public ::testing::Test {
   AccessControl without_keys_{{.gateway = &gateway_, .clock = &SystemClock()}};
 };
 
+// A named key is an API key that starts with "vk_" and is stored in the cluster metadata. It cannot
+// be verified while the node is starting.
 TEST_F(AccessControlTest, NamedKeyNeverFallsBackToAnonymousAccess) {
   EXPECT_TRUE(without_keys_.Authenticate({"some-other-key", "", "", ""}).ok());
   EXPECT_EQ(ReasonOf(without_keys_.Authenticate({"vk_00", "", "", ""}).status()),
@@ -32,7 +34,7 @@ TEST_F(AccessControlTest, RequiringCredentialsEndsAnonymousSessions) {
 
 TEST_F(AccessControlTest, ForgedTokenLeavesNoOpenSslErrorOnTheThread) {
   AccessControl control({.gateway = &gateway_, .clock = &SystemClock(), .api_key = "secret"});
-  // The header is {"alg":"RS256"}.
+  // The JWT's header decodes to {"alg":"RS256"}.
   EXPECT_FALSE(control.Authenticate({"eyJhbGciOiJSUzI1NiJ9.e30.AAAA", "", "", ""}).ok());
   EXPECT_EQ(ERR_peek_error(), 0u);
 }

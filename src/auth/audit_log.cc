@@ -18,7 +18,8 @@
 namespace vectron::auth {
 namespace {
 
-constexpr int kDenialsPerSecondMax = 30;  // Per reason.
+// Limits how many denied requests are logged. The limit applies separately to each error reason.
+constexpr int kDenialsPerSecondMax = 30;
 constexpr size_t kAuditFieldBytesMax = 1'024;
 
 // Replaces API key secrets in `text` with "***". A client may mistakenly send a key's secret where
@@ -33,8 +34,8 @@ void MaskSecrets(std::string* text) {
   }
 }
 
-// Some fields are client input, so the value is truncated, has secrets masked and is made valid
-// UTF-8.
+// Writes one field of an audit record. `value` may come from a client, so this function truncates
+// it, masks API key secrets in it, and makes it valid UTF-8.
 void WriteAuditField(std::string_view name, std::string_view value, JsonWriter* json) {
   if (value.empty()) return;
   std::string text(value.substr(0, kAuditFieldBytesMax));

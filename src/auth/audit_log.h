@@ -14,9 +14,9 @@
 namespace vectron::auth {
 
 // Records denied requests and administrative changes, one JSON object per line. Any client can
-// cause a denial, so denial records are rate-limited, and the next record reports how many were
-// dropped. Each error reason has its own limit, so a flood of unauthenticated requests cannot hide
-// the denials of authenticated clients. Thread-safe.
+// cause a denial, so denial records are rate-limited. After records are dropped, the next record
+// that is written reports how many. Each error reason has its own limit, so a flood of
+// unauthenticated requests cannot hide the denials of authenticated clients. Thread-safe.
 class AuditLog {
  public:
   struct Event {

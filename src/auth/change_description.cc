@@ -13,7 +13,7 @@ std::string DescribeAliases(const std::vector<cluster::AliasChange>& changes) {
   for (const cluster::AliasChange& change : changes) {
     if (!text.empty()) text += ", ";
     if (!change.collection.empty()) {
-      text += fmt::format("point alias {} at {}", change.alias, change.collection);
+      text += fmt::format("set alias {} to collection {}", change.alias, change.collection);
     } else if (!change.rename_from.empty()) {
       text += fmt::format("rename alias {} to {}", change.rename_from, change.alias);
     } else {
@@ -46,14 +46,15 @@ struct ChangeDescriber {
     return fmt::format("remove node {}", change.node.value());
   }
   std::string operator()(const cluster::AddPlacementMember& change) const {
-    return fmt::format("add placement member {}", change.node.value());
+    return fmt::format("add node {} to the placement group", change.node.value());
   }
   std::string operator()(const cluster::RemovePlacementMember& change) const {
-    return fmt::format("remove placement member {}", change.node.value());
+    return fmt::format("remove node {} from the placement group", change.node.value());
   }
   std::string operator()(const cluster::SetPayloadIndex& change) const {
-    return fmt::format("{} index on {} of {}", change.index.has_value() ? "create" : "drop",
-                       change.field, change.collection);
+    return fmt::format("{} payload index on field {} of collection {}",
+                       change.index.has_value() ? "create" : "drop", change.field,
+                       change.collection);
   }
   std::string operator()(const cluster::RecoverShard& change) const {
     return fmt::format("recover shard {}", change.shard.value());

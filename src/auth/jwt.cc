@@ -26,7 +26,8 @@ StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret)
                                reinterpret_cast<const unsigned char*>(secret.data()),
                                static_cast<int>(secret.size()));
   const std::unique_ptr<jwt_t, decltype(&jwt_free)> jwt(decoded, &jwt_free);
-  // An RS256 token leaves errors in this thread's OpenSSL error queue, which TLS connections share.
+  // Decoding a token that claims to use RS256 leaves errors in this thread's OpenSSL error queue.
+  // Clear them, or a TLS connection on this thread would mistake them for its own.
   ERR_clear_error();
   // The token's header specifies the algorithm and is attacker-controlled, so accept only HS256.
   if (error != 0 || jwt_get_alg(jwt.get()) != JWT_ALG_HS256) {
@@ -38,7 +39,7 @@ StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret)
   return std::string(claims.get());
 }
 
-// Returns false if the member is absent or null.
+// Returns false if the claim is absent or null.
 bool FindClaim(simdjson::dom::object claims, std::string_view name, Claim* claim) {
   return claims.at_key(name).get(*claim) == simdjson::SUCCESS && !claim->is_null();
 }
@@ -69,8 +70,8 @@ Status ReadCollectionAccess(Claim entry, Principal* principal) {
     return InvalidArgument(
         "each entry of 'access' needs a 'collection' and an 'access' of r, rw or prw");
   }
-  // Reject unknown members. One might be a restriction, such as 'payload' in older Qdrant versions,
-  // and ignoring it would grant more access than the issuer intended.
+  // Reject unknown keys. An unknown key might restrict access, as 'payload' did in older Qdrant
+  // versions, so ignoring it would grant more access than the issuer intended.
   for (const auto [key, value] : members) {
     if (key == "collection" || key == "access" || value.is_null()) continue;
     return InvalidArgument(fmt::format("'{}' is not supported in an entry of 'access'", key));
@@ -113,6 +114,7 @@ StatusOr<std::pair<std::string, FilterValue>> ReadKeyAndValue(Claim pair) {
   return InvalidArgument("expected a 'key' and a string, integer or boolean 'value'");
 }
 
+// Reads the 'value_exists' claim, which makes the token valid only while a matching point exists.
 StatusOr<Principal::RequiredPoint> ReadRequiredPoint(Claim claim) {
   std::string_view collection;
   simdjson::dom::array matches;
@@ -162,7 +164,8 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int
   if (claims["access"].get(claim) == simdjson::SUCCESS) {
     VECTRON_RETURN_IF_ERROR(ReadAccess(claim, &principal));
   } else {
-    principal.permissions.global = Access::kManage;  // As in Qdrant.
+    // As in Qdrant, a token without an 'access' claim has full access.
+    principal.permissions.global = Access::kManage;
   }
   if (FindClaim(claims, "value_exists", &claim)) {
     StatusOr<Principal::RequiredPoint> required_point = ReadRequiredPoint(claim);

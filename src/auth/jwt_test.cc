@@ -82,7 +82,8 @@ TEST(JwtTest, RejectsInvalidAndUnsupportedClaims) {
            R"({"access":[{"collection":"a"}]})",
            R"({"access":[{"collection":"a","access":"r","payload":{"user":1}}]})",
            R"({"value_exists":{"collection":"users"}})",
-           R"({"tenant":{"key":"t","value":"a"}})",  // Implies manage access, invalid for a tenant.
+           // A token without "access" gets manage access, which a tenant's token must not have.
+           R"({"tenant":{"key":"t","value":"a"}})",
            R"({"access":"r","tenant":null})",
            R"({"access":"r","tenant":{"key":"t","value":true}})",
            R"({"access":"r","tenant":{"key":"a.b","value":1}})",

@@ -26,7 +26,7 @@ struct Principal {
   };
   std::optional<RequiredPoint> required_point = std::nullopt;
 
-  // `collection` must be the resolved name. Permissions are never granted by alias.
+  // `collection` must be the collection's real name, not an alias. Permissions never name aliases.
   Access AccessTo(const std::string& collection) const {
     const auto found = permissions.collections.find(collection);
     return found == permissions.collections.end() ? permissions.global

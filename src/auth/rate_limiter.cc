@@ -9,6 +9,8 @@
 
 namespace vectron::auth {
 
+// Each token bucket is stored as the time at which it will be full again. A request moves that time
+// forward by `cost`, the time needed to refill one token. An empty bucket refills in kWindow.
 Status RateLimiter::Admit(const std::string& bucket, uint64_t per_minute,
                           std::string_view limit_name, TimePoint now) {
   VECTRON_CHECK(per_minute > 0);

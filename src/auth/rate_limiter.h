@@ -12,8 +12,8 @@
 namespace vectron::auth {
 
 // Token buckets that each hold one minute's worth of requests. A bucket is stored as the time at
-// which it will be full again (the generic cell rate algorithm, ITU-T I.371, annex A), so full
-// buckets need no memory. Thread-safe.
+// which it will be full again (the generic cell rate algorithm, ITU-T I.371, annex A). A bucket
+// that is already full is not stored at all. Thread-safe.
 class RateLimiter {
  public:
   // Takes one token from `bucket`, or returns RATE_LIMITED with the detail "retry_after_ms".

@@ -13,6 +13,7 @@ using std::chrono::seconds;
 TEST(RateLimiterTest, AllowsBurstThenRefillsEvenly) {
   RateLimiter limiter;
   const TimePoint start{seconds(1'000)};
+  // The limit is 6 requests per minute, so each token bucket gains a token every 10 seconds.
   for (int i = 0; i < 6; ++i) ASSERT_TRUE(limiter.Admit("a", 6, "the limit", start).ok());
   const Status rejected = limiter.Admit("a", 6, "the limit", start + seconds(3));
   EXPECT_EQ(ReasonOf(rejected), Reason::kRateLimited);

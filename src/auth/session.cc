@@ -24,8 +24,8 @@ Status ValueExistsClaimError() {
   return MakeError(Reason::kUnauthenticated, "invalid JWT: no point matches 'value_exists'");
 }
 
-// Returns the number of points that an unconditional upsert or vector update must change. Returns 0
-// for other writes, which may legitimately skip points.
+// For an upsert or a vector update that has no condition, returns the number of points that it must
+// change. Returns 0 for all other writes, which may legitimately skip points.
 size_t RequiredChangeCount(const WriteOp& op) {
   const auto* upsert = std::get_if<UpsertPoints>(&op);
   const auto* update = std::get_if<UpdateVectors>(&op);
@@ -35,8 +35,9 @@ size_t RequiredChangeCount(const WriteOp& op) {
   return is_unconditional ? gateway::DeduplicateIds(gateway::IdsOf(op)).size() : 0;
 }
 
-// A shard skips the points that do not match the tenant filter. Wraps `done` to report such a write
-// as PERMISSION_DENIED instead of success.
+// A tenant's requests carry a tenant filter, which matches only that tenant's points. A shard
+// silently skips the points of a write that do not match this filter. This function wraps `done` so
+// that a write that changed fewer than `required_count` points fails with PERMISSION_DENIED.
 Callback<gateway::WriteReport> FailOnSkippedPoints(size_t required_count,
                                                    Callback<gateway::WriteReport> done) {
   return [required_count, done = std::move(done)](StatusOr<gateway::WriteReport> report) mutable {
@@ -69,7 +70,8 @@ Session::Session(AccessControl* control, Principal principal, const RequestHead&
 
 void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
   if (is_authenticated()) return done(OkStatus());
-  // Origin::kQuery exempts this read from the collection's strict mode limits.
+  // A JWT with a `value_exists` claim is valid only while some point matches the claim, so look for
+  // one. Origin::kQuery exempts this read from the collection's request limits (strict mode).
   gateway_.Scroll(
       principal_.required_point->collection,
       {.limit = 1, .filter = principal_.required_point->filter}, {},
@@ -249,8 +251,9 @@ void Session::GetCollection(std::string name, Deadline deadline,
   if (CheckCollection(Access::kRead, name, name).ok()) {
     return GetCollectionReport(std::move(name), deadline, std::move(done));
   }
-  // The name may be an alias. Resolve it first, so that an unauthorized caller can neither put load
-  // on all shards nor see their errors.
+  // The name may be an alias of a collection that the caller may read. FindCollection resolves the
+  // name and checks access before statistics are requested, so that an unauthorized caller can
+  // neither put load on all shards nor see their errors.
   FindCollection(name, {.deadline = deadline},
                  [self = shared_from_this(), name, deadline,
                   done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
@@ -301,8 +304,8 @@ void Session::FindCollection(std::string name, RequestOptions options,
 void Session::Write(std::string collection, WriteOp op, RequestOptions options,
                     Callback<gateway::WriteReport> done) {
   AttachGuard(Access::kWrite, collection, &options, &done);
-  // The guard would deny this too, but only after looking up the collection, which may need a
-  // request to the placement driver.
+  // Deny a caller that cannot write to any collection right away. Guard::Admit would deny it too,
+  // but only after the collection lookup, which may need a request to the placement driver.
   if (principal_.HighestAccess() < Access::kWrite) {
     return done(CheckCollection(Access::kWrite, collection, collection));
   }
@@ -316,11 +319,13 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
                             Callback<gateway::WriteReport> done) {
   const size_t required_count = RequiredChangeCount(op);
   if (Status status = tenant_->RestrictWrite(&op); !status.ok()) return done(status);
-  const bool has_condition =
+  const bool supports_condition =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
-  // If `options.versions` is set, this write is one batch of a write by filter. Its ids come from
-  // this session's Scroll, and the shards skip the points that have changed since.
-  if (!has_condition && options.versions == nullptr) {
+  // If the operation supports a condition, RestrictWrite has added the tenant filter to it. If
+  // `options.versions` is set, the write is one batch of a write by filter: its ids come from a
+  // Scroll with the tenant filter, and the shards skip points that changed after that Scroll. Any
+  // other write by id still has to be restricted to the tenant's points.
+  if (!supports_condition && options.versions == nullptr) {
     const std::vector<PointId> ids = gateway::IdsOf(op);
     if (!ids.empty()) {
       return WriteTenantPoints(std::move(collection), std::move(op), ids, std::move(options),
@@ -380,9 +385,10 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
     return GetTenantPoints(std::move(collection), std::move(ids), std::move(select),
                            std::move(options), std::move(done));
   }
-  // First find which ids belong to the tenant, and fetch the contents of only those. Otherwise, a
-  // tenant could pad the response with its own points and use the response size limit to infer the
-  // length of any field of another tenant's point.
+  // First find which ids belong to the tenant, and fetch the contents of only those points. If
+  // other tenants' points were fetched and dropped afterwards, they would count toward the response
+  // size limit. A tenant could then request such a point together with its own points of known
+  // size, and infer the length of any of its fields from whether the limit is exceeded.
   auto fetch = [self = shared_from_this(), collection, select = std::move(select), options,
                 done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
     if (!report.ok() || report->records.empty()) return done(std::move(report));
@@ -434,9 +440,9 @@ void Session::Aggregate(std::string collection, AggregationQuery query, RequestO
   gateway_.Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
 }
 
-// Queries read only through Search, Get, Scroll, Count, Aggregate and FindCollection. For a tenant,
-// AttachGuard makes the gateway call those on this session, so Query, QueryGroups and QueryMatrix
-// need not add the tenant filter themselves.
+// Query, QueryGroups and QueryMatrix need not add the tenant filter. The gateway executes them as
+// calls to Search, Get, Scroll, Count, Aggregate and FindCollection. For a tenant, AttachGuard
+// routes those calls back through this session, which restricts them to the tenant's points.
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchReport> done) {

@@ -19,8 +19,11 @@
 namespace vectron::auth {
 
 // A Gateway wrapper that enforces all authorization rules for one authenticated request. A call
-// that the principal may not make fails with PERMISSION_DENIED, and one that exceeds a collection's
-// rate limit with RATE_LIMITED. Listings and a tenant's reads omit what the principal may not see.
+// that the principal may not make fails with PERMISSION_DENIED. A call that exceeds a collection's
+// rate limit fails with RATE_LIMITED. Listings omit what the principal may not see.
+//
+// A tenant is a principal that may access only the points that match its tenant filter. The session
+// adds that filter to the tenant's reads.
 //
 // Thread-safe. Pending calls keep the session alive.
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
@@ -28,9 +31,9 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   // Do not call this directly. Use AccessControl::Authenticate.
   Session(AccessControl* control, Principal principal, const RequestHead& head);
 
-  // Completes the authentication of a JWT with a `value_exists` claim by looking up a matching
-  // point. Until the lookup succeeds, all calls are denied. For other credentials, calls `done` at
-  // once.
+  // A JWT with a `value_exists` claim is valid only while a point that matches the claim exists.
+  // For such a JWT, this method looks up the point, and all calls are denied until it is found. For
+  // other credentials, it calls `done` at once.
   void FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done);
   bool is_authenticated() const { return is_authenticated_.load(); }
 
@@ -75,12 +78,12 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void CompactShard(std::string collection, ShardId shard, gateway::RequestOptions options,
                     Callback<gateway::CompactReport> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
-  // Always denied: only AccessControl reads the keys' hashes.
+  // Always denied: the cluster map contains the API key hashes, which only AccessControl may read.
   StatusOr<cluster::ClusterMapPtr> MapForAuth() const override;
   NodeId node() const override { return gateway_.node(); }
 
  private:
-  // Requires one level of access to each collection that the gateway resolves for a call.
+  // Checks that the principal has `access` to each collection that a call uses.
   class Guard final : public gateway::CollectionGuard {
    public:
     Guard(Session* session, Access access) : session_(*session), access_(access) {}
@@ -93,7 +96,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
 
   Status CheckIdentity() const;
   Status CheckGlobal(Access access) const;
-  // Checks access to `collection`. The error mentions only `name`, which is what the client sent.
+  // Checks access to `collection`. `name` is the collection name or alias that the client sent. The
+  // error mentions only `name`, so that it does not reveal the target of an alias.
   Status CheckCollection(Access access, const std::string& collection,
                          const std::string& name) const;
   Status CheckChange(const cluster::ClusterChange& change) const;
@@ -106,13 +110,14 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   template <typename T>
   void AttachGuard(Access access, const std::string& collection, gateway::RequestOptions* options,
                    Callback<T>* done);
-  // Both wrap `done`. WithDenialAudit audits only denials, and WithChangeAudit every outcome.
+  // These wrap `done` so that it writes to the audit log. WithDenialAudit records only denials.
+  // WithChangeAudit records every outcome.
   template <typename T>
   Callback<T> WithDenialAudit(std::string subject, Callback<T> done);
   template <typename T>
   Callback<T> WithChangeAudit(std::string subject, Callback<T> done);
-  // Returns whether `status` is a denial. Only the session's first denial is audited, because the
-  // same error is reported again by each enclosing call as it propagates.
+  // Returns whether `status` is a denial. If it is the session's first denial, also writes it to
+  // the audit log. Later denials are skipped, because nested calls each report the same error.
   bool RecordDenial(std::string_view subject, const Status& status);
 
   void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,

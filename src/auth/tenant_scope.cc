@@ -116,8 +116,8 @@ Status TenantScope::CheckPayload(std::string_view payload) const {
   simdjson::dom::object members;
   if (parser.parse(tenant_members).get(members) != simdjson::SUCCESS)
     return TenantFieldChangeDenied();
-  // The key may occur more than once. An array value is rejected, because it could match other
-  // tenants' filters too.
+  // The payload may repeat the tenant field's key, so check every occurrence. IsTenantValue rejects
+  // arrays, because an array could match other tenants' filters too.
   for (const simdjson::dom::key_value_pair member : members) {
     if (!IsTenantValue(member.value, tenant_)) return TenantFieldChangeDenied();
   }

@@ -19,7 +19,7 @@ class TenantScope {
 
   // Returns `filter` restricted to the tenant's points. The tenant's condition comes first, so that
   // `filter` never runs on other tenants' payloads. Otherwise, a tenant could infer their contents
-  // from whether the request exceeds its work budget.
+  // from whether the request exceeds its limit on CPU work (base/budget.h).
   FilterRef Restrict(FilterRef filter) const { return AllOf(filter_, std::move(filter)); }
 
   // A read by id takes no filter, so its result is filtered afterwards: read with
@@ -31,13 +31,13 @@ class TenantScope {
   // Ensures that every point written by `op` belongs to the tenant afterwards, and adds the tenant
   // filter to the condition of an upsert or vector update. For other operations, the caller must
   // restrict the ids to the tenant's points. Returns PERMISSION_DENIED if `op` would change the
-  // tenant field or an id set. Idempotent.
+  // tenant field or an id set (a named list of point ids stored in the collection). Idempotent.
   Status RestrictWrite(WriteOp* op) const;
 
  private:
   // Fails unless the tenant field is absent from `payload` or has exactly the tenant's value.
   Status CheckPayload(std::string_view payload) const;
-  // Like CheckPayload, but also sets the field.
+  // Like CheckPayload, but also sets the tenant field to the tenant's value.
   Status SetTenantField(std::string* payload) const;
   Status CheckNotTenantField(const std::string& key) const;
   Status TenantFieldChangeDenied() const;
@@ -57,7 +57,7 @@ class TenantScope {
   const FilterRef filter_;
 };
 
-// The error for a tenant that reads or changes an id set.
+// The error for a tenant that tries to read or change an id set.
 Status IdSetAccessDenied();
 
 }  // namespace vectron::auth

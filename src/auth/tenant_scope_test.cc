@@ -11,7 +11,7 @@
 namespace vectron::auth {
 namespace {
 
-// Returns the payload that an upsert would store, or the reason of its rejection.
+// Returns the payload that an upsert would store, or the error reason if the upsert is rejected.
 std::string StoredPayload(const TenantBinding& tenant, std::string payload) {
   WriteOp op = UpsertPoints{.points = {{.id = PointId(1), .payload = std::move(payload)}}};
   const Status status = TenantScope(tenant).RestrictWrite(&op);
@@ -36,6 +36,8 @@ TEST(TenantScopeTest, RejectsPayloadWithAnotherTenantValueInAnyJsonForm) {
   EXPECT_EQ(StoredPayload({"t", "a"}, R"({"t":)"), "INVALID_ARGUMENT");
 }
 
+// A tenant can observe whether a request exceeds its limit on CPU work (the work budget). The work
+// used must therefore not depend on whether a filter guesses a value in another tenant's payload.
 TEST(TenantScopeTest, WorkBudgetUsageDoesNotLeakAnotherTenantsPayload) {
   const auto work_used_for = [](const std::string& guess) {
     const StatusOr<Filter> filter = CompileFilter(
@@ -52,7 +54,7 @@ TEST(TenantScopeTest, WorkBudgetUsageDoesNotLeakAnotherTenantsPayload) {
   EXPECT_EQ(work_used_for("x"), work_used_for("y"));
 }
 
-TEST(TenantScopeTest, DropsOtherTenantsRecordsAndUnselectedPayload) {
+TEST(TenantScopeTest, DropsOtherTenantsRecordsAndOmitsPayloadThatWasNotRequested) {
   const TenantScope scope({"t", "a"});
   std::vector<Record> records = {{.id = PointId(1), .payload = R"({"t":"b"})"},
                                  {.id = PointId(2), .payload = R"({"t":"a"})"},

@@ -84,7 +84,7 @@ class TarWriter {
   const TarHandle tar_{archive_write_new(), archive_write_free};
 };
 
-// Iterates over the entries of a tar file. As a ByteSource, it yields the current entry.
+// Iterates over the entries of a tar file. Read() returns the contents of the current entry.
 class TarReader final : public ByteSource {
  public:
   struct Entry {
@@ -118,8 +118,9 @@ class TarReader final : public ByteSource {
   StatusOr<size_t> Read(std::span<char> buffer) override {
     const la_ssize_t bytes = archive_read_data(tar_.get(), buffer.data(), buffer.size());
     if (bytes < 0) return Failure();
-    // libarchive expands the holes of sparse entries, and Next cannot detect all such entries, so
-    // check that the output never exceeds the input.
+    // libarchive fills the holes of a sparse file with zeros, so a small archive could expand to a
+    // huge output. Next() cannot detect every sparse file, so also check that the output never
+    // exceeds the input.
     output_bytes_ += static_cast<uint64_t>(bytes);
     if (output_bytes_ > input_bytes_) return Corruption("the archive has a sparse file");
     return static_cast<size_t>(bytes);
@@ -175,7 +176,8 @@ StatusOr<Manifest> ReadTarManifest(TarReader* tar) {
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string bytes, ReadAll(tar, kManifestBytesMax));
   VECTRON_ASSIGN_OR_RETURN(Manifest manifest, DecodeManifest(bytes));
-  manifest.archive_sha256.clear();  // WriteArchive never sets it, so it could only be forged.
+  // WriteArchive never stores this field, so any value found here cannot be trusted.
+  manifest.archive_sha256.clear();
   return manifest;
 }
 

@@ -28,20 +28,20 @@ using ArchiveSink = std::function<Status(std::string_view bytes)>;
 Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
                     const ArchiveSink& sink);
 
-// Returns the SHA-256 of what WriteArchive produces, in hex. Calls `check` for each piece, and
-// stops at its first error.
+// Returns the SHA-256 of what WriteArchive produces, in hex. Calls `check` once per piece of the
+// archive, so that the caller can cancel: if `check` returns an error, hashing stops.
 StatusOr<std::string> HashArchive(const Manifest& manifest, const ArchiveFileOpener& open,
                                   const std::function<Status()>& check);
 
 using BackupImportFactory = std::function<StatusOr<std::unique_ptr<BackupImport>>(Manifest)>;
 
-// Reads `source` to its end, and adds the files to the import that `begin` returns for the
-// manifest. The caller commits the import.
+// Reads a whole archive from `source`. Passes its manifest to `begin` to create a BackupImport, and
+// adds the archive's files to that BackupImport. Returns the BackupImport for the caller to commit.
 //
-// The archive is untrusted. No name in it is used as a path, and it cannot expand to more than its
-// own size. Returns CORRUPTION if its entries differ from those described above, and
-// INCOMPATIBLE_FORMAT for an unsupported manifest version. Propagates errors from `source`, `begin`
-// and the import.
+// The archive is untrusted: entry names are never used as paths, and the extracted data is never
+// larger than the archive. Returns CORRUPTION if the entries do not follow the layout described at
+// the top of this file, and INCOMPATIBLE_FORMAT for an unsupported manifest version. Propagates
+// errors from `source`, `begin` and the BackupImport.
 StatusOr<std::unique_ptr<BackupImport>> ReadArchive(ByteSource* source,
                                                     const BackupImportFactory& begin);
 

@@ -45,8 +45,8 @@ class RepositoryImport final : public BackupImport {
   std::map<std::string, BackupFile> files_;
 };
 
-// Continues after a corrupt file, so that all corrupt files get marked and the next backup uploads
-// them again.
+// Reads every file of the backup, even after finding a corrupt one. The repository marks each
+// corrupt file that is read, so that the next backup uploads that file again.
 Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
   VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, repository->ReadManifest(name));
   const std::vector<BackupFile> files = DistinctFiles(manifest);
@@ -71,7 +71,8 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
                                           name, corrupt_count, files.size()));
 }
 
-// The job's outcome is already determined, so a failure here is only a warning.
+// Deletes the files that no backup uses. A failure only adds a warning to `job`, because the job's
+// main work has already ended.
 void CollectGarbageAfterJob(Job* job, Repository* repository) {
   if (!job->CheckCancelled().ok()) return;  // The periodic garbage collection will clean up.
   const Status gc_status = repository->CollectGarbage([job] { return job->CheckCancelled(); });
@@ -90,7 +91,11 @@ class BackupEngineImpl final : public BackupEngine {
 
   void Start(ClusterAccess cluster) override {
     cluster_ = std::move(cluster);
-    storage::RemoveTree(cluster_.scratch_dir).IgnoreError();  // A restore would report the error.
+    // Delete temporary files from earlier restores. Errors are ignored here: if the directory is
+    // unusable, the next restore reports that.
+    storage::RemoveTree(cluster_.scratch_dir).IgnoreError();
+    // A restore holds a lease on the temporary (staging) collection that it fills. The reaper drops
+    // staging collections whose lease has expired.
     reaper_task_.emplace(
         "restore-reaper", options_.lease / 6,
         [reaper = StagingReaper(&cluster_, options_.lease)]() mutable { reaper.Run(); });
@@ -116,7 +121,7 @@ class BackupEngineImpl final : public BackupEngine {
     VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
     if (!options.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(options.label));
     if (options.keep_count > 0 && options.label.empty()) {
-      return InvalidArgument("'keep' needs a label, or it would delete manual backups");
+      return InvalidArgument("'keep' needs a label that selects which backups may be deleted");
     }
     for (const std::string& name : options.collections) {
       VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));

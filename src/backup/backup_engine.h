@@ -16,11 +16,12 @@ namespace vectron::backup {
 struct EngineOptions {
   // The backup targets (storage locations), as a map from name to a URL for OpenObjectStore.
   std::map<std::string, std::string> targets;
-  // Directory of the default target. Ignored if it is empty or `targets` defines kDefaultTarget.
+  // Directory of the default target. Ignored if the string is empty or if `targets` has an entry
+  // named kDefaultTarget.
   std::string default_dir;
   uint64_t default_dir_reserve_bytes = 0;  // Free space that backups must leave in `default_dir`.
-  // Lease duration of a TargetLock and of a restore's StagingCollection. They expire this long
-  // after their owner crashes.
+  // Lease duration for the lock on a target (TargetLock) and for the temporary collection that a
+  // restore fills (StagingCollection). Both expire this long after their owner crashes.
   std::chrono::milliseconds lease{60'000};
   // How often each target is checked for unreferenced files left by a failed job or a crash.
   std::chrono::milliseconds gc_period{600'000};
@@ -35,8 +36,8 @@ class BackupEngine : public BackupService {
 
   // Until this is called, requests fail with STARTING.
   virtual void Start(ClusterAccess cluster) = 0;
-  // Cancels the jobs and waits for them. Cluster calls that the jobs had in flight may still
-  // complete later. Idempotent. Called by the destructor.
+  // Cancels all jobs, such as backups and restores, and waits for them. Requests that the jobs have
+  // already sent to the cluster may still complete later. Idempotent. Called by the destructor.
   virtual void Stop() = 0;
 };
 

@@ -13,8 +13,8 @@
 
 namespace vectron::backup {
 
-// A target is a named storage location for backups: a directory or an S3 bucket. This target is
-// used if the target name is empty.
+// A target is a named storage location for backups: a directory or an S3 bucket. An empty target
+// name selects kDefaultTarget.
 inline constexpr char kDefaultTarget[] = "default";
 
 struct BackupRef {
@@ -26,10 +26,11 @@ struct CreateOptions {
   BackupRef backup;                      // If the name is empty, one is generated from the time.
   std::vector<std::string> collections;  // Names or aliases. Empty means all collections.
   std::string label;                     // Groups backups for retention (`keep_count`). Optional.
-  // If nonzero, a successful backup deletes all but the newest `keep_count` backups in the target
-  // that have the same label, which must not be empty.
+  // If nonzero, the job applies retention after a successful backup: of the target's backups with
+  // this `label`, it keeps the newest `keep_count` and deletes the rest. Requires a `label`.
   uint32_t keep_count = 0;
-  // Sets Manifest::archive_sha256, which takes one more read of the backup's files.
+  // Whether to compute Manifest::archive_sha256, the hash of the backup when exported as a single
+  // archive. Computing it requires an extra pass over the backup's files.
   bool compute_archive_hash = false;
 };
 
@@ -41,8 +42,8 @@ struct RestoreOptions {
   uint32_t shard_count = 0;
   // 0 keeps the backup's replication factor, capped at the number of workers.
   uint32_t replication_factor = 0;
-  // Atomically replaces an existing collection of that name, and takes over its aliases.
-  // Otherwise, such a collection makes the job fail with COLLECTION_EXISTS.
+  // What to do if a collection with the same name exists. If true, the restored collection replaces
+  // it atomically and takes over its aliases. If false, the job fails with COLLECTION_EXISTS.
   bool replace = false;
 };
 
@@ -58,7 +59,7 @@ struct JobInfo {
   std::string phase;  // What the job is doing, for display.
   int64_t started_at_ms = 0;
   int64_t finished_at_ms = 0;  // 0 until the job ends.
-  uint64_t total_bytes = 0;    // While creating, this grows with each shard.
+  uint64_t total_bytes = 0;    // In a kCreate job, this grows as shards are processed.
   uint64_t done_bytes = 0;
   uint64_t reused_bytes = 0;  // The part of done_bytes that the target already had.
   uint32_t total_shard_count = 0;
@@ -82,14 +83,15 @@ struct BackupInfo {
   std::vector<Collection> collections;
 };
 
-// Imports a previously exported backup into a target. Destroying it before Commit leaves no
-// backup. Its methods block. Not thread-safe.
+// Imports a previously exported backup into a target. If this object is destroyed before Commit, no
+// backup is created. All methods block. Not thread-safe.
 class BackupImport {
  public:
   virtual ~BackupImport() = default;
 
   // Stores the file with this hash. May leave `source` unread if the target already has the file.
-  // Errors: INVALID_ARGUMENT if the manifest has no such file, CORRUPTION if the contents differ.
+  // Returns INVALID_ARGUMENT if the manifest has no such file, and CORRUPTION if the bytes from
+  // `source` do not match the hash.
   virtual Status AddFile(const std::string& sha256, ByteSource* source) = 0;
   // Makes the backup visible. Returns CORRUPTION if a file is missing.
   virtual Status Commit() = 0;
@@ -116,8 +118,8 @@ class BackupService {
   // The backup contains every write that was acknowledged before the call. The job fails with
   // BACKUP_EXISTS if the name is in use.
   virtual StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) = 0;
-  // Each collection appears atomically, with its payload indexes, id sets and those of its aliases
-  // whose names are not taken.
+  // Each restored collection becomes visible atomically, with its payload indexes, id sets (named
+  // sets of point ids) and aliases. An alias is skipped if its name is already in use.
   virtual StatusOr<JobInfo> Restore(RestoreOptions options, Callback<JobInfo> done) = 0;
   // Reads every file of the backup and checks its size and hash.
   virtual StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) = 0;
@@ -136,7 +138,7 @@ class BackupService {
   virtual StatusOr<std::vector<BackupInfo>> List(const std::string& target) = 0;
   virtual StatusOr<BackupInfo> Describe(const BackupRef& backup) = 0;
 
-  // To export a backup, send EncodeManifest(manifest) and then its DistinctFiles.
+  // To export a backup, send EncodeManifest(manifest) and then each file that DistinctFiles lists.
   virtual StatusOr<Manifest> ReadManifest(const BackupRef& backup) = 0;
   // The stream yields exactly `file.size_bytes` bytes. If they do not match the hash, it fails
   // with CORRUPTION before it yields the last byte. The service must outlive the stream.

@@ -14,10 +14,13 @@ namespace {
 
 using TransferStep = cluster::TransferRequest::Step;
 
-// Timeout of the transfer steps that process a whole shard. It can be long, because a dead node is
-// detected as soon as its connection fails.
+// A transfer copies a shard's files from or to a worker, in a sequence of requests called steps.
+
+// Timeout of the steps that export or import a whole shard. It does not delay the detection of a
+// dead worker, because a step fails as soon as its connection fails.
 constexpr std::chrono::hours kWholeShardTimeout{2};
-// A chunk may queue behind other transfers' steps on the worker.
+// Timeout of the other steps, such as reading or writing one chunk of a file. It includes the time
+// that a step waits on the worker behind the steps of other transfers.
 constexpr std::chrono::minutes kChunkTimeout{2};
 // How long the start of a transfer is retried: long enough for a shard to elect a leader, for a
 // replica to finish moving, or for the connection to a restarted node to be re-established.

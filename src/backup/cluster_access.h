@@ -34,23 +34,25 @@ struct ClusterAccess {
   // The remaining fields are for restores that change the shard count.
   gateway::Gateway* gateway = nullptr;
   Limits limits;  // The gateway's request limits.
-  // Holds one shard's RocksDB files at a time. Its contents are deleted at startup and by restores.
+  // A temporary directory into which a restore downloads one shard's RocksDB files at a time. It is
+  // deleted at startup and after each use.
   std::string scratch_dir;
-  uint64_t disk_reserve_bytes = 0;
+  uint64_t disk_reserve_bytes = 0;  // Free space that a download must leave on the disk.
 
   Deadline CallDeadline() const { return clock->Now() + kCallTimeout; }
   // Reads the cluster map linearizably. Returns UNSUPPORTED until all nodes support backups.
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };
 
-// The retry delay and timeout for starting a transfer. The timeout starts at construction.
+// Backoff between attempts to start a ShardTransfer. Retries end after a fixed timeout, which is
+// measured from the construction of this object.
 class TransferBackoff {
  public:
   // `clock` and `job` must outlive this object.
   TransferBackoff(const Clock* clock, const Job* job);
 
-  // Sleeps before the next attempt. Returns `last_error` instead once the timeout has expired, and
-  // CANCELLED if the job is cancelled.
+  // Sleeps and returns OK if the caller should retry. Returns `last_error` if the timeout has
+  // expired, and CANCELLED if the job is cancelled.
   Status BackOffOrFail(const Status& last_error) const;
 
  private:
@@ -59,8 +61,9 @@ class TransferBackoff {
   const Deadline end_;
 };
 
-// The caller's side of one file transfer with a worker (WorkerApi::TransferFiles). Its methods
-// block, and their errors name the node and the shard. Not thread-safe.
+// The client side of a transfer of one shard's files to or from a worker
+// (WorkerApi::TransferFiles). The methods block, and their error messages include the node and the
+// shard. Not thread-safe.
 class ShardTransfer {
  public:
   // `cluster` and `job` must outlive the transfer.
@@ -70,8 +73,9 @@ class ShardTransfer {
   ShardTransfer(const ShardTransfer&) = delete;
   ShardTransfer& operator=(const ShardTransfer&) = delete;
 
-  // See cluster::TransferRequest::Step. An export fails with UNAVAILABLE unless the shard's vector
-  // schema matches `config`, which the request carries in `data` as an encoded shard descriptor.
+  // Each method below performs the cluster::TransferRequest::Step of the same name.
+  //
+  // Export fails with UNAVAILABLE unless the shard's vector fields match those in `config`.
   StatusOr<cluster::TransferResponse> Export(const CollectionConfig& config);
   StatusOr<std::string> Read(const std::string& path, uint64_t offset);
   Status BeginImport();

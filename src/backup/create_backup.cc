@@ -13,7 +13,8 @@
 namespace vectron::backup {
 namespace {
 
-// Reads an exported file from its worker, and reports the progress.
+// Reads one file of a shard snapshot from the worker node that exported the snapshot, and reports
+// the progress to the job.
 class ExportedFile final : public ByteSource {
  public:
   ExportedFile(ShardTransfer* transfer, const BackupFile* file, Job* job)

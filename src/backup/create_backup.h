@@ -7,9 +7,9 @@
 
 namespace vectron::backup {
 
-// Writes the backup `options.backup`, one shard at a time: a replica exports a snapshot, and the
-// files that are not yet in the backup target are uploaded. Blocks. Does not apply the retention
-// policy.
+// Creates the backup named in `options.backup`, one shard at a time. One replica of the shard
+// exports a snapshot, and the snapshot's files are uploaded unless `repository` already has them.
+// Blocks. Does not delete old backups.
 Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
                     Repository* repository, Job* job);
 

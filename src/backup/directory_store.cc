@@ -20,8 +20,9 @@ namespace {
 // Name prefix of temporary files. It cannot collide with a key, because no key starts with a dot.
 constexpr std::string_view kIncompletePrefix = ".incomplete-";
 
-// Converts a file system error to the errors of an ObjectStore.
-Status AsDirectoryError(const Status& status) {
+// The file system layer reports an I/O error as INTERNAL, but an ObjectStore must report it as
+// UNAVAILABLE. Any other status is returned unchanged.
+Status ToObjectStoreError(const Status& status) {
   if (ReasonOf(status) != Reason::kInternal) return status;
   return MakeError(Reason::kUnavailable, std::string(status.message()));
 }
@@ -32,7 +33,7 @@ class DirectoryObject final : public ByteSource {
 
   StatusOr<size_t> Read(std::span<char> buffer) override {
     const StatusOr<size_t> count = file_.ReadAt(offset_, buffer);
-    if (!count.ok()) return AsDirectoryError(count.status());
+    if (!count.ok()) return ToObjectStoreError(count.status());
     offset_ += *count;
     return *count;
   }
@@ -57,7 +58,7 @@ class DirectoryStore final : public ObjectStore {
     if (status.ok()) status = WriteDurably(temporary, source);
     if (status.ok()) status = storage::RenameDurably(temporary, PathOf(key));
     if (!status.ok()) storage::RemoveTree(temporary).IgnoreError();
-    return AsDirectoryError(status);
+    return ToObjectStoreError(status);
   }
 
   StatusOr<std::unique_ptr<ByteSource>> Get(const std::string& key) override {
@@ -65,13 +66,13 @@ class DirectoryStore final : public ObjectStore {
     if (absl::IsNotFound(file.status())) {
       return MakeError(Reason::kBackupNotFound, std::string(file.status().message()));
     }
-    if (!file.ok()) return AsDirectoryError(file.status());
+    if (!file.ok()) return ToObjectStoreError(file.status());
     return std::make_unique<DirectoryObject>(*std::move(file));
   }
 
   StatusOr<std::vector<ObjectInfo>> List(const std::string& prefix) override {
     const StatusOr<std::vector<std::string>> names = storage::ListDirectory(PathOf(prefix));
-    if (!names.ok()) return AsDirectoryError(names.status());
+    if (!names.ok()) return ToObjectStoreError(names.status());
     std::vector<ObjectInfo> objects;
     for (const std::string& name : *names) {
       if (!IsPortableFileName(name)) continue;
@@ -96,13 +97,14 @@ class DirectoryStore final : public ObjectStore {
       return MakeError(Reason::kUnavailable,
                        fmt::format("cannot delete {}: {}", path.string(), error.message()));
     }
-    // A deleted manifest must not reappear after a power loss, because its files will be gone.
-    return existed ? AsDirectoryError(storage::SyncDirectory(path.parent_path())) : OkStatus();
+    // Make the deletion durable. Otherwise, a backup's manifest could reappear after a power loss,
+    // although the data files that it lists have been deleted.
+    return existed ? ToObjectStoreError(storage::SyncDirectory(path.parent_path())) : OkStatus();
   }
 
   Status DeleteIncomplete(const std::string& prefix) override {
     const StatusOr<std::vector<std::string>> names = storage::ListDirectory(PathOf(prefix));
-    if (!names.ok()) return AsDirectoryError(names.status());
+    if (!names.ok()) return ToObjectStoreError(names.status());
     for (const std::string& name : *names) {
       if (name.starts_with(kIncompletePrefix)) VECTRON_RETURN_IF_ERROR(Delete(prefix + name));
     }

@@ -17,8 +17,8 @@
 
 namespace vectron::backup {
 
-// Holds the progress and the cancellation flag of one job, and provides cancellable waits. One
-// thread runs the job, while others observe it. Thread-safe.
+// Holds the progress and the cancellation flag of one job, such as a backup or a restore, and
+// provides cancellable waits. One thread runs the job, while others observe it. Thread-safe.
 class Job : public std::enable_shared_from_this<Job> {
  public:
   explicit Job(JobInfo info) : info_(std::move(info)) {}
@@ -26,21 +26,23 @@ class Job : public std::enable_shared_from_this<Job> {
   JobInfo info() const;
   void Update(const std::function<void(JobInfo&)>& change);
   void SetPhase(std::string phase);
-  // Logs the warning and adds it to the job's state.
+  // Logs the warning and adds it to info().
   void Warn(std::string warning);
-  // Adds to done_bytes, and then returns CheckCancelled().
+  // Adds to JobInfo::done_bytes, and then returns CheckCancelled().
   Status AddProgress(uint64_t bytes);
 
   void Cancel() { cancelled_ = true; }
-  // Returns the cancellation flag, to pass to calls made through Await. Await keeps the job alive
-  // until the call completes.
+  // Returns the cancellation flag, to pass to a call made through Await. The pointer stays valid
+  // until that call completes, because the call's callback holds a reference to this Job.
   const std::atomic<bool>* cancelled() const { return &cancelled_; }
   // Returns CANCELLED once the job is cancelled.
   Status CheckCancelled() const;
-  // Sleeps, and then returns CheckCancelled(). For short polling delays.
+  // Sleeps, and then returns CheckCancelled(). Cancel does not interrupt it, so keep `delay` short.
   Status Sleep(Duration delay) const;
 
-  // Like SyncCall, but abandons the call if the job is cancelled. `call` must have a deadline.
+  // Runs `call(callback)`, which starts an asynchronous operation, and waits for the callback's
+  // result. Returns CANCELLED without waiting further if the job is cancelled. Await has no
+  // timeout, so the operation must have its own deadline.
   template <typename T, typename Call>
   StatusOr<T> Await(Call&& call) {
     VECTRON_RETURN_IF_ERROR(CheckCancelled());

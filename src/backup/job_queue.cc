@@ -11,7 +11,8 @@ namespace vectron::backup {
 namespace {
 
 constexpr size_t kQueuedJobsMax = 32;
-// Exceeds the number of unfinished jobs, so only finished ones are evicted from the history.
+// Larger than the maximum number of queued and running jobs, so that only finished jobs are evicted
+// from the history.
 constexpr size_t kJobHistoryMax = 128;
 
 const char* JobKindLabel(JobKind kind) {
@@ -38,7 +39,7 @@ JobQueue::JobQueue(const Clock* clock, MetricsRegistry* metrics)
               .Help("Backup jobs that this node has finished, by kind and result")
               .Register(*metrics)),
       pool_({.name = "backup",
-             .queue_count_max = kQueuedJobsMax,
+             .queue_length_max = kQueuedJobsMax,
              .priority = ThreadPriority::kBackground}) {
   // Create all series at zero, so that alerts on increase() see the first increment.
   for (const JobKind kind :

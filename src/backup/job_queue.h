@@ -17,14 +17,14 @@
 
 namespace vectron::backup {
 
-// Runs jobs one at a time, in order, on a low-priority thread, and keeps a history of recent jobs.
-// Thread-safe.
+// Runs jobs, such as backups and restores, one at a time and in order on a low-priority thread.
+// Keeps a history of recent jobs. Thread-safe.
 class JobQueue {
  public:
   // `clock` and `metrics` must outlive the queue.
   JobQueue(const Clock* clock, MetricsRegistry* metrics);
 
-  // See BackupService::Create for the result and for `done`.
+  // Queues a job that calls `run`. The return value and `done` are as in BackupService::Create.
   StatusOr<JobInfo> Submit(JobKind kind, BackupRef backup, std::function<Status(Job*)> run,
                            Callback<JobInfo> done);
   std::vector<JobInfo> All() const;

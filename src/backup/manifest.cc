@@ -22,7 +22,7 @@ namespace {
 namespace manifest_pb = ::vectron::internal::backup;
 
 constexpr std::string_view kManifestMagic = "VTRNBKUP";
-// Increment when an older version could not restore a backup correctly.
+// Increment this when the format changes so that older releases would restore a backup incorrectly.
 constexpr uint32_t kManifestFormat = 1;
 // Keeps sums of file sizes from overflowing.
 constexpr uint64_t kBackupFileBytesMax = uint64_t{1} << 42;

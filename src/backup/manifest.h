@@ -15,7 +15,8 @@ namespace vectron::backup {
 
 inline constexpr size_t kManifestBytesMax = 64 << 20;
 
-// One file of a shard. Its contents are stored once per backup target, under their hash.
+// One file of a shard. Files are stored by content hash, so backups in the same storage location
+// share identical files.
 using BackupFile = ShardFile;
 
 struct ShardBackup {
@@ -34,7 +35,8 @@ struct CollectionBackup {
   cluster::CollectionSettings settings;
   PayloadSchema payload_schema;
   std::vector<std::string> aliases;
-  // Sorted by hash range. The shards' files also contain the collection's named sets of point ids.
+  // Sorted by hash range. Besides the points, the shards' files contain the collection's id sets
+  // (stored sets of point ids that filters can refer to by name).
   std::vector<ShardBackup> shards;
 
   bool operator==(const CollectionBackup&) const = default;
@@ -44,10 +46,10 @@ struct CollectionBackup {
 // cluster id.
 struct Manifest {
   int64_t created_at_ms = 0;  // Unix time at which the backup began.
-  std::string label;          // See CreateOptions::label.
+  std::string label;          // Optional. Groups backups for retention; see CreateOptions::label.
   std::vector<CollectionBackup> collections;
-  // The hash of the backup's archive (archive.h), in hex, or empty if it was not computed. The
-  // archive's own copy of the manifest omits it.
+  // The hex SHA-256 of the backup when exported as a single archive file (archive.h), or empty if
+  // it was not computed. The copy of the manifest inside the archive omits this field.
   std::string archive_sha256;
 
   bool operator==(const Manifest&) const = default;

@@ -26,7 +26,7 @@ struct ObjectInfo {
   int64_t modified_at_ms = 0;  // Unix time by the store's own clock, accurate to a second.
 };
 
-// The storage behind a backup target: a directory or an S3 bucket. A key has the form
+// The storage that holds backups: a local directory or an S3 bucket. A key has the form
 // "<directory>/<name>", and both parts consist of [A-Za-z0-9._-] and do not start with a dot.
 //
 // All methods block, time out if they make no progress, and use bounded memory for
@@ -38,21 +38,21 @@ class ObjectStore {
   virtual ~ObjectStore() = default;
 
   // Creates or replaces an object atomically and durably. `source` must either yield exactly
-  // `size_bytes` bytes or fail before it yields the last byte. If it fails, Put returns that error
-  // and the object is unchanged.
+  // `size_bytes` bytes or fail before it yields the last byte. If `source` fails, Put returns the
+  // source's error and the object is unchanged.
   virtual Status Put(const std::string& key, uint64_t size_bytes, ByteSource* source) = 0;
   // Returns BACKUP_NOT_FOUND if the object does not exist. The store must outlive the stream.
   virtual StatusOr<std::unique_ptr<ByteSource>> Get(const std::string& key) = 0;
   // Returns the objects whose keys start with `prefix`, which is "<directory>/", in any order.
   virtual StatusOr<std::vector<ObjectInfo>> List(const std::string& prefix) = 0;
-  // Succeeds if the object does not exist.
+  // Deleting an object that does not exist is not an error.
   virtual Status Delete(const std::string& key) = 0;
   // Removes the leftovers of interrupted Puts under `prefix`, such as temporary files or multipart
   // uploads. The caller guarantees that no Put under `prefix` is in progress.
   virtual Status DeleteIncomplete(const std::string& prefix) = 0;
 };
 
-// Opens the store at `url`: an absolute path, file:// followed by one, or an S3 URL (see
+// Opens the store at `url`, which is "/absolute/path", "file:///absolute/path" or an S3 URL (see
 // OpenS3Store). Does not access the store. Returns INVALID_ARGUMENT for a malformed URL.
 StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url);
 

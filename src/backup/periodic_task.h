@@ -14,7 +14,7 @@ namespace vectron::backup {
 class PeriodicTask {
  public:
   PeriodicTask(const std::string& name, Duration period, std::function<void()> task);
-  // Waits for a run in progress.
+  // Stops the thread. If the task is running, waits for it to return.
   ~PeriodicTask();
 
  private:

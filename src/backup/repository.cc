@@ -71,8 +71,9 @@ bool Repository::Writer::Has(const BackupFile& file) const {
 Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
   VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->CheckLease()));
   VerifyingSource verified(file, source);
-  // Put may never read an empty source, so verify the hash here. Otherwise an empty object could
-  // overwrite a file that other backups share.
+  // The hash is verified as the source is read, but ObjectStore::Put may skip reading if the size
+  // is 0. Read the source here, or an empty object with a wrong hash could overwrite a file that
+  // other backups share.
   if (file.size_bytes == 0) VECTRON_RETURN_IF_ERROR(ReadAll(&verified, 0).status());
   has_uncommitted_files_ = true;
   ObjectStore& store = *repository_.store_;
@@ -85,8 +86,8 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
-  // List the files again. If the store's clock jumped or this machine was suspended, a garbage
-  // collection may have treated the lock as expired while this process still considers it valid.
+  // List the files again, in case a garbage collection deleted some. If the store's clock jumped or
+  // this machine was suspended, the lock can look expired to others but valid to this process.
   VECTRON_ASSIGN_OR_RETURN(stored_sizes_, repository_.ListObjects(kFilesPrefix));
   for (const BackupFile& file : DistinctFiles(manifest)) {
     if (Has(file)) continue;
@@ -101,7 +102,8 @@ Status Repository::Writer::Commit(const Manifest& manifest) {
   StringSource source(std::move(bytes));
   VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(
       repository_.store_->Put(kManifestsPrefix + name_, size_bytes, &source)));
-  // If the lease expired during the Put, a garbage collection may have missed the manifest.
+  // If the lock's lease expired during the Put, a garbage collection may have run before the
+  // manifest existed, and deleted the backup's files.
   if (const Status held = lock_->CheckLease(); !held.ok()) {
     repository_.Delete(name_).IgnoreError();
     return repository_.AnnotateWithTarget(held);
@@ -218,8 +220,8 @@ Status Repository::ApplyRetention(const std::string& name, uint32_t keep_count) 
 
 Status Repository::CollectGarbage(const CancellationCheck& check) {
   if (is_gc_marker_missing_.exchange(false)) RequestGc();
-  // Every operation that may leave garbage also leaves an object under locks/: the marker from
-  // RequestGc or, after a crash, its lock.
+  // Every operation that may leave garbage also leaves an object under locks/: the marker that
+  // RequestGc writes or, if the operation crashed, the lock that it held.
   VECTRON_ASSIGN_OR_RETURN(const auto markers, ListObjects(kLocksPrefix));
   if (markers.empty()) return OkStatus();
   const auto lock =

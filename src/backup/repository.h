@@ -25,7 +25,7 @@ using CancellationCheck = std::function<Status()>;
 //
 //   manifests/<name>  Written last, so a backup exists if and only if its manifest does.
 //   files/<sha256>    File contents, shared by all backups.
-//   corrupt/<sha256>  Makes the next backup upload the file again instead of reusing it.
+//   corrupt/<sha256>  Marks files/<sha256> as corrupt, so that the next backup uploads it again.
 //   locks/...         TargetLock objects, and markers for a pending garbage collection.
 //
 // Writers hold a shared lock, and garbage collection holds the exclusive one. Readers need no lock
@@ -35,7 +35,7 @@ class Repository {
   // Writes one backup. Must not outlive its repository. Not thread-safe.
   class Writer {
    public:
-    // Without a successful Commit, leaves the added files to the next garbage collection.
+    // Unless Commit succeeded, the next garbage collection deletes the added files.
     ~Writer();
 
     // Whether the target has the file, so that it need not be added.
@@ -57,7 +57,8 @@ class Repository {
     bool has_uncommitted_files_ = false;
   };
 
-  // `clock` must outlive the repository. All users of a target must have the same `lease`.
+  // `clock` must outlive the repository. `lease` is how long a lock stays valid without renewal. It
+  // must be the same in all processes that use the target.
   Repository(std::string target, std::unique_ptr<ObjectStore> store, const Clock* clock,
              Duration lease);
 
@@ -67,7 +68,8 @@ class Repository {
   StatusOr<Manifest> ReadManifest(const std::string& name);
   StatusOr<std::unique_ptr<ByteSource>> OpenFile(const BackupFile& file);
 
-  // Waits for a garbage collection in progress. Returns BACKUP_EXISTS if the name is in use.
+  // Starts writing a backup. If a garbage collection is running, first waits for it to finish.
+  // Returns BACKUP_EXISTS if the name is in use.
   StatusOr<std::unique_ptr<Writer>> BeginWrite(const std::string& name,
                                                const CancellationCheck& check);
 
@@ -80,9 +82,9 @@ class Repository {
   // Stores a marker that signals to the next CollectGarbage, in any process, that there may be
   // unused files.
   void RequestGc();
-  // Deletes the files that no backup uses, if a deletion, a failure or a crash may have left any.
-  // Does nothing while another process has locked the target. Fails without deleting anything if a
-  // manifest is unreadable.
+  // Deletes the files that no backup uses. Runs only if RequestGc has stored a marker or a crashed
+  // process has left its lock behind. Does nothing while another process holds a lock on the
+  // target. Fails without deleting anything if a manifest is unreadable.
   Status CollectGarbage(const CancellationCheck& check);
 
  private:
@@ -103,8 +105,8 @@ class Repository {
   const std::unique_ptr<ObjectStore> store_;
   const Clock& clock_;
   const Duration lease_;
-  // Set if RequestGc could not write its marker, for example to a full or unreachable target.
-  // CollectGarbage retries the write.
+  // Set if RequestGc could not write its marker, for example because the target was full or
+  // unreachable. CollectGarbage retries the write.
   std::atomic<bool> is_gc_marker_missing_{false};
 };
 

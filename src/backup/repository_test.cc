@@ -71,6 +71,7 @@ class RepositoryTest : public ::testing::Test {
   void Overwrite(const std::string& key, const std::string& bytes) const {
     std::ofstream(temp_.Join(key)) << bytes;
   }
+  // Backdates the lock file `key`, so that its lease appears to have expired.
   void Expire(const std::string& key) const {
     const std::string path = temp_.Join(key);
     std::filesystem::last_write_time(path, std::filesystem::last_write_time(path) - 2 * kTestLease);
@@ -146,7 +147,7 @@ TEST_F(RepositoryTest, CommitFailsIfAFileIsMissingOrTheLeaseExpired) {
   EXPECT_THAT(BackupNames(), IsEmpty());
 }
 
-TEST_F(RepositoryTest, CommitFailsIfGcDeletedFilesAfterAStoreClockJump) {
+TEST_F(RepositoryTest, CommitFailsIfGcTreatedItsLockAsExpiredAndDeletedItsFiles) {
   const auto writer = repository_.BeginWrite("a", NeverCancel).value();
   ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
   Expire("locks/" + Entries("locks").at(0).filename().string());
@@ -186,7 +187,7 @@ TEST_F(RepositoryTest, DetectsCorruptFilesAndTheNextBackupRepairsThem) {
   EXPECT_THAT(Entries("corrupt"), IsEmpty());
 }
 
-TEST_F(RepositoryTest, AnImportCannotReplaceASharedFileWithOtherContents) {
+TEST_F(RepositoryTest, AddWithAForgedHashDoesNotOverwriteAnExistingFile) {
   ASSERT_EQ(Store("a", {"content"}), OkStatus());
   const auto writer = repository_.BeginWrite("b", NeverCancel).value();
   for (const std::string forged : {"", "evil"}) {
@@ -213,6 +214,7 @@ TEST_F(RepositoryTest, UnreadableManifestBlocksGarbageCollectionUntilDeleted) {
 TEST_F(RepositoryTest, RetentionKeepsTheNewestBackupsOfOneLabel) {
   ASSERT_EQ(Store("manual", {"x"}), OkStatus());
   for (const char* name : {"z", "y", "x"}) ASSERT_EQ(Store(name, {"x"}, "nightly"), OkStatus());
+  // Keeps two backups that have the same label as backup "x".
   ASSERT_EQ(repository_.ApplyRetention("x", 2), OkStatus());
   EXPECT_THAT(BackupNames(), ElementsAre("manual", "y", "x"));
 }

@@ -22,17 +22,20 @@ namespace {
 constexpr size_t kReshardBatchPointsMax = 1000;
 constexpr size_t kReshardBatchBytesMax = 4 << 20;
 constexpr size_t kReshardBatchIdsMax = 5000;
-// Retry window and delay for OVERLOADED, which workers return while their indexing lags.
+// Workers reject writes with OVERLOADED while their indexing lags. A rejected write is retried for
+// up to kOverloadRetryWindow, with kOverloadRetryDelay between attempts.
 constexpr std::chrono::minutes kOverloadRetryWindow{10};
 constexpr std::chrono::milliseconds kOverloadRetryDelay{100};
 
-// Writes the points and id sets of shard snapshots to a collection, one snapshot at a time.
+// Writes the points and id sets (named sets of point ids) of shard snapshots to the collection
+// `name`, one snapshot at a time.
 class SnapshotLoader {
  public:
   SnapshotLoader(std::string name, const ClusterAccess* cluster, Job* job)
       : name_(std::move(name)), cluster_(*cluster), job_(*job) {}
 
-  // Advances the job's progress by the size of `source`, in proportion to the points written.
+  // Writes all points of `store`. Each point adds an equal share of source.size_bytes() to the
+  // job's progress.
   Status LoadPoints(const shard::SnapshotStore& store, const ShardBackup& source) {
     const size_t bytes_max = std::min(kReshardBatchBytesMax, cluster_.limits.request_bytes_max / 2);
     const uint64_t progress_per_point =
@@ -82,9 +85,9 @@ class SnapshotLoader {
   }
 
  private:
-  // Retries on OVERLOADED, but only if the outcome of the failed attempt is known. An attempt that
-  // is still in flight could otherwise overwrite a client's write after the collection is
-  // published.
+  // Retries on OVERLOADED, but only if the outcome of the failed attempt is known. An attempt with
+  // an unknown outcome may still be in flight. It could be applied after the restored collection
+  // has become visible to clients, and overwrite a client's write.
   Status Write(const WriteOp& op) {
     const Deadline retry_until = cluster_.clock->Now() + kOverloadRetryWindow;
     while (true) {
@@ -129,7 +132,8 @@ Status LoadAllShards(const CollectionBackup& backup, const std::string& name,
   storage::SharedResources::Options options;
   options.block_cache_bytes = 8 << 20;
   options.open_files_max = 64;
-  // RocksDB's background threads are process-wide, so use the same thread count as the worker.
+  // RocksDB's background thread pool is shared by the whole process. Use the same thread count as
+  // this node's shard replicas do, so that the pool is not resized.
   options.background_thread_count = std::max(1, UsableCores() / 2);
   const auto resources = std::make_shared<storage::SharedResources>(options);
   const CollectionConfig& config = backup.settings.config;

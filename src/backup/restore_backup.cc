@@ -15,15 +15,17 @@
 namespace vectron::backup {
 namespace {
 
-// The number of collections restored in one batch. It is limited because each StagingCollection
-// needs a thread and periodic cluster map updates to renew its lease.
+// The maximum number of collections restored in one batch. Each is restored into a temporary
+// StagingCollection, which holds a lease until it is published under its final name. Renewing a
+// lease takes one thread and periodic writes to the cluster metadata, hence the limit.
 constexpr size_t kStagedCollectionsMax = 32;
 
 // The configuration with which one collection is restored.
 struct RestorePlan {
   const CollectionBackup* source = nullptr;
   CollectionConfig config;
-  // Replicas per shard to wait for. Below the replication factor if there are too few workers.
+  // The number of voting replicas that each shard must have before the collection is published. It
+  // is less than the replication factor if there are too few workers.
   size_t voter_count = 0;
 };
 
@@ -136,8 +138,8 @@ void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options
   }
 }
 
-// Publishes none of the collections until all are complete, so that a corrupt file or a node
-// failure changes nothing and the same request can be repeated.
+// Stages all collections of the batch before publishing any of them. If staging fails, for example
+// on a corrupt file or a node failure, nothing in the batch is published, so it can be retried.
 Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& options,
                     const ClusterAccess& cluster, Duration lease, Repository* repository,
                     Job* job) {

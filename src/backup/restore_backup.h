@@ -7,9 +7,12 @@
 
 namespace vectron::backup {
 
-// Restores the selected collections in batches of 32. Each is built as a hidden StagingCollection
-// with the given lease, and is published (made visible under its name) once every collection in the
-// batch has all its data and replicas. Blocks. After an error, published collections remain.
+// Restores the collections that `options` selects, in batches of 32. Each collection is first built
+// as a hidden StagingCollection. It is published (made visible under its name) once every
+// collection in the batch has all its data and replicas. If this process dies, its hidden
+// collections are dropped after `lease` expires.
+//
+// Blocks until the restore ends. After an error, collections that were already published remain.
 Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster, Duration lease,
                      Repository* repository, Job* job);
 

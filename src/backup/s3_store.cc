@@ -94,7 +94,7 @@ class S3Client {
     return response;
   }
 
-  // Reports only the error code, because the rest of the response can quote credentials.
+  // Copies only the S3 error code from the response body, because the rest can contain credentials.
   Status ErrorOf(const S3Request& request, const S3Response& response) const {
     std::string_view code = response.error_code();
     if (code.size() > 64 || !ConsistsOfAlnumOr(code, ".")) code = {};
@@ -165,7 +165,7 @@ class S3ObjectSource final : public ByteSource {
     S3Request request{.method = "GET", .key = key_};
     request.headers.push_back(
         fmt::format("Range: bytes={}-{}", fetched_bytes_, fetched_bytes_ + kS3PartBytes - 1));
-    // Fails instead of mixing two versions if the object is replaced meanwhile.
+    // If the object is replaced between two range requests, fail instead of mixing its versions.
     if (!etag_.empty()) request.headers.push_back("If-Match: " + etag_);
     VECTRON_ASSIGN_OR_RETURN(S3Response response, client_->Send(request));
     const bool is_first = fetched_bytes_ == 0;
@@ -228,7 +228,7 @@ class S3Store final : public ObjectStore {
     const std::string upload_id = response.root().child_value("UploadId");
     if (upload_id.empty()) return client_.MalformedResponseError(begin);
     Status status = UploadParts(full_key, upload_id, size_bytes, source);
-    // If this fails too, DeleteIncomplete removes the parts later.
+    // If AbortUpload fails, DeleteIncomplete removes the uploaded parts later.
     if (!status.ok()) AbortUpload(full_key, upload_id).IgnoreError();
     return status;
   }
@@ -245,8 +245,8 @@ class S3Store final : public ObjectStore {
                       .query = {{"list-type", "2"}, {"prefix", client_.prefix() + prefix}}};
     for (;;) {
       VECTRON_ASSIGN_OR_RETURN(const S3Response response, client_.Call(request));
-      // An unreadable listing must not be mistaken for an empty one, or files in use would be
-      // deleted.
+      // Do not treat a malformed response as an empty listing. The caller would conclude that there
+      // are no backups, and delete data files that backups still refer to.
       const pugi::xml_node page = response.xml.child("ListBucketResult");
       if (!page) return client_.MalformedResponseError(request);
       for (const pugi::xml_node object : page.children("Contents")) {
@@ -273,7 +273,7 @@ class S3Store final : public ObjectStore {
     return DeleteIfExists({.method = "DELETE", .key = client_.prefix() + key});
   }
 
-  // Handles one page of up to 1,000 uploads. Later calls remove any others.
+  // Aborts up to 1,000 unfinished multipart uploads (one page of the listing) per call.
   Status DeleteIncomplete(const std::string& prefix) override {
     const S3Request request{.method = "GET",
                             .query = {{"prefix", client_.prefix() + prefix}, {"uploads", ""}}};
@@ -287,7 +287,8 @@ class S3Store final : public ObjectStore {
   }
 
  private:
-  // Returns false for objects that other programs or targets keep under the same prefix.
+  // Returns whether this store could have written `key` directly under `prefix`. Other programs,
+  // and stores with a longer prefix, may also keep objects under that prefix.
   bool IsOwnKey(std::string_view key, const std::string& prefix) const {
     const std::string full_prefix = client_.prefix() + prefix;
     if (!key.starts_with(full_prefix)) return false;

@@ -12,9 +12,14 @@ namespace vectron::backup {
 //
 //   s3://BUCKET[/PREFIX][?endpoint=URL][&region=REGION][&ca_cert=FILE]
 //
-// The parameters default to AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE in the environment, and
-// then to Amazon S3, us-east-1 and the system's certificates. The credentials come from
-// AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN.
+// A missing parameter is read from an environment variable or, if that is unset, has a default:
+//
+//   endpoint  AWS_ENDPOINT_URL  Amazon S3
+//   region    AWS_REGION        us-east-1
+//   ca_cert   AWS_CA_BUNDLE     the system's certificates
+//
+// The credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally,
+// AWS_SESSION_TOKEN.
 //
 // Objects are transferred in parts, and each part is retried separately. A transfer holds one part
 // in memory: 16 MiB, or 1/10,000 of the object if that is more.

@@ -11,6 +11,8 @@
 namespace vectron::backup {
 namespace {
 
+// In this file, a snapshot is a backup of one collection, as in Qdrant's API. It is not a Raft
+// snapshot. This label distinguishes snapshots from other backups.
 constexpr char kSnapshotLabel[] = "snapshot";
 
 bool IsSnapshotOf(const BackupInfo& info, const std::string& collection) {
@@ -50,7 +52,8 @@ StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
   for (const BackupInfo& info : infos) {
     if (!IsSnapshotOf(info, collection)) continue;
     StatusOr<SnapshotInfo> snapshot = DescribeSnapshot(backups, info.backup);
-    if (ReasonOf(snapshot.status()) == Reason::kBackupNotFound) continue;  // Just deleted.
+    // The snapshot may have been deleted since it was listed.
+    if (ReasonOf(snapshot.status()) == Reason::kBackupNotFound) continue;
     VECTRON_RETURN_IF_ERROR(snapshot.status());
     snapshots.push_back(*std::move(snapshot));
   }

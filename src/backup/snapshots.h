@@ -9,20 +9,20 @@
 #include "base/clock.h"
 
 // Qdrant's collection snapshots, for the REST and gRPC front ends. A snapshot is a backup of one
-// collection in the default backup target, with the label "snapshot". These functions return the
-// same errors as BackupService.
+// collection, not a Raft snapshot. It has the label "snapshot" and is stored in the default backup
+// target (a storage location for backups). These functions return the same errors as BackupService.
 
 namespace vectron::backup {
 
 struct SnapshotInfo {
   std::string name;
   int64_t created_at_ms = 0;
-  uint64_t size_bytes = 0;  // The size of its archive.
-  std::string checksum;     // The SHA-256 of its archive, in hex. Empty if it was not recorded.
+  uint64_t size_bytes = 0;  // The size of the snapshot's archive file.
+  std::string checksum;     // The SHA-256 of that file, in hex. Empty if it was not recorded.
 };
 
 BackupRef SnapshotRef(std::string name);
-// Returns a unique name that starts with the UTC time and ends with ".`suffix`".
+// Returns a reference with a unique name of the form "<UTC time>-<random number>.<suffix>".
 BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix);
 
 // Queues a job, as BackupService::Create does. `collection` may be an alias.
@@ -37,7 +37,7 @@ StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
 Status CheckSnapshotOf(BackupService* backups, const std::string& name,
                        const std::string& collection);
 
-// Describes the attempt to queue a job of any kind, for the audit log.
+// Returns the audit log text for an attempt to queue any BackupService job, not only a snapshot.
 std::string DescribeQueuedJob(const StatusOr<JobInfo>& job);
 
 }  // namespace vectron::backup

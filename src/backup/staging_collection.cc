@@ -15,9 +15,9 @@ namespace vectron::backup {
 namespace {
 
 constexpr std::chrono::milliseconds kReplicationPollPeriod{200};
-// A replica or worker that is down for longer than this fails the restore.
+// The restore fails if a required replica or worker is down for longer than this.
 constexpr std::chrono::seconds kUnhealthyTimeout{15};
-// The restore fails if no replica finishes joining for this long.
+// The restore fails if this much time passes without any new replica becoming a voter.
 constexpr std::chrono::hours kReplicationStallTimeout{1};
 // Cluster changes are idempotent, so they are retried if their outcome is unknown.
 constexpr int kChangeAttemptsMax = 3;
@@ -65,7 +65,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
                                                                        Job* job,
                                                                        CollectionConfig config,
                                                                        Duration lease) {
-  // The backup may come from a newer cluster and use a quantization that this one does not support.
+  // A backup from a newer cluster may use a quantization that this cluster does not support yet.
   for (const VectorConfig& vector : config.vectors) {
     if (!IsLowBit(vector.quantization)) continue;
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
@@ -149,7 +149,7 @@ Status StagingCollection::Publish(cluster::PublishCollection change) {
   VECTRON_RETURN_IF_ERROR(job_.CheckCancelled());
   change.staging_name = name_;
   change.id = info_.id;
-  Status unknown;
+  Status unknown_outcome;  // The error of the last attempt that may have taken effect.
   for (int attempt = 0; attempt < kChangeAttemptsMax; ++attempt) {
     const StatusOr<uint64_t> version = SyncCall<uint64_t>(
         [&](auto done) {
@@ -159,11 +159,11 @@ Status StagingCollection::Publish(cluster::PublishCollection change) {
     is_published_ = version.ok();
     if (is_published_) return OkStatus();
     // A later failure does not prove that an earlier attempt had no effect.
-    if (IsOutcomeUnknown(version.status())) unknown = version.status();
-    if (unknown.ok()) return version.status();
+    if (IsOutcomeUnknown(version.status())) unknown_outcome = version.status();
+    if (unknown_outcome.ok()) return version.status();
     if (!job_.CheckCancelled().ok()) break;
   }
-  return Annotate(unknown, "the collection may or may not have been restored");
+  return Annotate(unknown_outcome, "the collection may or may not have been restored");
 }
 
 void StagingReaper::Run() {

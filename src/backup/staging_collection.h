@@ -13,9 +13,10 @@
 
 namespace vectron::backup {
 
-// The hidden collection that a restore fills and then publishes (see IsStagingName). Its owner
-// holds a lease: a thread keeps changing the collection's metadata, so that a StagingReaper can
-// detect when the owner has died. Its methods block. Not thread-safe.
+// The hidden collection that a restore fills and then publishes (see IsStagingName). This object
+// holds a lease on the collection, which a background thread renews by changing the collection's
+// metadata. If the process dies, the metadata stops changing, and a StagingReaper drops the
+// collection. The methods block. Not thread-safe.
 class StagingCollection {
  public:
   // Ignores `config.name`. `cluster` and `job` must outlive the result.
@@ -33,7 +34,7 @@ class StagingCollection {
   // UNAVAILABLE if a required replica or worker stays down.
   Status Replicate(uint32_t replication_factor, size_t voter_count);
   // Makes the collection visible under `change.name`. Fills in `change.staging_name` and
-  // `change.id`. Once the request is sent, cancelling the job does not interrupt it.
+  // `change.id`. Cancelling the job does not interrupt a request that has already been sent.
   Status Publish(cluster::PublishCollection change);
 
  private:
@@ -49,8 +50,8 @@ class StagingCollection {
   std::optional<PeriodicTask> renewal_;
 };
 
-// Drops the staging collections whose lease has expired. Every node runs one. It measures time on
-// its own monotonic clock. Not thread-safe.
+// Drops the staging collections whose lease has expired, that is, whose metadata has not changed
+// for the lease duration on this node's monotonic clock. Every node runs a reaper. Not thread-safe.
 class StagingReaper {
  public:
   // `cluster` must outlive the reaper.

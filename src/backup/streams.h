@@ -25,8 +25,8 @@ class StringSource final : public ByteSource {
   size_t offset_ = 0;
 };
 
-// Yields the bytes of another source if they have the size and hash of `file`. Otherwise it fails
-// with CORRUPTION before it yields the last byte, and keeps failing.
+// Passes on the bytes of another source and checks them against the size and hash in `file`. On a
+// mismatch, Read returns CORRUPTION instead of the final bytes, and so does every later Read.
 class VerifyingSource final : public ByteSource {
  public:
   // `source` must outlive this object.

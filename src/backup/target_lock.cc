@@ -47,9 +47,10 @@ TargetLock::~TargetLock() {
 
 Status TargetLock::CheckLease() const {
   MutexLock lock(mutex_);
-  // Reserve a quarter of the lease as a safety margin for the caller's next store request.
+  // Treat the lease as expired after three quarters of its duration. The last quarter is a safety
+  // margin in which the caller's next request to the object store can complete.
   if (clock_.Now() < renewed_at_ + lease_ * 3 / 4) return OkStatus();
-  return MakeError(Reason::kUnavailable, "the lock on the target could not be renewed in time");
+  return MakeError(Reason::kUnavailable, "the backup target's lock could not be renewed in time");
 }
 
 Status TargetLock::Renew() {
@@ -69,7 +70,7 @@ StatusOr<bool> TargetLock::HasConflict() {
                                 [this](const ObjectInfo& object) { return object.key == key_; });
   if (own == objects.end()) {
     return MakeError(Reason::kUnavailable,
-                     "the target's listing omits the lock that was just written");
+                     "the backup target's object listing omits the lock that was just written");
   }
   const int64_t expiry_cutoff_ms =
       own->modified_at_ms - std::chrono::ceil<std::chrono::milliseconds>(lease_).count();
@@ -77,6 +78,8 @@ StatusOr<bool> TargetLock::HasConflict() {
     if (object.key == key_) continue;
     const bool is_exclusive = object.key.starts_with(LockPrefix(Mode::kExclusive));
     const bool is_lock = is_exclusive || object.key.starts_with(LockPrefix(Mode::kShared));
+    // The same prefix also holds markers that request a garbage collection of the backup target.
+    // They never conflict with a lock, and are reported in stale_keys() with the expired locks.
     if (!is_lock && !object.key.starts_with(kGcMarkerPrefix)) continue;
     if (!is_lock || object.modified_at_ms < expiry_cutoff_ms) {
       stale_keys_.push_back(object.key);

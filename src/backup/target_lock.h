@@ -15,16 +15,18 @@
 namespace vectron::backup {
 
 inline constexpr char kLocksPrefix[] = "locks/";
-// Objects with this prefix are not locks, but markers that a garbage collection is due.
+// Objects with this prefix are not locks. They record that the backup target may contain unused
+// files, which garbage collection should delete.
 inline constexpr char kGcMarkerPrefix[] = "locks/garbage-";
 
-// A reader-writer lock among all processes that use a backup target, built from plain objects as in
-// restic. Each contender writes an object and then lists the others, so of any two contenders at
-// least one sees the other.
+// A reader-writer lock among all processes that use a backup target (the directory or bucket that
+// holds backups). As in the restic backup tool, a process writes its own lock object to the target
+// and then lists all lock objects. If two processes do this at once, at least one sees the other.
 //
-// The lock is a lease, which a thread renews by writing the object again. Other processes measure
-// its age with the store's clock. The holder treats it as expired earlier, using its own monotonic
-// clock. Thread-safe.
+// The lock is a lease, which a background thread renews by writing the object again. Other
+// processes decide whether the lease has expired from the object store's modification times. The
+// holder uses its own monotonic clock, and as a safety margin treats the lease as expired before
+// they do. Thread-safe.
 class TargetLock {
  public:
   enum class Mode { kShared, kExclusive };
@@ -36,7 +38,7 @@ class TargetLock {
   // Releases the lock. If that fails, the lock is released when its lease expires.
   ~TargetLock();
 
-  // Returns UNAVAILABLE if the lease was not renewed in time. The failure is permanent.
+  // Returns UNAVAILABLE if the lease was not renewed in time. All later calls then fail too.
   Status CheckLease() const;
 
   // The expired locks and garbage collection markers that existed when this lock was acquired.

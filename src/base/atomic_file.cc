@@ -21,7 +21,7 @@ namespace {
 static_assert(std::endian::native == std::endian::little);
 
 constexpr size_t kMagicBytes = 8;
-// Header layout: magic, u32 format, u32 zero, u64 length, u64 XXH3 of format, length and payload.
+// Header layout: magic, u32 format version, u32 reserved (zero), u64 payload length, u64 checksum.
 constexpr size_t kHeaderBytes = kMagicBytes + 24;
 
 Status ErrnoStatus(std::string_view action, const std::string& path, int error) {
@@ -55,8 +55,8 @@ Status SyncDirectory(const std::string& dir) {
 
 Status WriteAndSync(const std::string& path, std::string_view content, FileAccess access) {
   const bool is_secret = access == FileAccess::kOwnerOnly;
-  // Never write a secret into an existing file: it would keep its old mode, and another process
-  // might have it open.
+  // Never write a secret into an existing file. The file would keep its old permissions, and
+  // another process might have it open.
   if (is_secret) unlink(path.c_str());
   const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (is_secret ? O_EXCL : O_TRUNC);
   const FileDescriptor file(open(path.c_str(), flags, is_secret ? 0600 : 0644));

@@ -10,10 +10,10 @@
 namespace vectron {
 
 // Helpers for small files that are replaced atomically: after a crash, a file has either its old or
-// its new content. I/O errors are DISK_FULL or INTERNAL, and include the path.
+// its new content. I/O errors are returned as DISK_FULL or INTERNAL, with the path in the message.
 
 enum class FileAccess {
-  kShared,     // Mode 0644, less the umask.
+  kShared,     // Mode 0644, restricted by the umask.
   kOwnerOnly,  // Mode 0600, for secrets.
 };
 
@@ -33,8 +33,8 @@ std::string WrapWithChecksum(std::string_view magic, uint32_t format, std::strin
 StatusOr<std::string_view> VerifyChecksumAndUnwrap(std::string_view magic, uint32_t format,
                                                    std::string_view file, const std::string& path);
 
-// Creates the directory and its missing parents, and fsyncs the parent of each so that they survive
-// a power loss.
+// Like `mkdir -p`, but also fsyncs the parent of each new directory, so that the new directories
+// survive a power loss.
 Status MakeDirectories(const std::string& path);
 
 }  // namespace vectron

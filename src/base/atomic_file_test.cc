@@ -30,7 +30,7 @@ TEST_F(AtomicFileTest, ReplacesTheWholeContent) {
   EXPECT_FALSE(std::filesystem::exists(path + ".tmp"));
 }
 
-TEST_F(AtomicFileTest, CreatesMissingDirectoriesForAnyPathForm) {
+TEST_F(AtomicFileTest, MakeDirectoriesAcceptsAbsoluteRelativeAndExistingPaths) {
   for (const std::string name : {"/c/d/e", "/f/g/", "/a/b", "/h"}) {
     ASSERT_TRUE(MakeDirectories(dir_ + name).ok()) << name;
     ASSERT_TRUE(MakeDirectories(dir_ + name).ok()) << name << ", again";
@@ -59,7 +59,7 @@ TEST_F(AtomicFileTest, WriteErrorIncludesPath) {
 
 TEST_F(AtomicFileTest, ReportsNonzeroReservedField) {
   std::string file = WrapWithChecksum(kMagic, 3, "payload");
-  file[kMagic.size() + 4] = 1;
+  file[kMagic.size() + 4] = 1;  // The reserved field follows the magic and the 4-byte version.
   const Status status = VerifyChecksumAndUnwrap(kMagic, 3, file, "f").status();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption);
   EXPECT_NE(status.ToString().find("reserved field"), std::string::npos) << status;

@@ -7,17 +7,17 @@
 namespace vectron {
 namespace {
 
-// Requests up to this size are admitted even if the pool is full, so that large requests cannot
-// starve them.
+// A request may reserve this much memory even if the process-wide RequestMemoryPool is full, so
+// that large requests cannot starve small ones.
 constexpr size_t kSmallRequestBytes = 256 << 10;
 
 }  // namespace
 
 Budget::Budget(Options options) : options_(std::move(options)) {
   if (options_.pool == nullptr) return;
-  // A request that could never fit in the pool must fail with a non-retryable error. A request is
-  // limited to half of the pool, because its subrequests to a worker in the same process reserve
-  // their memory from the same pool.
+  // Cap the request's memory budget, so that a request that can never fit in the pool fails with
+  // LIMIT_EXCEEDED instead of the retryable OVERLOADED. The cap is half of the pool, because the
+  // request's calls to a worker in the same process also reserve memory from this pool.
   options_.memory_bytes_max = std::min(options_.memory_bytes_max, options_.pool->bytes_max_ / 2);
 }
 

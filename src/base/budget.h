@@ -16,8 +16,9 @@ namespace vectron {
 
 // Costs in work units. A unit corresponds to roughly one nanosecond of CPU time, but work is
 // computed from these fixed costs and never timed. All replicas must agree on whether a write
-// exceeds its work budget. Changing these costs, or where the shard state machine charges them,
-// therefore requires a new shard command format.
+// exceeds its work budget, even if they run different releases. A change to these costs, or to the
+// places where the shard state machine charges them, therefore requires a new format version for
+// the commands in a shard's Raft log.
 namespace work {
 inline constexpr uint64_t kStep = 8;        // visit a JSON value or a polygon edge
 inline constexpr uint64_t kLookup = 64;     // test a value, or look up or insert a key
@@ -86,9 +87,10 @@ class Budget {
 // Sets the budget that the current thread charges, so that inner loops need no budget parameter.
 // Scopes nest, and only the innermost is charged. A null budget is unlimited.
 //
-// Once ChargeWork has returned false, it keeps doing so, and code may stop with an incomplete
-// result. The creator of a scope must therefore call CheckBudget before using anything computed in
-// the scope, and must not build state there that outlives the request.
+// Once ChargeWork has returned false, all later calls in the scope also return false. Its callers
+// may then stop early and leave an incomplete result. The creator of a scope must therefore call
+// CheckBudget before using anything computed in the scope. For the same reason, data that outlives
+// the request must not be built inside a scope.
 class BudgetScope {
  public:
   explicit BudgetScope(Budget* budget);

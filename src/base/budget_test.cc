@@ -43,7 +43,7 @@ TEST(BudgetTest, ExpiredDeadlinePreventsWork) {
   EXPECT_EQ(budget.work_used(), 0u);
 }
 
-TEST(BudgetTest, DestroyingChargeReleasesMemory) {
+TEST(BudgetTest, DestroyingMemoryChargeReturnsItsBytesToTheBudget) {
   const auto budget = std::make_shared<Budget>(Budget::Options{.memory_bytes_max = 100});
   MemoryCharge outer_charge(budget);
   {
@@ -55,7 +55,7 @@ TEST(BudgetTest, DestroyingChargeReleasesMemory) {
   EXPECT_TRUE(outer_charge.Add(100).ok());
 }
 
-TEST(BudgetTest, AFullPoolRejectsOnlyLargeRequests) {
+TEST(BudgetTest, FullMemoryPoolRejectsOnlyLargeRequests) {
   const auto pool = std::make_shared<RequestMemoryPool>(8 << 20);
   const auto request = [&] {
     return MemoryCharge(std::make_shared<Budget>(Budget::Options{.pool = pool}));
@@ -69,7 +69,8 @@ TEST(BudgetTest, AFullPoolRejectsOnlyLargeRequests) {
     EXPECT_TRUE(request().Add(1'000).ok());
   }
   EXPECT_EQ(pool->used_bytes(), 0u);
-  EXPECT_EQ(ReasonOf(request().Add(9 << 20)), Reason::kLimitExceeded) << "no retry would help";
+  EXPECT_EQ(ReasonOf(request().Add(9 << 20)), Reason::kLimitExceeded)
+      << "a request larger than the whole pool must get a non-retryable error";
 }
 
 }  // namespace

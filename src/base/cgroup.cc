@@ -9,11 +9,12 @@
 namespace vectron {
 namespace {
 
-// cgroup v1 reports "unlimited" as INT64_MAX rounded down to a page.
+// Values of at least this size mean "unlimited", which cgroup v1 reports as INT64_MAX rounded down
+// to a multiple of the page size.
 constexpr int64_t kUnlimitedMin = int64_t{1} << 62;
 
-// Reads the whitespace-separated number with index `position` from a file. Returns nullopt for
-// "max", -1 and the other values that mean unlimited.
+// Reads a file of whitespace-separated numbers and returns the one at index `position`. Returns
+// nullopt for "max", -1 and the other values that mean unlimited.
 std::optional<uint64_t> ReadLimit(const std::string& path, int position = 0) {
   std::ifstream file(path);
   int64_t value = 0;
@@ -22,6 +23,7 @@ std::optional<uint64_t> ReadLimit(const std::string& path, int position = 0) {
   return value;
 }
 
+// Lowers `limits` to the limits of the cgroup at `directory`, where those are stricter.
 void TightenLimits(const std::string& directory, CgroupLimits* limits) {
   for (const char* name : {"/memory.max", "/memory.limit_in_bytes"}) {
     if (const auto bytes = ReadLimit(directory + name)) {
@@ -52,9 +54,9 @@ CgroupLimits ReadCgroupLimits(const std::string& root) {
     const std::vector<std::string> controllers = absl::StrSplit(fields[1], ',');
     for (const std::string& controller : controllers) {
       const std::string mount = root + "/sys/fs/cgroup/" + controller;
-      // Read the limits of the cgroup and all its ancestors, including the mount point. That also
-      // handles a container without a cgroup namespace, where /proc/self/cgroup shows the host's
-      // path but the container's own cgroup is at the mount point.
+      // Read the limits of the cgroup and all its ancestors, including the mount point. In a
+      // container without a cgroup namespace, /proc/self/cgroup shows the path on the host, and the
+      // container's own limits are found at the mount point.
       for (std::string path = fields[2]; !path.empty(); path.resize(path.rfind('/'))) {
         TightenLimits(mount + path, &limits);
       }

@@ -13,8 +13,8 @@ struct CgroupLimits {
 };
 
 // Returns the tightest limits of this process's cgroup and its visible ancestors, for cgroup v1
-// or v2. Missing or malformed files count as unlimited. Reads several files on every call.
-// `root` is prepended to all paths.
+// or v2. A limit whose cgroup file is missing or malformed is ignored. Reads several files on every
+// call. `root` is prepended to all file paths, so that tests can supply fake files.
 CgroupLimits ReadCgroupLimits(const std::string& root = "");
 
 }  // namespace vectron

@@ -10,10 +10,10 @@
 
 namespace vectron {
 
-// Like std::partial_sort, but sorts in steps and counts each step against the current request's
-// work budget (see ChargeWork), so that a request can stop in the middle of a long sort. Returns
-// false, with the elements in any order, if the request exceeds its work budget, is cancelled or
-// passes its deadline.
+// An interruptible std::partial_sort. It sorts in steps and charges the cost of each step to the
+// current request's work budget, which limits the CPU work of that request (see ChargeWork).
+// Returns false if the request exceeds that budget, is cancelled or times out. The elements are
+// then left in an unspecified order.
 template <typename Iterator, typename Less>
 bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
   constexpr ptrdiff_t kElementsPerStepMax = 16'384;

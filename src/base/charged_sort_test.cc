@@ -7,14 +7,15 @@
 namespace vectron {
 namespace {
 
-// A permutation of 0 to 99,999.
+// Returns the numbers from 0 to 99,999 in a fixed, shuffled order.
 std::vector<uint64_t> ShuffledNumbers() {
   std::vector<uint64_t> numbers(100'000);
   for (size_t i = 0; i < numbers.size(); ++i) numbers[i] = i * 7'919 % numbers.size();
   return numbers;
 }
 
-TEST(ChargedSortTest, SortsAPrefixOfAnyLength) {
+// ChargedSort is a partial sort that counts ("charges") its work against the request's work budget.
+TEST(ChargedSortTest, MovesSmallestElementsToFrontInOrder) {
   for (const size_t count : {0u, 10u, 20'000u, 50'000u, 50'001u, 100'000u}) {
     std::vector<uint64_t> numbers = ShuffledNumbers();
     ASSERT_TRUE(ChargedSort(&numbers, std::less<>(), count));

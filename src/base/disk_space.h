@@ -27,12 +27,12 @@ class DiskSpaceGuard {
       : reserve_bytes_(reserve_bytes), dir_(std::move(dir)) {}
 
   // Records the current free space. To avoid flapping, writes that add data are accepted again only
-  // when the free space exceeds the reserve by one eighth. Returns true if the set of rejected
-  // writes changed.
+  // when the free space exceeds the reserve by one eighth. Returns true if this call changed
+  // which kinds of writes are rejected.
   bool Update(uint64_t free_bytes);
 
-  // Returns DISK_FULL if a write of kind `use` must be rejected. The message includes the free
-  // space needed to resume and the relevant flag.
+  // Returns DISK_FULL if a write of kind `use` must be rejected. The message says how much free
+  // space is needed for writes to resume, and names the command-line flag that sets the reserve.
   Status Check(DiskSpaceUse use) const;
   bool is_low() const { return is_low_.load(std::memory_order_relaxed); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }

@@ -11,8 +11,11 @@ Reason RejectionReason(const DiskSpaceGuard& guard, DiskSpaceUse use) {
   return ReasonOf(guard.Check(use));
 }
 
-TEST(DiskSpaceGuardTest, RejectsGrowthThenRemovalsButNeverEssentialWrites) {
-  DiskSpaceGuard guard(512 * kMiB, "/data");
+// kGrowth is a write that adds data, kRemoval is a delete, and kEssential is a small write that the
+// process needs in order to start or to free space. Update takes the current free space and returns
+// true if the set of rejected writes changed.
+TEST(DiskSpaceGuardTest, RejectsAdditionsThenDeletesButNeverEssentialWrites) {
+  DiskSpaceGuard guard(/*reserve_bytes=*/512 * kMiB, "/data");
   EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());  // No measurement yet.
   EXPECT_FALSE(guard.Update(512 * kMiB));
   EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());
@@ -29,7 +32,7 @@ TEST(DiskSpaceGuardTest, RejectsGrowthThenRemovalsButNeverEssentialWrites) {
   EXPECT_TRUE(guard.Check(DiskSpaceUse::kEssential).ok());
 }
 
-TEST(DiskSpaceGuardTest, GrowthResumesWithHysteresis) {
+TEST(DiskSpaceGuardTest, AdditionsResumeOnlyWhenFreeSpaceIsWellAboveReserve) {
   DiskSpaceGuard guard(512 * kMiB, "/data");
   guard.Update(0);
   EXPECT_TRUE(guard.Update(575 * kMiB));  // Deletes are accepted again.
@@ -42,7 +45,7 @@ TEST(DiskSpaceGuardTest, GrowthResumesWithHysteresis) {
   EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());
 }
 
-TEST(DiskSpaceGuardTest, ErrorIncludesDirectorySizesAndFlag) {
+TEST(DiskSpaceGuardTest, ErrorMentionsPathFreeSpaceRequiredSpaceAndFlag) {
   DiskSpaceGuard guard(512 * kMiB, "/data");
   guard.Update(100 * kMiB);
   const std::string growth(guard.Check(DiskSpaceUse::kGrowth).message());

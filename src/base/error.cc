@@ -71,8 +71,9 @@ const ReasonInfo& InfoOf(Reason reason) {
   return kReasons[0];
 }
 
+// absl::Status identifies each payload by a "type URL". The reason is the payload at kReasonUrl.
+// Each key-value pair of ErrorDetails is a payload whose URL is kDetailPrefix followed by the key.
 constexpr char kReasonUrl[] = "vectron/reason";
-// A detail is stored as a status payload whose URL is this prefix followed by the key.
 constexpr std::string_view kDetailPrefix = "vectron/detail/";
 
 absl::string_view ToAbsl(std::string_view s) { return {s.data(), s.size()}; }

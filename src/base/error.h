@@ -35,14 +35,14 @@ enum class Reason {
   kNotLeader,           // The detail "leader" holds the leader's node id, if known.
   kStaleEpoch,          // The request was routed with outdated metadata.
   kShardNotFound,       // This worker does not host the shard.
-  kUnavailable,         // No node can serve the request now. It had no effect.
+  kUnavailable,         // No node can serve the request now. Rejected without effect.
   kOutcomeUnknown,      // A write may have been applied, or may still be applied.
-  kOutcomeForgotten,    // Like kOutcomeUnknown, but the stored result expired. Not retryable.
+  kOutcomeForgotten,    // A retried write may have been applied, but its result has expired.
   kOverloaded,          // Rejected without effect. See the detail "retry_after_ms".
   kDiskFull,            // A node is low on disk space. Rejected without effect.
   kMemoryFull,          // A node is near its memory limit. Rejected without effect.
   kTooManyShards,       // The workers cannot host more shards.
-  kDeadlineExceeded,    // A read timed out. Writes use kOutcomeUnknown.
+  kDeadlineExceeded,    // The request timed out without effect. Compare kOutcomeUnknown.
   kCancelled,           // The client cancelled a read or disconnected.
   kResponseTooLarge,    // The response would exceed the size limit.
   kCorruption,          // Stored data failed a check. The message gives the location.

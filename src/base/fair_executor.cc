@@ -8,6 +8,8 @@
 namespace vectron {
 namespace {
 
+// How often an idle thread (the poller) looks for abandoned tasks: queued tasks whose request has
+// timed out or was cancelled.
 constexpr std::chrono::milliseconds kAbandonedPollPeriod{25};
 
 }  // namespace
@@ -46,10 +48,10 @@ bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandone
   MutexLock lock(mutex_);
   if (stopping_) return false;
   std::list<QueuedTask>& queue = tenants_[tenant].queue;
-  if (queue.size() >= options_.queue_count_max) return false;
+  if (queue.size() >= options_.queue_length_max) return false;
   if (queue.empty()) waiting_tenants_.push_back(tenant);
   queue.push_back({std::move(task), std::move(is_abandoned)});
-  // Notify under the lock, because the owner may destroy the executor once the task has run.
+  // Notify under the lock, because the executor may be destroyed as soon as the task has run.
   if (NeedsThread()) wake_.NotifyOne();
   return true;
 }
@@ -57,7 +59,9 @@ bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandone
 std::optional<Tenant> FairExecutor::NextTenant() const {
   if (waiting_tenants_.empty()) return std::nullopt;
   if (running_task_count_ + slot_count_ < options_.concurrency) return waiting_tenants_.front();
-  // A Slot is held only briefly, so wait for its release instead of using an extra thread.
+  // The concurrency limit is reached. Callers hold a Slot only briefly, so if one is held, wait for
+  // its release. Otherwise, a tenant that has no running task may use an extra thread. The last
+  // extra thread is reserved for kSystemTenant.
   if (slot_count_ > 0) return std::nullopt;
   const int threads_left =
       options_.concurrency + options_.extra_thread_count_max - running_task_count_;
@@ -76,8 +80,8 @@ void FairExecutor::Run() {
   MutexLock lock(mutex_);
   Tenant tenant = kSystemTenant;
   while (Task task = Take(&tenant)) {
-    // Keep a spare thread. It is created here and not in TrySubmit, where it would inherit the
-    // caller's scheduling priority.
+    // If all threads are now busy, start a spare one. TrySubmit cannot do this, because the new
+    // thread would inherit the scheduling priority of the submitting thread.
     if (running_task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
       try {
         AddThread();

@@ -21,8 +21,8 @@ namespace vectron {
 
 // Identifies the owner of a task, usually a collection.
 using Tenant = uint64_t;
-// The tenant of the placement driver's tasks, and of all tasks of an executor that does not
-// distinguish tenants.
+// The tenant for the placement driver's tasks. Callers that do not need fairness between tenants
+// also use it for all their tasks.
 inline constexpr Tenant kSystemTenant = 0;
 // Hashes a collection name to an odd number, so the result is never kSystemTenant. Collections
 // whose hashes collide merely share a queue.
@@ -40,7 +40,7 @@ class FairExecutor {
   struct Options {
     std::string name;
     int concurrency = 1;
-    size_t queue_count_max = SIZE_MAX;  // per tenant
+    size_t queue_length_max = SIZE_MAX;  // per tenant
     int extra_thread_count_max = 64;
     ThreadPriority priority = ThreadPriority::kNormal;
   };
@@ -72,9 +72,11 @@ class FairExecutor {
   Slot TryAcquireSlot();
 
   // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
-  // has stopped. `is_abandoned` is polled under the executor's lock while the task waits. Once it
-  // returns true (the request timed out or was cancelled), the task runs ahead of the queue and
-  // should only report that error.
+  // has stopped.
+  //
+  // `is_abandoned` should return true if the task's request has timed out or been cancelled. It is
+  // polled under the executor's lock while the task is queued. An abandoned task runs without
+  // waiting for its turn, so it should only report the timeout or cancellation and return.
   [[nodiscard]] bool TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned = nullptr);
 
   // Runs the queued tasks, then joins the threads. Idempotent; not to be called from a task.
@@ -96,14 +98,13 @@ class FairExecutor {
 
   void ReleaseSlot();
   void Run();
-  // Blocks until a task may start. Returns null after Stop, once no tasks are left.
+  // Blocks until a task may start, and dequeues it. Returns null after Stop, once no task is left.
   Task Take(Tenant* tenant) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The first waiting tenant that may start a task.
   std::optional<Tenant> NextTenant() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Releases the lock while the abandoned tasks run.
+  // Runs the queued tasks whose `is_abandoned` returns true. Releases the lock while they run.
   void RunAbandoned() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Whether an idle thread is needed, to start a task or to poll `is_abandoned` of the queued
-  // tasks.
+  // Whether an idle thread should be woken, either to start a task or to poll `is_abandoned`.
   bool NeedsThread() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

@@ -21,7 +21,7 @@ TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
   EXPECT_TRUE(executor.TryAcquireSlot());
 }
 
-TEST(FairExecutorTest, QueueIsBoundedAndWaitsForSlot) {
+TEST(FairExecutorTest, QueueIsBoundedAndTasksWaitForSlotRelease) {
   FairExecutor executor({"test", 1, 2});
   std::atomic<int> run_count{0};
   auto slot = std::make_unique<FairExecutor::Slot>(executor.TryAcquireSlot());
@@ -68,8 +68,9 @@ TEST(FairExecutorTest, NeverExceedsConcurrency) {
   EXPECT_LE(running_max, 2);
 }
 
-// An executor with one regular thread, one extra thread and the thread reserved for kSystemTenant.
-// Tasks block until the test ends.
+// An executor with a concurrency of 1 and two extra threads, one of which is reserved for
+// kSystemTenant. A tenant gets an extra thread only if it has no running task. Tasks block until
+// the test ends.
 class SaturatedExecutorTest : public ::testing::Test {
  protected:
   ~SaturatedExecutorTest() override { release_.set_value(); }
@@ -94,7 +95,7 @@ class SaturatedExecutorTest : public ::testing::Test {
   std::atomic<bool> abandoned_{false};
   std::promise<void> release_;
   const std::shared_future<void> released_ = release_.get_future();
-  FairExecutor executor_{{.name = "test", .queue_count_max = 1, .extra_thread_count_max = 2}};
+  FairExecutor executor_{{.name = "test", .queue_length_max = 1, .extra_thread_count_max = 2}};
 };
 
 TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherTenants) {
@@ -113,6 +114,8 @@ TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemTenant) {
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
+// A task is abandoned when its request times out or is cancelled. It then runs immediately, so that
+// it can report the error.
 TEST_F(SaturatedExecutorTest, AbandonedTaskSkipsTheQueue) {
   ASSERT_TRUE(WaitForStart(SubmitBlocking(1)));
   const auto task = SubmitBlocking(1, [this] { return abandoned_.load(); });

@@ -65,7 +65,7 @@ struct Epoch {
   auto operator<=>(const Epoch&) const = default;
 };
 
-// Identifies a write for exactly-once application. A retry after a lost response carries the same
+// Identifies a write so that it is applied only once. A retry after a lost response has the same
 // session id and sequence number, and is deduplicated. The client has received the results of all
 // writes with a sequence number below `acked_below` and will never retry them.
 struct WriteSession {

@@ -23,7 +23,7 @@ struct Member {
   std::string key;  // Unescaped.
   std::string_view text;
 
-  // No other value can end in "null", because strings end with a quote.
+  // Checking the suffix is enough: a string value that ends in null still has its closing quote.
   bool is_null() const { return text.ends_with("null"); }
 };
 
@@ -92,8 +92,8 @@ std::string Join(const std::vector<Member>& members) {
   return out;
 }
 
-// Keeps the members of `base` whose key is in `keys` if `keep` is true, and all others if it is
-// false.
+// If `keep` is true, returns `base` with only the members listed in `keys`. Otherwise returns
+// `base` without those members.
 StatusOr<std::string> FilterMembers(std::string_view base, const std::vector<std::string>& keys,
                                     bool keep) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, ParseMembers(base));

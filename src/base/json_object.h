@@ -7,8 +7,8 @@
 #include "base/error.h"
 
 // Payloads are stored as the JSON text of an object. Values keep the client's exact text, so
-// numbers keep their digits. Merging or removing members may change only the whitespace around
-// top-level members.
+// numbers are never rounded or reformatted. Merging or removing members preserves the text of the
+// other members, but not the whitespace around them.
 //
 // Duplicate keys are preserved in the text, and the last occurrence wins, both when merging and
 // when reading. Keys are compared after unescaping.
@@ -17,12 +17,13 @@ namespace vectron {
 
 struct JsonLimits {
   size_t bytes_max = 1 << 20;
-  size_t depth_max = 64;  // At most 1,000.
+  size_t depth_max = 64;  // Must not be set above 1,000.
 };
 
 // Checks that `text` is a single valid JSON object (RFC 8259, UTF-8) within `limits`. Numbers may
-// have any number of digits but must be finite as a double, and surrogates must be paired. Fails
-// with INVALID_ARGUMENT or LIMIT_EXCEEDED, including the byte offset if known.
+// have any number of digits but must not overflow a double. UTF-16 surrogates in \u escapes must be
+// paired. Fails with INVALID_ARGUMENT or LIMIT_EXCEEDED. The error message includes the byte offset
+// of the problem, if known.
 Status ValidateJsonObject(std::string_view text, const JsonLimits& limits);
 
 // The effect of a top-level null member in a patch.

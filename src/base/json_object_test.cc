@@ -117,9 +117,10 @@ TEST(JsonObjectTest, OnlyTopLevelNullsInPatchRemoveKeys) {
             R"({"a":1,"c":{"e":null},"f":[null]})");
   EXPECT_EQ(*MergeJsonObjects("", R"({"a":null})"), "{}");
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1,"a":2})", R"({"a":null})"), "{}");
-  // The last duplicate key also wins for nulls.
+  // If a key appears twice in the patch, the last value wins, whether or not it is null.
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1})", R"({"a":null,"a":3})"), R"({"a":3})");
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1})", R"({"a":3,"a":null})"), "{}");
+  // With NullMember::kSets, a null is stored as a value instead of removing the key.
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1})", R"({"a":null,"b":null})", NullMember::kSets),
             R"({"a":null,"b":null})");
 }

@@ -144,7 +144,7 @@ Status JsonScanner::SkipNumber() {
     if (position_ != end_ && IsDigit(*position_)) return Error("a number with a leading zero");
   } else {
     while (position_ != end_ && IsDigit(*position_)) ++position_;
-    may_overflow = position_ - start > 300;
+    may_overflow = position_ - start > 300;  // The largest double has 309 digits.
   }
   if (TryTake('.')) {
     if (position_ == end_ || !IsDigit(*position_)) return Error("expected a digit");
@@ -160,7 +160,8 @@ Status JsonScanner::SkipNumber() {
   if (may_overflow) {
     double value = 0;
     const auto result = absl::from_chars(start, position_, value);
-    // Underflow reports the same error code with a value near zero, and is accepted.
+    // from_chars also reports result_out_of_range for underflow. Accept that case, in which `value`
+    // is near zero.
     if (result.ec == std::errc::result_out_of_range && std::abs(value) > 1) {
       position_ = start;
       return Error("a number too large for a double");

@@ -9,12 +9,13 @@
 namespace vectron {
 
 // A single-pass JSON scanner that validates the full RFC 8259 grammar without converting values, so
-// numbers of any length are preserved. (simdjson rejects numbers that do not fit in 64 bits.) The
-// caller must have validated the text as UTF-8. Single use, not thread-safe, and does not own the
-// text.
+// it accepts numbers with any number of digits. (simdjson, the parser used elsewhere, rejects
+// integers that do not fit in 64 bits.) The caller must have validated the text as UTF-8. A scanner
+// can be used only once, is not thread-safe, and does not own the text.
 //
 // The scanner is stricter than the grammar in two ways: escaped surrogates must be paired, and
-// numbers must be finite as a double. Clients could otherwise fail to parse the stored JSON.
+// numbers must not overflow a double. The server stores scanned JSON and later returns it to
+// clients, whose parsers might otherwise reject it.
 class JsonScanner {
  public:
   // With kCharged, every skipped value, including nested values, counts against the current

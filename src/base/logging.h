@@ -10,9 +10,10 @@
 namespace vectron {
 
 // VECTRON_LOG_*(format, args...) takes an fmt format string and writes to stderr through spdlog's
-// default logger. main sets up logging once. By default, tests log only warnings and errors.
+// default logger. By default, tests log only warnings and errors.
 
-// `level` is one of trace, debug, info, warn, error and off. Returns INVALID_ARGUMENT otherwise.
+// Called once, from main(). Returns INVALID_ARGUMENT unless `level` is "trace", "debug", "info",
+// "warn", "error" or "off".
 Status SetUpLogging(std::string_view level);
 
 }  // namespace vectron

@@ -14,9 +14,10 @@
 namespace vectron {
 namespace {
 
-// Returns the part of the limit that stored data may not use, normally one fifth. Some buffers have
-// a fixed size, so for small limits the headroom is raised to 128 MiB or a third of the limit,
-// whichever is less.
+// Returns the headroom: the part of the memory limit that is kept free for requests, compaction and
+// restarts. It is normally one fifth of the limit. That is too little under a small limit, because
+// some buffers have a fixed size. The headroom is therefore at least 128 MiB, but never more than a
+// third of the limit.
 uint64_t HeadroomOf(uint64_t limit_bytes) {
   return std::clamp(uint64_t{128} << 20, limit_bytes / 5, limit_bytes / 3);
 }
@@ -24,7 +25,7 @@ uint64_t HeadroomOf(uint64_t limit_bytes) {
 }  // namespace
 
 uint64_t AnonymousMemoryBytes() {
-  // Stays open, so that measuring works when the process is out of file descriptors.
+  // The file stays open, so that measuring works when the process is out of file descriptors.
   static const int statm = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
   char text[128] = {};
   uint64_t resident_pages = 0;

@@ -8,8 +8,9 @@
 
 namespace vectron {
 
-// std::mutex with Clang's thread-safety annotations. absl::Mutex is not used because the
-// distribution's build of it is invisible to ThreadSanitizer, which would report false races.
+// std::mutex with Clang's thread-safety annotations. absl::Mutex is not used because the system's
+// Abseil package is built without ThreadSanitizer support. ThreadSanitizer would not see its locks
+// and would report false races.
 class ABSL_LOCKABLE Mutex {
  public:
   Mutex() = default;

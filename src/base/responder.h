@@ -9,9 +9,9 @@
 
 namespace vectron {
 
-// Owns a Callback and guarantees that it is invoked. If the Responder is destroyed before it has
-// been called, it responds with SHUTTING_DOWN, so its holder (a timer, a queue or another callback)
-// can safely be dropped. Not thread-safe.
+// Owns a Callback and guarantees that the callback is invoked. If it is still pending, the
+// destructor invokes it with a SHUTTING_DOWN error. A timer, queue or other callback that holds a
+// Responder can therefore be destroyed without leaving a caller waiting. Not thread-safe.
 template <typename T>
 class Responder {
  public:

@@ -21,9 +21,10 @@ inline Status Recovering(std::string_view message) {
 // Limits the total time spent retrying, so that a request that cannot succeed fails long before its
 // deadline.
 //
-// The window is used up by the time from each failure to the next. An attempt in flight is never
-// interrupted, and a STARTING or Recovering() error from a replica resets the window, so slow
-// requests are limited by their deadline alone. Not thread-safe.
+// Adds up the intervals between consecutive failures. The caller stops retrying once the sum
+// reaches kLength. A STARTING or Recovering() error resets the sum, so a request can wait for a
+// recovering replica until the request's deadline. This class never interrupts an attempt in
+// flight. Not thread-safe.
 class RetryWindow {
  public:
   // Long enough for failure detection, several elections and a leader transfer.
@@ -38,8 +39,8 @@ class RetryWindow {
   bool IsExhausted() const { return used_ >= kLength; }
 
  private:
-  // The most time that one attempt counts for, so that a single slow attempt, or a pause of this
-  // process, cannot use up the window.
+  // Each interval between two failures is capped at this value, so that a single slow attempt, or a
+  // pause of this process, cannot exhaust the window.
   static constexpr std::chrono::seconds kTimePerAttemptMax{3};
 
   static bool IsStartingOrRecovering(const Status& failure) {

@@ -18,7 +18,7 @@ TEST(RetryWindowTest, IsExhaustedByRepeatedFailures) {
   EXPECT_TRUE(window.IsExhausted());
 }
 
-TEST(RetryWindowTest, StaysOpenWhileAnyReplicaRecovers) {
+TEST(RetryWindowTest, IsNotExhaustedWhileAnyReplicaIsRecovering) {
   RetryWindow window;
   for (int i = 0; i < 100; ++i) {
     const Status recovering = Annotate(Recovering("replaying"), "shard 17");

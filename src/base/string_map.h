@@ -9,9 +9,9 @@
 
 namespace vectron {
 
-// A transparent hash that allows std::string keys to be looked up by std::string_view. The
-// distribution's Abseil defines its own string_view, so its default hash does not accept the
-// standard type.
+// A transparent hash that allows std::string keys to be looked up by std::string_view. Abseil's
+// default string hash takes an absl::string_view, which in Debian's build of Abseil is a different
+// type from std::string_view.
 struct StringHash {
   using is_transparent = void;
   size_t operator()(std::string_view s) const { return std::hash<std::string_view>{}(s); }

@@ -17,7 +17,7 @@ namespace vectron {
 //
 //   StatusOr<T> result = SyncCall<T>([&](Callback<T> done) { api.Do(x, std::move(done)); });
 //
-// Returns DEADLINE_EXCEEDED after `timeout`. A later result is discarded.
+// Returns DEADLINE_EXCEEDED after `timeout`. A result that arrives after that is discarded.
 template <typename T, typename Call>
 StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
   struct Shared {

@@ -20,8 +20,8 @@ namespace {
 static_assert(std::endian::native == std::endian::little);
 
 constexpr size_t kDimensionBytes = sizeof(int32_t);
-// Far larger than in any real dataset. Prevents a corrupt header from overflowing size
-// calculations.
+// The maximum width (number of components) of a record, far larger than in any real dataset.
+// Prevents a corrupt header from overflowing size calculations.
 constexpr int32_t kWidthMax = 1 << 20;
 
 struct Shape {

@@ -20,9 +20,10 @@
 namespace vectron {
 namespace {
 
-// Gives a thread one ninth of the CPU time of a normal thread. A lower priority causes priority
-// inversion: a starved thread that holds a lock (ours, the allocator's or the kernel's mmap lock)
-// blocks all others. Niceness 19 caused stalls of seconds on a busy machine.
+// Gives a thread one ninth of the CPU time of a normal thread. An even lower priority would cause
+// priority inversion: a starved thread that holds a lock (a Vectron mutex, an allocator lock or the
+// kernel's mmap lock) blocks every thread that needs that lock. With niceness 19, such stalls
+// lasted several seconds on a busy machine.
 constexpr int kBackgroundNiceness = 10;
 
 std::atomic<bool> is_realtime_enabled{false};

@@ -16,8 +16,8 @@ enum class ThreadPriority {
   kBackground,  // Low priority, for graph construction, compaction and checkpoints.
 };
 
-// Makes kLatencyCritical threads that start afterwards use SCHED_FIFO. Returns INVALID_ARGUMENT and
-// changes nothing if the process is not permitted to use that policy.
+// After this call, new kLatencyCritical threads use the SCHED_FIFO scheduling policy. Returns
+// INVALID_ARGUMENT and changes nothing if the process is not permitted to use that policy.
 Status EnableRealtimePriority();
 
 // A named thread that must be joined before it is destroyed. If `body` throws, the process
@@ -40,7 +40,8 @@ class Thread {
 // waits for all of them. Use it only for work that outweighs the cost of starting threads.
 void RunInParallel(const std::string& name, int count, const std::function<void(int)>& body);
 
-// The smaller of the CPU affinity and the cgroup CPU quota (rounded up); at least 1.
+// Returns the number of CPUs in the affinity mask or the cgroup CPU quota (rounded up), whichever
+// is smaller. The result is at least 1.
 int UsableCores();
 
 }  // namespace vectron

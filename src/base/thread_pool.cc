@@ -4,7 +4,7 @@
 
 namespace vectron {
 
-ThreadPool::ThreadPool(const Options& options) : queue_count_max_(options.queue_count_max) {
+ThreadPool::ThreadPool(const Options& options) : queue_length_max_(options.queue_length_max) {
   for (int i = 0; i < options.thread_count; ++i) {
     threads_.push_back(std::make_unique<Thread>(options.name + "-" + std::to_string(i),
                                                 options.priority, [this] { Run(); }));
@@ -16,7 +16,7 @@ ThreadPool::~ThreadPool() { Stop(); }
 bool ThreadPool::TrySubmit(std::function<void()> task) {
   {
     MutexLock lock(mutex_);
-    if (stopping_ || queue_.size() >= queue_count_max_) return false;
+    if (stopping_ || queue_.size() >= queue_length_max_) return false;
     queue_.push_back(std::move(task));
   }
   wake_.NotifyOne();

@@ -17,7 +17,7 @@ class ThreadPool {
   struct Options {
     std::string name;
     int thread_count = 1;
-    size_t queue_count_max = 1024;
+    size_t queue_length_max = 1024;
     ThreadPriority priority = ThreadPriority::kNormal;
   };
 
@@ -37,7 +37,7 @@ class ThreadPool {
  private:
   void Run();
 
-  const size_t queue_count_max_;
+  const size_t queue_length_max_;
   mutable Mutex mutex_;
   CondVar wake_;
   std::deque<std::function<void()>> queue_ ABSL_GUARDED_BY(mutex_);

@@ -30,7 +30,7 @@ TimerQueue::TimerId TimerQueue::RunAfter(Duration delay, std::function<void()> t
 }
 
 bool TimerQueue::Cancel(TimerId id) {
-  // Destroyed after the lock is released, because its captures may run arbitrary code.
+  // Destroyed after the lock is released, because destroying its captures may run arbitrary code.
   std::function<void()> dropped;
   MutexLock lock(mutex_);
   const auto time = times_.find(id);

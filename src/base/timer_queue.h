@@ -12,8 +12,8 @@
 namespace vectron {
 
 // Runs short tasks at scheduled times on a single thread, for deadlines, retries and periodic work.
-// Thread-safe. Tasks must not block or throw, and may call any method except Stop(). The queue is
-// unbounded, so callers must limit the number of pending tasks.
+// Thread-safe. Tasks must not block or throw, and may call any TimerQueue method except Stop().
+// The queue is unbounded, so callers must limit the number of pending tasks.
 class TimerQueue {
  public:
   // `clock` must outlive the queue.

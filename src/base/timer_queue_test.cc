@@ -45,7 +45,7 @@ TEST(TimerQueueTest, RunsTasksInTimeOrder) {
   EXPECT_GE(SystemClock().Now(), now + milliseconds(30));
 }
 
-TEST(TimerQueueTest, CancelledAndStoppedTasksDoNotRun) {
+TEST(TimerQueueTest, TasksDoNotRunAfterCancelOrStop) {
   Trace trace;
   TimerQueue timers("test-timers", SystemClock());
   const auto id = timers.RunAfter(milliseconds(5), [&] { trace.Add(1); });

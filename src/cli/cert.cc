@@ -75,7 +75,7 @@ Status RunCert(const CertOptions& options) {
     VECTRON_ASSIGN_OR_RETURN(authority, net::CreateAuthority(valid_for(kCaValidityDays)));
   }
 
-  // Issue everything first, so that a bad argument changes no file.
+  // Issue all certificates before writing any, so that an invalid argument changes no file.
   std::vector<net::KeyPair> issued;
   for (const std::string& host : options.hosts) {
     if (host == "ca") return InvalidArgument("the name 'ca' is reserved for the CA's files");
@@ -91,7 +91,8 @@ Status RunCert(const CertOptions& options) {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options.dir));
   if (is_new_authority) {
     VECTRON_RETURN_IF_ERROR(WriteKeyPair(stem("ca"), *authority));
-    fmt::print("Created the CA {0}.crt. Keep {0}.key secret, and off the nodes.\n", stem("ca"));
+    fmt::print("Created the CA {0}.crt. Keep {0}.key secret; do not copy it to the nodes.\n",
+               stem("ca"));
   }
   for (size_t i = 0; i < issued.size(); ++i) {
     const std::string& host = options.hosts[i];

@@ -52,7 +52,8 @@ void AddCredentialFlags(CLI::App* command) {
   command
       ->add_option_function<std::string>(
           "--api-key", [](const std::string& key) { ProcessChannelOptions().api_key = key; },
-          "API key or JWT; other users can see command lines, so prefer VECTRON_API_KEY")
+          "API key or JWT; prefer the VECTRON_API_KEY environment variable, because other users "
+          "of this machine can see command-line arguments")
       ->type_name("KEY")
       ->envname("VECTRON_API_KEY")
       ->check([](const std::string& key) {
@@ -72,8 +73,9 @@ Status Client::WaitConnected(std::chrono::milliseconds timeout) {
   if (channel_->WaitForConnected(deadline)) return OkStatus();
   const char* const hint = ProcessChannelOptions().trusted_roots.empty()
                                ? ""
-                               : ": it may be down, not use TLS, or have a certificate that is "
-                                 "expired, lacks this name or is not signed by --ca-cert";
+                               : ": the server may be down or may not use TLS, or its certificate "
+                                 "may be expired, issued for another host name or not signed by "
+                                 "--ca-cert";
   return MakeError(Reason::kUnavailable,
                    fmt::format("cannot connect to a vectron server at {} (gRPC){}", server_, hint));
 }

@@ -15,8 +15,8 @@ class App;
 
 namespace vectron::cli {
 
-// Adds --api-key and the TLS flags to `command`. A process runs one command, so the flags apply to
-// every Client in the process.
+// Adds --api-key and the TLS flags to `command`. The flag values are global: every Client in the
+// process uses them.
 void AddCredentialFlags(CLI::App* command);
 
 // A client of a server's public gRPC API. Each Client has its own TCP connection, which it opens on
@@ -29,7 +29,7 @@ class Client {
   v1::Vectron::Stub& stub() { return *stub_; }
   const std::shared_ptr<grpc::Channel>& channel() const { return channel_; }
 
-  // Returns UNAVAILABLE, naming the address, if no connection is established within `timeout`.
+  // Waits for the connection. Returns UNAVAILABLE if it is not established within `timeout`.
   Status WaitConnected(std::chrono::milliseconds timeout);
 
  private:

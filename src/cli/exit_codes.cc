@@ -15,6 +15,7 @@ Status RejectedByCluster(const Status& cause) {
 ExitCode ExitCodeOf(const Status& status) {
   if (status.ok()) return kExitOk;
   if (server::IsDataDirInUse(status)) return kExitDataDirInUse;
+  // Matches the errors that RejectedByCluster creates.
   if (absl::IsPermissionDenied(status) && ReasonOf(status) == Reason::kNone) return kExitRejected;
   switch (ReasonOf(status)) {
     case Reason::kInvalidArgument:

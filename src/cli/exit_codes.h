@@ -14,7 +14,7 @@ enum ExitCode : int {
   kExitRejected = 5,      // the cluster does not accept this node
 };
 
-// Returns an error with the message of `cause` and the exit code kExitRejected.
+// Returns an error that has the message of `cause` and that ExitCodeOf maps to kExitRejected.
 Status RejectedByCluster(const Status& cause);
 
 // Maps the program's final status to its exit code.

@@ -39,8 +39,8 @@ class JsonWriter {
   void Key(std::string_view key);
 
   std::string text_;
-  std::vector<char> closing_brackets_;  // the closing bracket of each level
-  bool is_level_empty_ = true;          // whether the innermost level is still empty
+  std::vector<char> closing_brackets_;  // One for each open object or array.
+  bool is_level_empty_ = true;          // Whether the innermost object or array is still empty.
 };
 
 }  // namespace vectron::cli

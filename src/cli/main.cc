@@ -20,7 +20,7 @@ namespace {
 std::string VersionText() {
   return fmt::format("vectron {}\nrevision {}\nbuilt with {}\nvector instructions: {}\n",
                      server::Version(), server::Revision(), server::BuildDescription(),
-                     server::CpuInstructions());
+                     server::SimdInstructionSet());
 }
 
 std::string VersionJson() {
@@ -28,7 +28,7 @@ std::string VersionJson() {
   json.Field("version", server::Version());
   json.Field("revision", server::Revision());
   json.Field("build", server::BuildDescription());
-  json.Field("vector_instructions", server::CpuInstructions());
+  json.Field("vector_instructions", server::SimdInstructionSet());
   return json.Finish();
 }
 
@@ -39,8 +39,8 @@ void AddVersionCommand(CLI::App* app) {
   version->callback([json] { fmt::print("{}", *json ? VersionJson() : VersionText()); });
 }
 
-// Returns an error message if the leading arguments name an unknown subcommand, or an empty string.
-// CLI11 would only report that a subcommand is required.
+// Returns an error message if the leading arguments name an unknown subcommand, and an empty string
+// otherwise. CLI11's own message for this mistake says only that a subcommand is required.
 std::string UnknownCommandError(const CLI::App& app, int argc, char** argv) {
   const CLI::App* level = &app;
   for (int i = 1; i < argc && argv[i][0] != '-'; ++i) {

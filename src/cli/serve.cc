@@ -130,8 +130,8 @@ StatusOr<bool> WaitJoined(server::Node* node, StopSignals* signals) {
     node->ReloadCertificates();
     const Status status = node->PollJoin();
     if (status.ok()) return true;
-    // No local data has been opened yet, so this error means that the version of the cluster or of
-    // a peer is incompatible.
+    // No local data has been opened yet, so kIncompatibleFormat cannot refer to a file. It means
+    // that this binary is incompatible with the version of the cluster or of a peer.
     if (ReasonOf(status) == Reason::kIncompatibleFormat) return RejectedByCluster(status);
     if (ReasonOf(status) != Reason::kUnavailable) return status;
     if (last_logged != status.message()) {
@@ -153,8 +153,8 @@ StatusOr<bool> WaitStarted(server::Node* node, StopSignals* signals) {
     if (status.ok()) return true;
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat) return status;
-    // Placement permanently rejects this node, for example because its data directory mixes files
-    // from two nodes.
+    // The placement driver has permanently rejected this node, for example because the node's data
+    // directory mixes files from two nodes.
     if (reason == Reason::kInvalidArgument) return RejectedByCluster(status);
     if (SystemClock().Now() >= next_log) {
       VECTRON_LOG_INFO("still starting: {}", std::string(status.message()));
@@ -187,7 +187,7 @@ StatusOr<int> RunUntilSignal(server::Node* node, const server::DataDir* dir, Sto
   }
 }
 
-// A standalone node is the entire cluster, so it needs every role.
+// A standalone node is the entire cluster, so it needs every role (gateway, worker and placement).
 Status CheckRoles(const server::ServeConfig& config) {
   if (config.roles == cluster::Roles() || !config.peers.empty() || !config.join.empty() ||
       server::HasIdentity(config.data_dir)) {
@@ -239,8 +239,8 @@ Status Serve(const server::ServeConfig& config) {
     const Status enabled = EnableRealtimePriority();
     if (!enabled.ok()) return Annotate(enabled, "--realtime-priority");
   }
-  // A stateless gateway opens a data directory only if --data-dir is set, and uses it only for
-  // ports.json.
+  // A stateless gateway (a node that only routes requests) opens a data directory only if
+  // --data-dir is set. It writes its pid and listen addresses to ports.json there.
   std::unique_ptr<server::DataDir> dir;
   if (!server::IsStatelessGateway(config) || config.data_dir != server::ServeConfig().data_dir) {
     VECTRON_ASSIGN_OR_RETURN(dir, server::DataDir::Open(config.data_dir));

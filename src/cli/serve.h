@@ -6,8 +6,8 @@ class App;
 
 namespace vectron::cli {
 
-// Adds `vectron serve` to `app`. The command runs until a signal stops it, and then stores the
-// process's exit code in `exit_code`.
+// Adds the `vectron serve` subcommand to `app`. The subcommand runs the server until a signal stops
+// the server. It then sets `*exit_code` to the code that the process should exit with.
 void AddServeCommand(CLI::App* app, int* exit_code);
 
 }  // namespace vectron::cli

@@ -10,7 +10,8 @@
 namespace vectron::cli {
 namespace {
 
-// The display width in terminal columns, derived from the padding that fmt adds.
+// Returns the width of `cell` in terminal columns. fmt pads by display width, so padding the cell
+// to cell.size() columns adds (cell.size() - width) spaces, from which the width follows.
 size_t WidthOf(const std::string& cell) {
   const size_t padded_bytes = fmt::formatted_size("{:<{}}", cell, cell.size());
   return 2 * cell.size() - padded_bytes;
@@ -33,9 +34,9 @@ std::string Table::Render() const {
     std::string line;
     for (size_t i = 0; i < row.size(); ++i) {
       if (i != 0) line += "  ";
-      const bool number = !row[i].empty() && std::isdigit(static_cast<unsigned char>(row[i][0]));
-      line += number ? fmt::format("{:>{}}", row[i], widths[i])
-                     : fmt::format("{:<{}}", row[i], widths[i]);
+      const bool is_number = !row[i].empty() && std::isdigit(static_cast<unsigned char>(row[i][0]));
+      line += is_number ? fmt::format("{:>{}}", row[i], widths[i])
+                        : fmt::format("{:<{}}", row[i], widths[i]);
     }
     line.erase(line.find_last_not_of(' ') + 1);
     text += line + "\n";

@@ -8,7 +8,7 @@ namespace {
 TEST(TableTest, AlignsColumnsByDisplayWidth) {
   Table table({"NAME", "POINTS"});
   table.Add({"k\xc3\xa4se", "12"});
-  table.Add({"\xe6\x9d\xb1\xe4\xba\xac", "7"});  // two characters, two columns each
+  table.Add({"\xe6\x9d\xb1\xe4\xba\xac", "7"});  // two double-width characters
   EXPECT_EQ(table.Render(),
             "NAME  POINTS\n"
             "k\xc3\xa4se      12\n"

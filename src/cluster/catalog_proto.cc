@@ -318,7 +318,8 @@ StatusOr<ApiKey> FromProto(const pb::ApiKey& in) {
   } else if (in.has_tenant_integer()) {
     key.permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
   } else if (!in.tenant_field().empty()) {
-    return Malformed("tenant value");  // Ignoring the binding would widen the key's permissions.
+    // Ignoring a tenant field that has no value would give the key access to all tenants.
+    return Malformed("tenant value");
   }
   return key;
 }

@@ -11,8 +11,9 @@
 #include "vectron/internal/placement.pb.h"
 
 // Conversions between the types in placement_api.h and the messages of
-// vectron/internal/placement.proto. The catalog's log and checkpoints use them, and so do the calls
-// between nodes. A value that this build cannot represent is a CORRUPTION error.
+// vectron/internal/placement.proto. The messages are sent in RPCs between nodes, and stored in the
+// Raft log and checkpoints of the catalog (the placement driver's cluster metadata). Decoding fails
+// with CORRUPTION if a message has an invalid value, such as an unknown enum value.
 
 namespace vectron::cluster::catalog_proto {
 
@@ -43,7 +44,8 @@ Tombstone FromProto(const pb::Tombstone& in);
 void ToProto(const StoreGeneration& generation, pb::StoreGeneration* out);
 StoreGeneration FromProto(const pb::StoreGeneration& in);
 
-// Data written before cluster versions existed has no range, which is read as version 1.
+// The range of cluster versions that a node supports. Older releases did not write this range, so
+// FromProto returns [1, 1] if it is missing.
 void ToProto(const VersionRange& versions, pb::VersionRange* out);
 VersionRange FromProto(const pb::VersionRange& in);
 
@@ -53,7 +55,7 @@ Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in);
 void ToProto(const NodeInfo& info, pb::Node* out);
 StatusOr<NodeInfo> FromProto(const pb::Node& in);
 
-// FromProto does not normalize the payload index definition.
+// FromProto returns the payload index definition as it was encoded, without normalizing it.
 void ToProto(const SetPayloadIndex& change, pb::SetPayloadIndex* out);
 StatusOr<SetPayloadIndex> FromProto(const pb::SetPayloadIndex& in);
 
@@ -63,8 +65,8 @@ StatusOr<ChangeSettings> FromProto(const pb::ChangeSettings& in);
 void ToProto(const ChangeAliases& change, pb::ChangeAliases* out);
 ChangeAliases FromProto(const pb::ChangeAliases& in);
 
-// FromProto checks only that the access levels are valid and that a tenant field has a value.
-// ValidateApiKey checks the rest.
+// FromProto checks only that the access levels are valid, and that the tenant value is set if
+// `tenant_field` is set. ValidateApiKey checks the rest.
 void ToProto(const ApiKey& key, pb::ApiKey* out);
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in);
 

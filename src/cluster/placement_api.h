@@ -33,8 +33,9 @@ struct ShardReplica {
   ReplicaId replica;
   NodeId node;
   ReplicaState state = ReplicaState::kMember;
-  // Set by unsafe recovery (RecoverShard): the older replica on the same node whose data this
-  // replica took over when it started as the only member. 0 if there is none.
+  // Unsafe recovery (RecoverShard) creates a new replica as the shard's only member, from the data
+  // of a surviving replica on the same node. This is the surviving replica's id, or 0 if this
+  // replica was not created by unsafe recovery.
   ReplicaId successor_of = {};
 
   bool operator==(const ShardReplica&) const = default;
@@ -48,15 +49,15 @@ struct ShardInfo {
   // ones.
   Epoch epoch;
   std::vector<ShardReplica> replicas;
-  // The minimum cluster map version that requests must have been routed with. It makes the shard
-  // reject requests based on outdated collection metadata. The shard's leader commits the fence to
-  // its log. All shards of a collection have the same fence.
+  // The fence is a minimum ClusterMap version. The shard rejects a request that was routed with an
+  // older map, because that map has outdated collection metadata. The shard's leader commits the
+  // fence to the Raft log. All shards of a collection have the same fence.
   Fence fence = {};
 
   bool operator==(const ShardInfo&) const = default;
 };
 
-// Size limit for each field of CollectionAttributes, which every gateway keeps in memory.
+// Size limit for each field of CollectionAttributes. Every gateway keeps the attributes in memory.
 inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
 
 // Collection attributes that do not affect shards. Each is a JSON object or an empty string.
@@ -78,8 +79,9 @@ struct CollectionInfo {
   PayloadSchema payload_schema;
   CollectionAttributes attributes;
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
-  // What a pending metadata change will invalidate, or kNone if no change is pending. If this value
-  // comes from a cached cluster map, the change may already have been committed.
+  // Which of the collection's metadata (such as its aliases or settings) a pending change will
+  // modify, or kNone if no change is pending. If this value comes from a cached cluster map, the
+  // change may already have been committed.
   FenceScope pending_change_scope = FenceScope::kNone;
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
@@ -114,12 +116,12 @@ using Labels = std::vector<std::pair<std::string, std::string>>;
 // directory is a new node.
 struct NodeInfo {
   NodeId node;
-  StoreId store;
+  StoreId store;  // Identifies the data directory.
   NodeAddresses addresses;
   Roles roles;
   NodeState state = NodeState::kUp;
   Labels labels;
-  VersionRange versions = {};  // As of the node's last registration.
+  VersionRange versions = {};  // The cluster versions it supports, as of its last registration.
 
   bool operator==(const NodeInfo&) const = default;
 };
@@ -173,17 +175,17 @@ struct ReplicaReport {
 
 struct HeartbeatRequest {
   NodeId node;
-  // The map version that `replicas` reflects. Replicas with a tombstone in that map no longer serve
-  // requests.
+  // The version of the cluster map that this node has applied. The node has stopped serving the
+  // replicas that have a tombstone in that map.
   uint64_t map_version = 0;
   std::vector<ReplicaReport> replicas;
-  // The tombstones of that map whose data this node has fully deleted.
+  // The tombstones in that map for which this node has finished deleting the replica's data.
   std::vector<Tombstone> destroyed = {};
   bool has_resource_alarm = false;  // The disk is full or stalled, or the memory limit is reached.
   VersionRange versions = {};
 };
 
-// A request for a shard's leader to transfer leadership. It has no effect in a different term.
+// Asks a shard's leader to transfer leadership. Ignored unless the current Raft term is `term`.
 struct LeaderTransfer {
   ShardId shard;
   Term term;
@@ -199,8 +201,8 @@ struct HeartbeatResponse {
 
 // The version of a data directory. The node advances it at every start and periodically, and
 // persists it before reporting it. The placement driver keeps the newest reported generation. A
-// crash never rolls the generation back, so an older generation shows that the directory was
-// restored from an old copy.
+// crash never rolls the generation back. So if a node reports an older generation than before, its
+// directory was restored from an old copy.
 struct StoreGeneration {
   uint64_t number = 0;  // 0 if never advanced.
   // A random nonce that distinguishes this directory from a copy that reached the same `number`.
@@ -298,7 +300,7 @@ struct CollectionSettings {
 //   as its dimension or metric (see IsSameVectorSpace).
 // - STALE_EPOCH if the current settings no longer equal `from`.
 // - UNSUPPORTED for a change of vector fields or their indexes if the cluster version does not
-//   enable feature::kVectorChanges.
+//   enable feature::kVectorFieldChanges.
 struct ChangeSettings {
   CollectionSettings from;
   CollectionSettings to;
@@ -328,8 +330,8 @@ struct ChangeAliases {
   bool operator==(const ChangeAliases&) const = default;
 };
 
-// Admin commands. A command completes once it is committed to the catalog. ClusterStatus shows the
-// cluster's progress in carrying it out.
+// Admin commands. A call returns once the placement driver has committed the command to its Raft
+// log. The cluster then carries out the command, and ClusterStatus shows the progress.
 struct SetReplicationFactor {
   std::string collection;
   uint32_t replication_factor = 1;
@@ -349,13 +351,13 @@ struct DrainNode {
 struct UndrainNode {
   NodeId node;
 };
-// Removes a node permanently. Its store can never rejoin the cluster.
+// Removes a node permanently. It can never rejoin the cluster with the same data directory.
 struct RemoveNode {
   NodeId node;
 };
 // Unsafe recovery for a shard that has permanently lost its quorum. One surviving replica becomes
-// the whole shard. Writes that only the other replicas had are lost, and the data of those replicas
-// is discarded if they return.
+// the only member of the shard's Raft group. Writes that only the other replicas had are lost, and
+// the data of those replicas is discarded if they return.
 struct RecoverShard {
   ShardId shard;
   bool accept_data_loss = false;  // If false, the response only describes the possible data loss.
@@ -366,15 +368,15 @@ struct AddPlacementMember {
 struct RemovePlacementMember {
   NodeId node;
 };
-// Drops a collection even if a shard cannot commit the fence. Partitioned replicas keep serving the
-// gateways on their side of the partition until they reconnect to the placement driver. Errors:
-// COLLECTION_NOT_FOUND.
+// Drops a collection even if a shard cannot commit the new fence (see ShardInfo::fence). Replicas
+// that are cut off by a network partition may keep serving the collection to the gateways on their
+// side, until the partition heals. Errors: COLLECTION_NOT_FOUND.
 struct ForceDropCollection {
   std::string name;
 };
-// Like ChangeAliases, but succeeds even if a shard cannot commit the fence. Partitioned replicas
-// keep serving the old alias to the gateways on their side of the partition until they reconnect to
-// the placement driver. Errors: UNSUPPORTED until feature::kForcedAliasChanges is enabled.
+// Like ChangeAliases, but succeeds even if a shard cannot commit the new fence. Gateways and
+// replicas that are cut off by a network partition may keep using the old aliases until the
+// partition heals. Errors: UNSUPPORTED until feature::kForcedAliasChanges is enabled.
 struct ForceChangeAliases {
   std::vector<AliasChange> changes;
 };
@@ -385,8 +387,10 @@ struct CreateApiKey {
 
   bool operator==(const CreateApiKey&) const = default;
 };
-// Deletes a named API key. Errors: INVALID_ARGUMENT if it does not exist, so that a misspelled name
-// is not mistaken for a successful revocation, or UNSUPPORTED until feature::kApiKeys is enabled.
+// Deletes a named API key. Errors:
+// - INVALID_ARGUMENT if the key does not exist, so that revoking a misspelled name does not appear
+//   to succeed.
+// - UNSUPPORTED until feature::kApiKeys is enabled.
 struct RevokeApiKey {
   std::string name;
 
@@ -425,9 +429,9 @@ class PlacementApi {
   // message states whether the settings match), INVALID_ARGUMENT.
   virtual void CreateCollection(CollectionSettings settings, Deadline deadline,
                                 Callback<CollectionInfo> done) = 0;
-  // Returns false if the collection does not exist. Like every change that invalidates cached
-  // metadata, it needs a quorum in each shard of the collection, and fails with FenceFailed
-  // otherwise.
+  // Returns false if the collection does not exist. Every shard of the collection must first commit
+  // a new fence (see ShardInfo::fence), so the call fails with UNAVAILABLE if a shard has no
+  // quorum. The same applies to every other change that invalidates cached metadata.
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
 
   // Linearizable. The map reflects every change acknowledged before the call.

@@ -16,12 +16,12 @@
 
 namespace vectron::cluster {
 
-// The target shard of a request, and the version of its hash range (Epoch::version) used for
-// routing. Membership changes do not invalidate a route.
+// The target shard of a request. `version` is the version of the shard's hash range
+// (Epoch::version) that the gateway used for routing. Membership changes do not invalidate a route.
 struct ShardRoute {
   ShardId shard;
   uint64_t version = 0;
-  CatalogStamp catalog = {};
+  CatalogStamp catalog = {};  // Lets the shard reject requests based on stale collection metadata.
 };
 
 struct ReadOptions {
@@ -79,8 +79,8 @@ struct SearchRequest {
 
 // Every read response has these fields:
 // - `read_index`: the result reflects all log entries up to this index.
-// - `seen_index`: the result reflects no entry after this index. Entries in between were applied
-//   during the read and may be visible.
+// - `seen_index`: the result reflects no entry after this index. Entries between the two indexes
+//   were applied during the read and may be visible.
 // - `work_used`: the work units that the read consumed, which the gateway deducts from `work_max`.
 struct SearchResponse {
   LogIndex read_index;
@@ -148,8 +148,8 @@ struct AggregationResponse {
   uint64_t work_used = 0;
 };
 
-// Appends a marker entry to the shard's log, which gives all replicas a common log index for Verify
-// and Compact.
+// Appends a marker entry to the shard's log. Verify and Compact take the marker's log index, so
+// that all replicas act on the same position in the log.
 struct MarkRequest {
   ShardRoute route;
   Deadline deadline = kNoDeadline;
@@ -191,16 +191,17 @@ inline constexpr size_t kTransferChunkBytes = 1 << 20;
 // inactivity.
 struct TransferRequest {
   enum class Step : uint8_t {
-    // Starts a transfer with a snapshot that has every acknowledged write. Served by any replica.
+    // Starts an export by taking a snapshot that has every acknowledged write. `data` is an encoded
+    // ShardDescriptor with the vector fields that the shard must have. Served by any replica.
     kExport = 1,
     kRead = 2,         // Returns the next chunk of the exported file `path` from `offset`.
     kBeginImport = 3,  // Starts an import into an empty directory.
     kWrite = 4,        // Writes `data` to the file `path` at `offset`.
     // Replaces the shard with the written snapshot, and ends the transfer. The shard must belong to
-    // a staging collection (one that is still being restored) and must never have had another
-    // replica.
+    // a staging collection (one that is still being restored), and this replica must be the only
+    // one that the shard has ever had.
     kImport = 5,
-    kEnd = 6,
+    kEnd = 6,  // Ends the transfer and discards its files.
   };
   ShardRoute route;       // Only `route.shard` is used.
   ReadOptions read;       // Only the deadline and the cancellation flag apply.
@@ -240,9 +241,9 @@ class WorkerApi {
   // Reads and checks all of the replica's current data, then returns its content hash as of the
   // marker. Served by any replica, and may take minutes. Returns CORRUPTION if the check fails.
   virtual void Verify(VerifyRequest request, Callback<ContentHash> done) = 0;
-  // Purges data that was deleted or overwritten before the marker from the replica's files. Served
-  // by any replica, and may take minutes. Returns DISK_FULL if there is not enough free space to
-  // rewrite the live data.
+  // Rewrites the replica's files without the data that was deleted or overwritten before the
+  // marker. Served by any replica, and may take minutes. Returns DISK_FULL if there is not enough
+  // free space to rewrite the live data.
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
   // kExport and kImport may take minutes. May also fail with CORRUPTION, DISK_FULL or MEMORY_FULL.
   virtual void TransferFiles(TransferRequest request, Callback<TransferResponse> done) = 0;

@@ -39,6 +39,7 @@ std::string EncodeSession(const WriteSession& session) {
   return context;
 }
 
+// The executor shares its threads fairly among tenants. A tenant is usually a collection.
 void Applier::Push(const std::shared_ptr<Replica>& replica, ApplyTask task) {
   if (replica->Push(std::move(task))) {
     executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
@@ -57,8 +58,8 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
   const bool is_restore = !tasks.front().snapshot_dir.empty();
   const Status status = is_restore ? Restore(replica, tasks.front()) : ApplyTasks(replica, tasks);
   if (!is_restore && ReasonOf(status) == Reason::kDeadlineExceeded) {
-    // The state machine returned early so that other replicas can use the thread. Requeue the
-    // tasks.
+    // Here kDeadlineExceeded is not a failure: the state machine yielded so that other replicas can
+    // use the thread. Requeue the tasks.
     replica->PutBack(std::move(tasks));
     return Resume(replica);
   }

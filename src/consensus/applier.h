@@ -25,6 +25,7 @@ struct ApplyReport {
   std::shared_ptr<Replica> replica;
   // Index of the last entry applied to the state machine.
   LogIndex applied;
+  // The membership changes among the applied entries.
   std::vector<AppliedChange> changes;
   // True if this reports a snapshot restore.
   bool is_restore = false;
@@ -51,6 +52,7 @@ class Applier {
   void Run(const std::shared_ptr<Replica>& replica);
   Status ApplyTasks(const std::shared_ptr<Replica>& replica, const std::vector<ApplyTask>& tasks);
   Status ApplyFromLog(const std::shared_ptr<Replica>& replica, const ApplyTask& task);
+  // Each block is a sequence of encoded log entries, paired with the index of its first entry.
   Status ApplyBlocks(const std::shared_ptr<Replica>& replica,
                      const std::vector<std::pair<LogIndex, std::string_view>>& blocks,
                      const std::vector<AppendedProposal>& proposals);
@@ -61,7 +63,7 @@ class Applier {
   const Report report_;
 };
 
-// Encodes a proposal's client session for the entry's context field.
+// Encodes a proposal's client session, which is stored in the context field of its Raft log entry.
 std::string EncodeSession(const WriteSession& session);
 
 }  // namespace vectron::consensus

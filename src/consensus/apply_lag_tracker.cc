@@ -5,7 +5,8 @@
 namespace vectron::consensus {
 namespace {
 
-// A follower is behind if applying a committed entry takes more than this many heartbeat intervals.
+// A replica is behind if it needs more than this many heartbeat intervals to apply the log up to
+// `target_`, which is a recent commit index or read index.
 constexpr int kApplyTimeoutHeartbeats = 2;
 
 }  // namespace
@@ -13,7 +14,8 @@ constexpr int kApplyTimeoutHeartbeats = 2;
 void ApplyLagTracker::Update(const RawNode::Status& status, LogIndex last_read_index,
                              TimePoint now) {
   if (replica_->applied() >= target_) {
-    // Every leader commits an entry in its own term, so expect at least one more entry.
+    // A new leader commits a no-op entry. If there is a leader but no entry of its term is known to
+    // be committed yet, the target must include at least one more entry.
     const bool expects_noop = status.leader != ReplicaId() && !status.has_committed_in_term;
     const LogIndex committed = expects_noop ? Next(status.committed) : status.committed;
     target_ = std::max(committed, last_read_index);

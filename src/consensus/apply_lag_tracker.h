@@ -14,16 +14,18 @@ namespace vectron::consensus {
 // Invariants:
 // - The target is replaced only after it has been applied. Once a replica has taken too long,
 //   IsBehind therefore stays true until the replica reaches the target.
-// - After startup, IsBehind is true until the replica has applied the commit index in its log.
+// - After startup, IsBehind is true until the replica has applied all entries up to the commit
+//   index that it had persisted before the restart.
 //
 // Not thread-safe. `replica` must outlive it.
 class ApplyLagTracker {
  public:
-  // `committed` is the commit index in the log at startup.
+  // `committed` is the persisted commit index, as read at startup.
   ApplyLagTracker(const Replica* replica, Duration heartbeat, LogIndex committed)
       : replica_(replica), heartbeat_interval_(heartbeat), target_(committed) {}
 
-  // Call on every tick. `last_read_index` may be ahead of the commit index in `status`.
+  // Call on every tick. Once the target has been applied, picks a new one: the commit index or
+  // `last_read_index` (the result of the latest Raft ReadIndex request), whichever is higher.
   void Update(const RawNode::Status& status, LogIndex last_read_index, TimePoint now);
 
   bool IsBehind() const { return is_overdue_ && replica_->applied() < target_; }

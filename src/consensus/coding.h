@@ -7,9 +7,10 @@
 
 namespace vectron::consensus {
 
-// Keys are big-endian so that they sort numerically. Values are little-endian.
+// Use PutBigEndian64 for integers in database keys, so that the keys sort numerically. The other
+// functions write little-endian integers.
 
-inline void PutBig64(uint64_t value, std::string* out) {
+inline void PutBigEndian64(uint64_t value, std::string* out) {
   value = __builtin_bswap64(value);
   out->append(reinterpret_cast<const char*>(&value), sizeof(value));
 }
@@ -36,7 +37,7 @@ class Reader {
   uint8_t Fixed8() { return Fixed<uint8_t>(); }
   uint32_t Fixed32() { return Fixed<uint32_t>(); }
   uint64_t Fixed64() { return Fixed<uint64_t>(); }
-  uint64_t Big64() { return __builtin_bswap64(Fixed<uint64_t>()); }
+  uint64_t BigEndian64() { return __builtin_bswap64(Fixed<uint64_t>()); }
   // Returns a view into the input buffer.
   std::string_view Bytes() { return Raw(Fixed32()); }
   std::string_view Raw(size_t size) {

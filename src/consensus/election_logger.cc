@@ -24,8 +24,9 @@ void ElectionLogger::Add(const LeaderChange& change, TimePoint now) {
 void ElectionLogger::Tick(TimePoint now) {
   if (now < period_end_) return;
   if (change_count_ > kLinesPerPeriod) {
-    VECTRON_LOG_INFO("this node won {} leader elections within {} s; --log-level=debug lists all",
-                     change_count_, kPeriod.count());
+    VECTRON_LOG_INFO(
+        "this node won {} leader elections within {} s; use --log-level=debug to log each one",
+        change_count_, kPeriod.count());
   }
   change_count_ = 0;
 }

@@ -16,8 +16,9 @@ struct LeaderChange {
 };
 
 // Logs the leader elections that this node wins. One failed node can cause thousands of elections,
-// so only the first few of each period get a line at the info level. The others are logged at the
-// debug level, and counted in one line when the period ends. Not thread-safe.
+// so only the first kLinesPerPeriod elections in each kPeriod are logged at the info level. The
+// others are logged at the debug level, and a summary line reports their number when the period
+// ends. Not thread-safe.
 class ElectionLogger {
  public:
   static constexpr size_t kLinesPerPeriod = 20;

@@ -33,13 +33,14 @@ class ElectionLoggerTest : public ::testing::Test {
   ElectionLogger logger_;
 };
 
-TEST_F(ElectionLoggerTest, SummarizesABurstAndThenLogsEachChangeAgain) {
+TEST_F(ElectionLoggerTest, SummarizesABurstOfElectionsAndThenResumesLoggingEachOne) {
   const TimePoint start;
   for (uint64_t group = 2; group < 3'002; ++group) {
     logger_.Add({GroupId(group), Term(2), NodeId(3)}, start);
     logger_.Tick(start);
   }
   EXPECT_EQ(LineCount(), ElectionLogger::kLinesPerPeriod);
+  // Elections in the placement driver's group (group 1) are logged even beyond the limit.
   logger_.Add({kPlacementGroup, Term(5), NodeId()}, start);
   EXPECT_THAT(output_.str(),
               ::testing::EndsWith("group 1: this node became the leader in term 5\n"));

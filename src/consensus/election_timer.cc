@@ -11,12 +11,13 @@
 namespace vectron::consensus {
 namespace {
 
-// After a leader crash, followers campaign one at a time at this spacing to avoid a split vote.
+// After a leader crash, followers campaign one after another, this far apart, to avoid split votes.
 constexpr std::chrono::milliseconds kFailoverStep{12};
 // Campaigns are retried until there is a leader, at random intervals of 1 to 2 times this value.
 constexpr std::chrono::milliseconds kFailoverRetry{10};
-// Minimum wait after a new term starts, so that voters can persist their votes. Starting another
-// term too early would invalidate those votes. The wait doubles each time it proves too short.
+// After a new term starts, wait at least this long before campaigning again, so that voters can
+// persist their votes. Starting another term too early would invalidate those votes. The wait
+// doubles with every further term that starts before a leader is elected.
 constexpr std::chrono::milliseconds kVoteWait{50};
 
 uint64_t Hash(GroupId group, ReplicaId replica) {
@@ -79,9 +80,10 @@ bool ElectionTimer::IsCongested() const {
   });
 }
 
-// Skipping ticks extends both a follower's election timeout and the period of the leader's quorum
-// check (Raft thesis section 6.2). Heartbeats are still sent at the normal interval, because other
-// links may not be congested.
+// While a network link to or from the leader is congested, only one in kCongestionFactor ticks is
+// passed to Raft. This extends both a follower's election timeout and the period of the leader's
+// quorum check (Raft thesis section 6.2). The leader still sends heartbeats at the normal interval,
+// because followers on uncongested links keep their normal election timeout.
 Status ElectionTimer::Tick() {
   if (!IsCongested()) return node_->Tick();
   if (++congested_ticks_ % heartbeat_ticks_ == 0)

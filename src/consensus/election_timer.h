@@ -17,10 +17,11 @@ namespace vectron::consensus {
 // the leader is congested.
 //
 // Invariants:
-// - Early campaigns stop once there is a leader, or `election_max` after they were scheduled.
+// - Early campaigns stop once there is a leader, or once `election_max` (the maximum election
+//   timeout) has passed since the call to CampaignSoon.
 // - Delays depend only on the group, its replicas and the time, so simulations are repeatable.
 //
-// Not thread-safe. The constructor's arguments must outlive it.
+// Not thread-safe. `node`, `peers` and `detector` must outlive the timer.
 class ElectionTimer {
  public:
   ElectionTimer(GroupId group, ReplicaId self, RawNode* node, const GroupPeers* peers,
@@ -33,7 +34,8 @@ class ElectionTimer {
         election_max_(election_max),
         heartbeat_ticks_(heartbeat_ticks) {}
 
-  // Returns how long this replica waits before it campaigns to replace the leader on node `lost`.
+  // Returns how long this replica waits before it campaigns, after the leader's node, `lost`, has
+  // failed. The delay is longer if `is_behind`: this replica lags in applying committed entries.
   Duration FailoverDelay(NodeId lost, bool is_behind) const;
 
   // The next three methods start a campaign if one is due, and return the core's error, if any.
@@ -41,13 +43,13 @@ class ElectionTimer {
   // Schedules a campaign after `delay`, to be retried until there is a leader or the regular
   // election timeout takes over.
   Status CampaignSoon(Duration delay, TimePoint now);
-  // Makes a scheduled campaign due now. The core does not campaign while a membership change is
-  // unapplied.
+  // Call after applying a membership change. The core refuses to campaign while such a change is
+  // unapplied, so if a campaign is scheduled, this method makes it due immediately.
   Status OnMembershipApplied(TimePoint now);
   // Call after every tick of the core.
   Status CampaignIfDue(TimePoint now);
 
-  // Call once per tick. Ticks the core, and returns its error, if any.
+  // Call once per tick interval. Ticks the core, but skips some ticks during congestion.
   Status Tick();
 
  private:
@@ -63,8 +65,8 @@ class ElectionTimer {
 
   std::optional<TimePoint> campaign_at_;  // Empty if no campaign is scheduled.
   TimePoint campaign_until_;
-  Term campaign_term_;  // Term seen at the last campaign check.
-  Duration vote_wait_{};
+  Term campaign_term_;    // Term seen at the last campaign check.
+  Duration vote_wait_{};  // How long to wait for votes in a new term before campaigning again.
   size_t congested_ticks_ = 0;
 };
 

@@ -9,8 +9,8 @@
 
 namespace vectron::consensus {
 
-// Starts each tenant's tasks in submission order (see FairExecutor). Thread-safe. Tasks must not
-// throw.
+// Runs background tasks. Each task belongs to a tenant, which is usually a collection. The tasks of
+// one tenant start in submission order (see FairExecutor). Thread-safe. Tasks must not throw.
 class Executor {
  public:
   virtual ~Executor() = default;
@@ -26,7 +26,7 @@ class Executor {
 };
 
 // Creates an executor with `thread_count` threads. With zero threads, tasks run only in RunOne. The
-// queue is unbounded, because callers keep only a few tasks queued for each Raft group.
+// queue needs no size limit, because callers keep only a few tasks queued for each Raft group.
 std::unique_ptr<Executor> MakeExecutor(const std::string& name, int thread_count,
                                        ThreadPriority priority);
 

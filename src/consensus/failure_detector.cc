@@ -10,7 +10,7 @@ namespace vectron::consensus {
 namespace {
 
 // A gap of this many ticks between two messages from a peer indicates congestion. An idle peer
-// causes no such gap, because it is pinged after two ticks without a message.
+// causes no such gap, because it is pinged after two ticks without a message, and it responds.
 constexpr int kLateTicks = 4;
 
 }  // namespace
@@ -68,7 +68,7 @@ FailureDetector::Changes FailureDetector::Tick(TimePoint now) {
       peer.pressure = MemoryPressure::kNormal;
     }
     if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
-    if (peer.growth_ticks > 0) --peer.growth_ticks;
+    if (peer.memory_left_ticks > 0) --peer.memory_left_ticks;
     if (peer.disk_stalled_ticks > 0) --peer.disk_stalled_ticks;
     if (peer.congested_ticks > 0) --peer.congested_ticks;
     if (std::exchange(peer.saw_congestion, false)) {
@@ -114,14 +114,15 @@ void FailureDetector::OnStatusMessage(NodeId peer, std::string_view message) {
   const int lifetime_ticks = 3 * options_.missed_ticks_max;
   if (message == kCongested) it->second.congested_ticks = CongestedTicks();
   if (message == kDiskStalled) it->second.disk_stalled_ticks = lifetime_ticks;
+  // With kDiskFull, the peer is low on space. With kDiskExhausted, it cannot even write its log.
   if (message == kDiskFull || message == kDiskExhausted) {
     it->second.disk_full_ticks = lifetime_ticks;
     it->second.is_disk_exhausted = message == kDiskExhausted;
   }
-  if (message.starts_with('g')) {
+  if (message.starts_with('g')) {  // See MemoryLeftMessage.
     const char* const end = message.data() + message.size();
-    const auto parsed = std::from_chars(message.data() + 1, end, it->second.growth_bytes_left);
-    if (parsed.ec == std::errc()) it->second.growth_ticks = lifetime_ticks;
+    const auto parsed = std::from_chars(message.data() + 1, end, it->second.memory_left_bytes);
+    if (parsed.ec == std::errc()) it->second.memory_left_ticks = lifetime_ticks;
   }
   for (const MemoryPressure pressure : {MemoryPressure::kFull, MemoryPressure::kCritical}) {
     if (message != PressureMessage(pressure)) continue;
@@ -174,13 +175,13 @@ MemoryPressure FailureDetector::PressureOf(NodeId peer) const {
   return it == peers_.end() ? MemoryPressure::kNormal : it->second.pressure;
 }
 
-bool FailureDetector::CanGrow(NodeId peer, uint64_t bytes) const {
+bool FailureDetector::HasMemoryFor(NodeId peer, uint64_t bytes) const {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
   if (it == peers_.end()) return true;
   const Peer& peer_state = it->second;
   return peer_state.pressure == MemoryPressure::kNormal &&
-         (peer_state.growth_ticks == 0 || bytes < peer_state.growth_bytes_left);
+         (peer_state.memory_left_ticks == 0 || bytes < peer_state.memory_left_bytes);
 }
 
 std::vector<NodeId> FailureDetector::Watched() const {

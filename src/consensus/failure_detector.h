@@ -19,10 +19,11 @@ namespace vectron::consensus {
 // sent nothing recently. After too many ticks without a message, a peer is unreachable until its
 // next message arrives. The detector also tracks the memory and disk pressure that peers report.
 //
-// A link is congested for a few seconds after it carried part of a large message, or after a
-// message arrived late. Queueing and TCP retransmissions can stall such a link for longer than an
-// election timeout, so all timeouts that concern the peer are kCongestionFactor times longer. The
-// host that detects or expects congestion notifies its peer.
+// The link to a peer counts as congested for a few seconds after it carries part of a large message
+// or delivers a message late. Queueing and TCP retransmissions can stall such a link for longer
+// than an election timeout. While the link is congested, all timeouts for that peer are therefore
+// multiplied by kCongestionFactor. A host (the Raft runtime of one node) that detects or expects
+// congestion notifies the peer.
 //
 // Thread-safe. Timeouts are counted in ticks, not in elapsed time. A process that was paused
 // therefore handles its backlog of messages before it marks any peer unreachable.
@@ -57,9 +58,10 @@ class FailureDetector {
 
   // Records a message from `peer`. Returns true if the peer was unreachable.
   bool OnMessageReceived(NodeId peer);
-  // Part of a large message arrived.
+  // Call when part of a large message arrives from `peer`. The next tick marks the link congested.
   void OnPartialMessage(NodeId peer);
-  // This host is about to send `peer` a large message. The caller sends kCongested.
+  // Call before sending `peer` a large message. Marks the link congested. The caller must also send
+  // kCongested to `peer`.
   void ExpectCongestion(NodeId peer);
   // Returns true if the link to or from `peer` is congested, and the peer is still reachable.
   bool IsCongested(NodeId peer) const;
@@ -82,10 +84,11 @@ class FailureDetector {
   }
   // Every host repeatedly reports how much more memory it can use for new data
   // (MemoryLimit::GrowthBytesLeft). Expires like PressureMessage.
-  static std::string GrowthMessage(uint64_t bytes) { return "g" + std::to_string(bytes); }
-  // Sent while a host's free disk space is below its reserve. Expires like PressureMessage.
+  static std::string MemoryLeftMessage(uint64_t bytes) { return "g" + std::to_string(bytes); }
+  // Sent while a host's free disk space is below the configured minimum, so that it rejects new
+  // data. Expires like PressureMessage.
   static constexpr std::string_view kDiskFull = "d";
-  // Sent instead of kDiskFull while the host cannot write its log at all.
+  // Sent instead of kDiskFull while the host has no space even to append to its Raft log.
   static constexpr std::string_view kDiskExhausted = "D";
   // Sent while a write to the host's log hangs. Expires like PressureMessage.
   static constexpr std::string_view kDiskStalled = "s";
@@ -93,12 +96,13 @@ class FailureDetector {
   void OnStatusMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
   // Returns false if `peer` has recently reported that it lacks the memory to add `bytes`.
-  bool CanGrow(NodeId peer, uint64_t bytes) const;
-  // Pass this host's node id while its own disk is stalled, and 0 otherwise.
+  bool HasMemoryFor(NodeId peer, uint64_t bytes) const;
+  // Records whether this host's own disk is stalled. Pass the host's node id if it is, or else 0.
   void SetLocalDiskStalled(NodeId self);
-  // Returns DISK_FULL if `members` cannot form a quorum for `use` without a peer whose disk is
-  // full, or UNAVAILABLE if they cannot without a node whose disk is stalled. Unreachable peers and
-  // `unusable` (0 for none) do not count toward the quorum.
+  // Checks whether disk faults keep `members` from forming a quorum for a write of kind `use`. A
+  // voter does not count toward the quorum if its disk is full or stalled, if it is unreachable, or
+  // if it is the node `unusable` (0 for none). If there is no quorum, returns DISK_FULL if a
+  // voter's disk is full, or else UNAVAILABLE if one is stalled. Returns OK in all other cases.
   Status CheckDiskQuorum(const std::vector<Member>& members, DiskSpaceUse use,
                          NodeId unusable) const;
   // If this returns false, CheckDiskQuorum succeeds.
@@ -117,8 +121,8 @@ class FailureDetector {
     int disk_stalled_ticks = 0;   // Ticks until the last kDiskStalled expires.
     int congested_ticks = 0;      // Ticks until the link no longer counts as congested.
     bool saw_congestion = false;  // This host observed congestion since the last tick.
-    uint64_t growth_bytes_left = 0;
-    int growth_ticks = 0;  // Ticks until `growth_bytes_left` expires.
+    uint64_t memory_left_bytes = 0;
+    int memory_left_ticks = 0;  // Ticks until `memory_left_bytes` expires.
   };
 
   // How long a link counts as congested: twice the failure timeout that applies to such a link.

@@ -19,17 +19,19 @@ class FailureDetectorTest : public ::testing::Test {
 
   FailureDetector::Changes NextTick() { return detector_.Tick(now_ += kInterval); }
 
-  FailureDetector detector_{{kInterval, 3}};
+  FailureDetector detector_{{kInterval, /*missed_ticks_max=*/3}};
   TimePoint now_;
 };
 
-TEST_F(FailureDetectorTest, ReportedFreeMemoryLimitsGrowthUntilItExpires) {
-  EXPECT_TRUE(detector_.CanGrow(kPeer, 1'000));
-  detector_.OnStatusMessage(kPeer, FailureDetector::GrowthMessage(1'000));
-  EXPECT_TRUE(detector_.CanGrow(kPeer, 999));
-  EXPECT_FALSE(detector_.CanGrow(kPeer, 1'000));
+// A peer sends a MemoryLeftMessage to report how many more bytes of data fit in its memory.
+// HasMemoryFor checks the size of a write against the last report.
+TEST_F(FailureDetectorTest, WriteMustFitInPeersFreeMemoryUntilReportExpires) {
+  EXPECT_TRUE(detector_.HasMemoryFor(kPeer, 1'000));
+  detector_.OnStatusMessage(kPeer, FailureDetector::MemoryLeftMessage(1'000));
+  EXPECT_TRUE(detector_.HasMemoryFor(kPeer, 999));
+  EXPECT_FALSE(detector_.HasMemoryFor(kPeer, 1'000));
   for (int i = 0; i < 9; ++i) NextTick();
-  EXPECT_TRUE(detector_.CanGrow(kPeer, 1'000));
+  EXPECT_TRUE(detector_.HasMemoryFor(kPeer, 1'000));
 }
 
 TEST_F(FailureDetectorTest, UnresponsivePeerIsPingedThenMarkedUnreachable) {
@@ -69,6 +71,8 @@ TEST_F(FailureDetectorTest, BrokenConnectionMarksPeerUnreachableImmediately) {
   EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
 }
 
+// The link to a peer counts as congested after it has carried part of a large message.
+// `Changes::congested` lists the peers that must be notified of this.
 TEST_F(FailureDetectorTest, CongestedPeerIsNotifiedAndGetsALongerTimeout) {
   detector_.OnPartialMessage(kPeer);
   EXPECT_THAT(NextTick().congested, ElementsAre(kPeer));
@@ -80,7 +84,7 @@ TEST_F(FailureDetectorTest, CongestedPeerIsNotifiedAndGetsALongerTimeout) {
   EXPECT_FALSE(detector_.IsCongested(kPeer));
 }
 
-TEST_F(FailureDetectorTest, ReportedCongestionIsNotEchoedAndExpires) {
+TEST_F(FailureDetectorTest, CongestionReportFromPeerExpiresAndIsNotSentBack) {
   detector_.OnStatusMessage(kPeer, FailureDetector::kCongested);
   EXPECT_TRUE(detector_.IsCongested(kPeer));
   for (int i = 0; i < 30; ++i) {
@@ -91,7 +95,7 @@ TEST_F(FailureDetectorTest, ReportedCongestionIsNotEchoedAndExpires) {
 }
 
 TEST_F(FailureDetectorTest, LateMessageIndicatesCongestion) {
-  FailureDetector detector(FailureDetector::Options{kInterval, 6});
+  FailureDetector detector(FailureDetector::Options{kInterval, /*missed_ticks_max=*/6});
   detector.Watch({kPeer});
   for (int i = 0; i < 5; ++i) detector.Tick(now_ += kInterval);
   detector.OnMessageReceived(kPeer);

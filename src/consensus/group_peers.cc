@@ -29,11 +29,12 @@ Status GroupPeers::NotLeaderError(const RawNode::Status& status) const {
   return NotLeader(group_, node == NodeId() ? std::nullopt : std::optional(node));
 }
 
-// Replication to a lagging follower is paused while the follower is under memory pressure. The
-// entries that it missed were never checked against its memory limit, so they may not fit. There
-// are two exceptions:
-// - An up-to-date follower still receives entries. The leader then accepts only deletes, which free
-//   the follower's memory and may need its acknowledgment to commit.
+// Replication to a follower is paused while the follower is under memory pressure. The entries that
+// it missed were never checked against its memory limit, so applying them could exceed that limit.
+// There are two exceptions:
+// - An up-to-date follower still receives entries. This is safe because the leader accepts only
+//   deletes while a follower is under memory pressure. Deletes free the follower's memory, and may
+//   need its acknowledgment to commit.
 // - A follower whose pressure is not critical may catch up if it lags by at most kSmallGapBytes.
 bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
   constexpr uint64_t kSmallGapBytes = 16 << 20;
@@ -50,11 +51,11 @@ bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
   return false;
 }
 
-// New voters must have caught up, because a lagging voter would block all writes as soon as another
-// voter fails.
+// `voters` is the proposed voter set. Its new members must have caught up, because a lagging voter
+// would block all writes as soon as another voter fails.
 bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
-  // The caller may not know yet which nodes are down. If the new voters had no quorum without such
-  // a node, the group could not commit anything, not even a change back to the old membership.
+  // Require a reachable majority of `voters`, because the caller may not know yet which nodes are
+  // down. Without a majority, the group could not even commit a change back to the old membership.
   const auto reachable = std::count_if(voters.begin(), voters.end(),
                                        [&](ReplicaId voter) { return !IsUnreachable(voter); });
   if (2 * reachable <= std::ssize(voters)) return false;
@@ -96,10 +97,10 @@ std::string GroupPeers::Encode(char kind, std::string_view payload) const {
 }
 
 void GroupPeers::SendTo(ReplicaId to, char kind, std::string_view payload, RoundContext* round,
-                        bool is_urgent) const {
+                        bool is_high_priority) const {
   const NodeId node = NodeOf(to);
   if (node == NodeId()) return;
-  round->messages[node].push_back({group_, Encode(kind, payload), is_urgent});
+  round->messages[node].push_back({group_, Encode(kind, payload), is_high_priority});
 }
 
 void GroupPeers::SendToAll(char kind, std::string_view payload, RoundContext* round) const {

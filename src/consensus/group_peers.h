@@ -18,7 +18,8 @@ namespace vectron::consensus {
 inline constexpr char kRaftMessage = 1;
 inline constexpr char kHibernateMessage = 2;
 inline constexpr char kWakeMessage = 3;
-// The receiver was removed. The payload is the log index of the sender's last membership change.
+// Tells the receiver that it was removed from the group. The payload is the log index of the last
+// membership change that the sender knows of.
 inline constexpr char kRemovedMessage = 4;
 // The sender is stopping. If it is the leader, the followers must elect a new one.
 inline constexpr char kStoppingMessage = 5;
@@ -26,9 +27,9 @@ inline constexpr char kStoppingMessage = 5;
 // One replica's view of the other replicas of its group: which nodes host them, whether they are
 // reachable and caught up, and how to send messages to them.
 //
-// Invariant: the membership determines a member's node. The node that a message came from is used
-// only for replicas outside the locally known membership. For example, a joining replica does not
-// know the membership yet, but must respond to the leader.
+// A replica's node is looked up in the group's Raft membership. If the replica is not listed there,
+// the node that its last message came from is used. This lets a joining replica, which does not
+// know the membership yet, respond to the leader.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class GroupPeers {
@@ -44,20 +45,21 @@ class GroupPeers {
   Status NotLeaderError(const RawNode::Status& status) const;
 
   bool IsUnreachable(ReplicaId replica) const { return detector_->IsUnreachable(NodeOf(replica)); }
-  // Returns true if large messages to `follower` are held back because it is short of memory.
+  // Returns true if replication to `follower` is paused because it lags and is low on memory.
   bool IsCatchUpPaused(ReplicaId follower) const;
-  // Returns true if a majority of `voters` is reachable and every new voter has caught up.
+  // `voters` is a proposed voter set. Returns true if a majority of it is reachable and all of its
+  // members that are not voters yet have caught up with the log.
   bool HaveCaughtUp(const std::vector<ReplicaId>& voters) const;
-  // Returns the best leadership transferee among the current voters that are in `voters`, or 0 if
-  // there is none.
+  // Returns the best replica to transfer leadership to, or 0 if there is none. The replica must be
+  // both a current voter and in `voters`.
   ReplicaId PickTransferee(const std::vector<ReplicaId>& voters) const;
 
   // Prefixes `payload` with the message type and this replica's ID.
   std::string Encode(char kind, std::string_view payload) const;
-  // Queues a message in `round`, the output of the step worker's current event loop iteration.
+  // Queues a message in `round`, which collects the output of one iteration of the Raft event loop.
   // Drops the message if the receiver's node is unknown.
   void SendTo(ReplicaId to, char kind, std::string_view payload, RoundContext* round,
-              bool is_urgent = false) const;
+              bool is_high_priority = false) const;
   void SendToAll(char kind, std::string_view payload, RoundContext* round) const;
 
  private:

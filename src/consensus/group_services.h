@@ -21,7 +21,7 @@ namespace vectron::consensus {
 
 class Group;
 
-// Dependencies shared by all groups of a host. The host owns them.
+// Dependencies shared by all Raft groups on a node. The node's consensus::Host owns them.
 struct GroupServices {
   const HostOptions* options = nullptr;
   const Clock* clock = nullptr;
@@ -32,8 +32,8 @@ struct GroupServices {
   Executor* snapshots = nullptr;  // Saves snapshots, which can take a long time.
   SnapshotDirectories* snapshot_dirs = nullptr;
   const FailureDetector* failure_detector = nullptr;
-  // Runs `action` on the step worker (the thread that drives the group), unless the group has
-  // stopped.
+  // Runs `action` on the thread that drives the given replica's Raft group. Does nothing if the
+  // group has stopped.
   std::function<void(std::shared_ptr<Replica>, std::function<void(Group&, RoundContext&)> action)>
       post;
   std::function<bool()> disk_full;

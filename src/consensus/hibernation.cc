@@ -8,12 +8,13 @@
 namespace vectron::consensus {
 namespace {
 
-// A replica without a leader sends its first wake-up message after this many heartbeat intervals. A
-// leader that is not hibernated would have sent a heartbeat by then.
+// A replica that knows no leader waits this many heartbeat intervals before it sends its first
+// wake-up message to its peers. If there were an active leader, its heartbeat would arrive sooner.
 constexpr int kLeaderlessHeartbeats = 2;
 // Maximum interval between the wake-up messages of a leaderless replica.
 constexpr std::chrono::seconds kWakeIntervalMax{5};
-// A group hibernates after this many idle heartbeat intervals.
+// A Raft group hibernates (stops ticking and sending heartbeats) after it has been idle for this
+// many heartbeat intervals.
 constexpr int kIdleHeartbeats = 20;
 
 }  // namespace

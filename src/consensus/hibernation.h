@@ -14,7 +14,7 @@ namespace vectron::consensus {
 // - is_removal_reported() is true only while the replica is hibernated. Waking clears it.
 // - Every call to Wake restarts the idle period, even if the replica was already awake.
 //
-// Not thread-safe. `options` must outlive it.
+// Not thread-safe. `options` must outlive this object.
 class Hibernation {
  public:
   explicit Hibernation(const HostOptions* options) : options_(options) {}
@@ -30,7 +30,8 @@ class Hibernation {
   // Records activity. Returns true if the replica was hibernated.
   bool Wake();
 
-  // Counts a tick. Returns true if the group has been idle for long enough to hibernate.
+  // Adds a tick to the idle period, or restarts the period if `is_busy`. Returns true if the group
+  // has been idle for long enough to hibernate.
   bool CountIdleTick(bool is_busy);
 
   // Counts a tick without a leader. Returns true if it is time to send wake-up messages.

@@ -41,8 +41,9 @@ struct GroupOptions {
   // Ignored if the log already contains the group. If empty, the replica joins an existing group
   // and waits for the leader to contact it.
   std::vector<Member> initial_members;
-  // Used for unsafe recovery after a permanent loss of quorum. `self` takes over the log of this
-  // local replica and becomes the only member. Ignored once recovery is done. 0 means no recovery.
+  // For unsafe recovery after a permanent loss of quorum: the ID of the group's surviving replica
+  // on this node. `self` takes over that replica's log and becomes the only member. Ignored once
+  // recovery is done. 0 means no recovery.
   ReplicaId successor_of = {};
   // Apply threads are shared fairly between tenants, so one tenant's groups cannot starve
   // another's.
@@ -61,7 +62,7 @@ struct LocalReplica {
 };
 
 struct Proposal {
-  WriteSession session;
+  WriteSession session;  // Identifies the write, so that a retry is not applied twice.
   std::string command;
   DiskSpaceUse space_use = DiskSpaceUse::kGrowth;
   // Extra memory that every voter needs to apply the proposal, beyond a few copies of `command`.
@@ -133,13 +134,14 @@ struct HostOptions {
   // machine is flushed and lagging replicas receive snapshots instead of entries.
   uint64_t log_bytes_total = 16ull << 30;
   size_t log_cache_bytes = 256 << 20;  // Entry cache for slightly lagging replicas.
-  // Bounds both the peer messages queued for a step worker and the committed entries waiting to be
-  // applied. Above the limit, incoming entries are dropped and the leader resends them.
+  // Size limit for each of two queues: the peer messages waiting for a step worker, and the
+  // committed entries waiting to be applied. Above the limit, incoming entries are dropped and the
+  // leader resends them.
   size_t backlog_bytes_max = 256 << 20;
   int snapshots_max = 4;  // Maximum number of outgoing snapshots on disk at a time.
   // Proposals are rejected with DISK_FULL when free space is below this reserve. Proposals that
-  // free space have a lower threshold (base/disk_space.h). Part of the reserve is preallocated as
-  // ballast (log/ballast.h) for writes that must succeed on a full disk.
+  // delete data have a lower threshold (base/disk_space.h). Part of the reserve is preallocated as
+  // ballast files (log/ballast.h), to keep space for writes that must succeed on a full disk.
   uint64_t disk_reserve_bytes = 256 << 20;
 };
 
@@ -178,8 +180,8 @@ class Host {
   // `machine` until the group stops. Returns INVALID_ARGUMENT if the log contains a different
   // replica of the group.
   //
-  // StartGroup, StopGroup and DestroyGroup block on the disk or the state machine, but not on calls
-  // for other groups.
+  // StartGroup, StopGroup and DestroyGroup may wait for the disk or the state machine. Calls for
+  // different groups do not wait for each other.
   virtual Status StartGroup(const GroupOptions& options, std::shared_ptr<StateMachine> machine) = 0;
   // Stops the group and waits until its state machine is no longer in use.
   virtual Status StopGroup(GroupId group) = 0;
@@ -211,7 +213,7 @@ class Host {
   // Requests truncation of the group's log up to `index`, even if unreachable replicas will then
   // need a snapshot. Does not block. Returns OK once the log is truncated and no snapshot of the
   // group is on the local disk. Until then, returns UNAVAILABLE with the reason.
-  virtual Status ReleaseLog(GroupId group, LogIndex index) = 0;
+  virtual Status RequestLogTruncation(GroupId group, LogIndex index) = 0;
   // Rewrites the log files without the truncated and discarded entries of all groups. Blocks the
   // caller but not writes. Errors: DISK_FULL, SHUTTING_DOWN, or CANCELLED once `cancelled` is set.
   virtual Status PurgeLog(const std::atomic<bool>& cancelled) = 0;
@@ -228,9 +230,9 @@ class Host {
   // `to` is 0 (Raft thesis section 3.10). Poll GetStatus for the outcome.
   virtual void TransferLeadership(GroupId group, ReplicaId to) = 0;
   // Changes the membership using joint consensus and calls `done` after leaving the joint
-  // configuration. A new voter must already be a member, and the change waits until it has caught
-  // up. A leader that is not a voter in the new membership transfers leadership and returns
-  // NOT_LEADER. Retry on the new leader.
+  // configuration. A new voter must first have been added as a learner, and the change waits until
+  // that learner has caught up. A leader that is not a voter in the new membership transfers
+  // leadership and returns NOT_LEADER. Retry on the new leader.
   virtual void ChangeMembers(GroupId group, MembershipChange change, Deadline deadline,
                              Callback<LogIndex> done) = 0;
 

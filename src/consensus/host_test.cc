@@ -138,7 +138,8 @@ TEST_F(HostTest, RestartReplaysUnflushedEntries) {
 TEST_F(HostTest, SoleVoterLeadsImmediatelyAfterLosingAppliedState) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
-  // The log starts with the group's membership change, which must be applied again.
+  // The restart loses the applied state, so the membership change at the start of the log must be
+  // applied again. The node must still become leader without waiting for the election timeout.
   options_.election_min = options_.election_max = std::chrono::minutes(1);
   Restart();
   ASSERT_TRUE(ReadIndex(DeadlineAfter(std::chrono::seconds(20))).ok());
@@ -302,8 +303,9 @@ TEST_F(HostTest, DestroyedGroupStartsEmpty) {
   EXPECT_EQ(machine_->command_count(), 1u);
 }
 
-// A removed group's pending writes must be ordered before its destroy record. Otherwise the log
-// would contain a group without its first entries and would fail to open.
+// DestroyGroup appends a destroy record to the log that all groups share. The record discards the
+// group's earlier entries. If a pending write of the group were appended after the record, the log
+// would contain the group without its first entries, and would fail to open.
 TEST_F(HostTest, NoWriteFollowsGroupDestroyRecord) {
   constexpr uint64_t kBusyCount = 40;
   constexpr uint64_t kDestroyedCount = 100;
@@ -417,7 +419,7 @@ TEST_F(HostTest, StopCompletesAllPendingRequests) {
   EXPECT_EQ(ReasonOf(Propose("late").status()), Reason::kShuttingDown);
 }
 
-// A request that passes the availability check during Stop must complete without waiting for the
+// A request that the host accepts while Stop is running must complete without waiting for the
 // host's destructor.
 TEST_F(HostTest, RequestsRacingWithStopComplete) {
   for (int round = 0; round < 20; ++round) {
@@ -449,7 +451,7 @@ TEST_F(HostTest, LogIsTruncatedUpToDurableIndex) {
   options_.log_segment_bytes = 1 << 20;
   OpenAndStart();
   for (int i = 0; i < 200; ++i) ASSERT_TRUE(Propose(std::string(100'000, 'a' + i % 26)).ok());
-  // Maintenance runs once a second.
+  // Wait for the host's periodic log truncation, which runs once a second.
   for (int i = 0; i < 100; ++i) {
     if (host_->GetStatus(kGroup)->first_index > LogIndex(100)) break;
     std::this_thread::sleep_for(milliseconds(50));

@@ -9,11 +9,13 @@ namespace {
 // A log below both thresholds is not truncated.
 constexpr uint64_t kTruncateThresholdBytes = 256 << 10;
 constexpr uint64_t kTruncateThresholdEntries = 4096;
-// A leader retains this many times more log for an active follower than for an inactive one.
+// A leader retains entries for an inactive follower until the log exceeds LogBytesLimit(). For an
+// active follower, it retains them until the log exceeds this multiple of that limit.
 constexpr uint64_t kLaggingLogFactor = 4;
 // Minimum per-group log size limit, regardless of the number of groups.
 constexpr uint64_t kLogBytesLimitMin = 1 << 20;
-// Delay before repeating a flush request that did not advance the durable index.
+// Delay before asking the state machine to flush again, if the previous request did not advance
+// its durable index (the last log index whose effects it has persisted).
 constexpr std::chrono::seconds kFlushRetryInterval{10};
 
 }  // namespace
@@ -36,16 +38,18 @@ uint64_t LogTruncator::FollowerRetainedEntries(uint64_t entries, uint64_t bytes)
   return std::min(kTruncateThresholdEntries, entries * (LogBytesLimit() / 2) / bytes);
 }
 
-// Returns the index up to which the log can be truncated, or 0 if all entries are needed. Entries
-// must be durable in the state machine and replicated to all followers, except those so far behind
-// that a snapshot is cheaper.
+// Returns the index up to which the log can be truncated, or 0 if all entries are needed. An entry
+// can be removed once it is durable in the state machine and replicated to all followers. A
+// follower is ignored if it is so far behind that sending it a snapshot is cheaper.
 LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex durable,
                                        uint64_t entries, uint64_t bytes) const {
   LogIndex point = std::min(durable, status.applied);
-  // A follower receiving a snapshot needs the entries after it. If the disk is full, truncate
-  // anyway and let the follower start over.
+  // A follower that is receiving a snapshot will need the entries after the snapshot's index. If
+  // the disk is full, truncate them anyway; the follower will then need a newer snapshot.
   if (services_->disk_full()) return point;
   point = outgoing_snapshots_->LimitTruncation(point);
+  // `released_index_` is the index up to which Host::RequestLogTruncation has asked for truncation.
+  // Entries up to it are retained only by a leader, for followers that are actively catching up.
   if (!status.is_leader()) {
     const uint64_t keep = status.is_sole_voter ? 0 : FollowerRetainedEntries(entries, bytes);
     return std::max(std::min(point, released_index_),
@@ -83,8 +87,9 @@ void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
       plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
   const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateThresholdBytes;
   if (!is_large && !must_free_space) return;
-  // A flush would free nothing if the log is large for another reason, such as a lagging follower
-  // or many unapplied entries.
+  // A flush helps only with entries that are applied but not yet durable. Skip it if there are
+  // none. Unless the disk is full, also skip it if they are less than a quarter of the log, which
+  // happens when the log is large because of a lagging follower or many unapplied entries.
   const LogIndex applied = replica_->applied();
   if (applied <= plan.durable ||
       (!must_free_space && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {

@@ -22,14 +22,16 @@ namespace vectron::consensus {
 // Invariants:
 // - The truncation point never exceeds the state machine's durable index or the Raft core's
 //   applied index.
-// - Unless the disk is full, it never exceeds the index of an outgoing snapshot.
+// - Unless the disk is full, the truncation point never exceeds the index of a snapshot that is
+//   being sent to a follower.
 // - The index set by Release never decreases.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class LogTruncator {
  public:
   struct Plan {
-    std::optional<LogIndex> truncate_to;  // Empty if the log cannot be truncated or is too small.
+    // Empty if no entry can be removed, or if the log is too small to be worth truncating.
+    std::optional<LogIndex> truncate_to;
     // The log's size and the state machine's durable index when the plan was made.
     uint64_t bytes = 0;
     uint64_t entries = 0;
@@ -44,8 +46,9 @@ class LogTruncator {
         peers_(peers),
         outgoing_snapshots_(outgoing) {}
 
-  // Stops retaining the entries up to `index`, except for followers that are actively catching up.
-  // See Host::ReleaseLog.
+  // Allows truncation up to `index` even if an unreachable or paused follower will then need a
+  // snapshot. Entries that an active follower needs are still retained. See
+  // Host::RequestLogTruncation.
   void Release(LogIndex index) { released_index_ = std::max(released_index_, index); }
   // Returns true if the log exceeds the maximum size that a leader retains for a lagging follower.
   bool ExceedsRetentionLimit() const;

@@ -11,8 +11,8 @@
 
 namespace vectron::consensus {
 
-// A group's configuration. During joint consensus (Raft thesis section 4.3), decisions need a
-// majority of both the new and the outgoing voters.
+// A Raft group's configuration. During joint consensus (Raft thesis section 4.3), decisions need a
+// majority of `voters` (the new configuration) and a majority of `voters_outgoing` (the old one).
 struct Membership {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
@@ -31,12 +31,12 @@ struct Membership {
 
 bool Contains(const std::vector<ReplicaId>& replicas, ReplicaId replica);
 
-// Returns INVALID_ARGUMENT if there is no voter or a replica ID is 0 or duplicated.
+// Returns INVALID_ARGUMENT if `members` has no voter, or if a replica ID is 0 or occurs twice.
 StatusOr<Membership> MembershipOf(const std::vector<Member>& members);
 
 std::string EncodeMembership(const Membership& membership);
-// Returns CORRUPTION if `bytes` is not the output of EncodeMembership. Empty input, as in an entry
-// that leaves a joint configuration, decodes to an empty membership.
+// Returns CORRUPTION if `bytes` is not the output of EncodeMembership. Empty input decodes to an
+// empty membership. The log entry that ends joint consensus has such empty data.
 StatusOr<Membership> DecodeMembership(std::string_view bytes);
 
 // The membership record in a replica's log, including the replica's own ID.

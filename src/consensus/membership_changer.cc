@@ -48,7 +48,7 @@ Status MembershipChanger::ProposeIfReady() {
     change_.reset();
     return OkStatus();
   }
-  if (!peers_->HaveCaughtUp(change_->target.voters)) return OkStatus();  // Retried later.
+  if (!peers_->HaveCaughtUp(change_->target.voters)) return OkStatus();  // The next call retries.
   const Status proposed = node_->ProposeMembership(change_->target);
   if (proposed.ok()) {
     change_->index = node_->GetStatus().last_index;
@@ -83,6 +83,8 @@ void MembershipChanger::OnChangeApplied(LogIndex index, Term term) {
 void MembershipChanger::OnApplied(LogIndex applied) {
   if (change_.has_value() && change_->index != LogIndex() && !change_->applied &&
       change_->index <= applied) {
+    // An entry that is not a membership change was applied at the request's index. Term 0 never
+    // matches the request's term, so this call fails the request.
     OnChangeApplied(change_->index, Term());
   }
 }
@@ -105,7 +107,8 @@ void MembershipChanger::Abort(const Status& error) {
 }
 
 void MembershipChanger::Expire(TimePoint now) {
-  if (change_.has_value() && RequestTimedOut(change_->since, change_->waiter->deadline(), now)) {
+  if (change_.has_value() &&
+      RequestTimedOut(change_->started_at, change_->waiter->deadline(), now)) {
     if (change_->index == LogIndex()) {
       change_->waiter->Complete(
           MakeError(Reason::kUnavailable,
@@ -114,10 +117,11 @@ void MembershipChanger::Expire(TimePoint now) {
                         : "a replica in the new voter set is unreachable or has not caught up"));
     } else {
       change_->waiter->Complete(
-          MakeError(Reason::kOutcomeUnknown, "the membership may still change"));
+          MakeError(Reason::kOutcomeUnknown, "timed out; the change may still be applied"));
     }
-    // Drop the request even if its entry was appended. The entry may have been overwritten, and
-    // that is detected only when another entry is applied at its index.
+    // Drop the request even if its entry was appended, because the outcome may stay unknown
+    // indefinitely. If a new leader discarded the entry, this replica finds out only when it
+    // applies another entry at the same index.
     change_.reset();
   }
 }

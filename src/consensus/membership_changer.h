@@ -21,8 +21,9 @@ namespace vectron::consensus {
 // Invariants:
 // - There is at most one request, and it is appended to the log at most once.
 // - A request is validated against the current membership immediately before it is proposed.
-// - If a request fails after it was appended to the log, the error is OUTCOME_UNKNOWN, unless the
-//   entry applied at its index proves that the request had no effect.
+// - If a request fails after it was appended to the log, the error is OUTCOME_UNKNOWN. The only
+//   exception is when another leader's entry was applied at the same index, which proves that the
+//   request had no effect.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class MembershipChanger {
@@ -38,12 +39,13 @@ class MembershipChanger {
   Status CheckCanBegin(const Membership& target, LogIndex based_on) const;
   // Requires that CheckCanBegin succeeded.
   void Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter, TimePoint now);
-  // Proposes the pending membership change if it is ready. Call it each time the Raft group is
-  // processed. If the Raft core (raft-rs) rejects the proposal, returns its error, and
-  // the request stays pending.
+  // Proposes the pending membership change if the new voters have caught up. Call it each time the
+  // Raft group is processed. If the Raft library (raft-rs) rejects the proposal, returns the
+  // library's error and keeps the request pending.
   Status ProposeIfReady();
 
-  // `term` is the term of the entry at `index`, or 0 if that entry did not change the membership.
+  // Call when the membership change entry at `index` has been applied. `term` is the entry's term,
+  // or 0 if the entry did not change the membership.
   void OnChangeApplied(LogIndex index, Term term);
   // Call after OnChangeApplied has been called for all membership changes up to `applied`.
   void OnApplied(LogIndex applied);
@@ -59,7 +61,7 @@ class MembershipChanger {
     Membership target;
     LogIndex based_on;
     WaiterPtr<LogIndex> waiter;
-    TimePoint since;
+    TimePoint started_at;
     LogIndex index;  // Index of the change's entry, or 0 until it is proposed.
     Term term;       // Term of that entry.
     bool applied = false;

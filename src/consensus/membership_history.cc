@@ -17,8 +17,8 @@ const Membership* MembershipHistory::At(LogIndex index) const {
 
 void MembershipHistory::Record(LogIndex index, const Membership& membership, LogBatch* batch) {
   const bool was_member = memberships_.rbegin()->second.HasReplica(self_);
-  // A joining replica is also absent from the older memberships that it replays. That does not
-  // count as removal.
+  // Being absent from `membership` counts as removal only if this replica was a member before. A
+  // new replica replays memberships from before it joined, and is absent from those too.
   was_removed_ = !membership.HasReplica(self_) && (was_member || was_removed_);
   memberships_[index] = membership;
   batch->SetMembership(group_, index, EncodeLocalMembership({membership, self_, was_removed_}));

@@ -18,7 +18,8 @@ namespace vectron::consensus {
 // Not thread-safe.
 class MembershipHistory {
  public:
-  // `local` is the log's membership record, which took effect at `index`.
+  // Starts the history with `local`, the membership stored in this replica's log, which took effect
+  // at `index`.
   MembershipHistory(GroupId group, ReplicaId self, LogIndex index, const LocalMembership& local);
 
   // Index at which the latest membership took effect.
@@ -28,7 +29,8 @@ class MembershipHistory {
   // Returns the membership in effect at `index`, or null if the history starts after it.
   const Membership* At(LogIndex index) const;
 
-  // Records that the entry at `index` produced `membership`, and adds the log record to `batch`.
+  // Records that applying the entry at `index` resulted in `membership`. Also adds the membership
+  // to `batch`, so that it is persisted in the log.
   void Record(LogIndex index, const Membership& membership, LogBatch* batch);
   // Replaces the history with the membership of a restored snapshot.
   void ResetToSnapshot(LogIndex index, const Membership& membership);

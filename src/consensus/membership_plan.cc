@@ -25,7 +25,7 @@ std::vector<Member> AsVoters(std::span<const Member> members) {
 
 }  // namespace
 
-bool HasMembers(const GroupStatus& status, std::span<const Member> desired) {
+bool HasDesiredMembers(const GroupStatus& status, std::span<const Member> desired) {
   return !status.is_joint && status.members.size() == desired.size() &&
          std::all_of(desired.begin(), desired.end(), [&](const Member& member) {
            return IsVoterIn(status.members, member.replica);
@@ -35,13 +35,14 @@ bool HasMembers(const GroupStatus& status, std::span<const Member> desired) {
 std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
                                                std::span<const Member> desired) {
   if (!status.is_leader || status.is_joint || desired.empty()) return std::nullopt;
-  if (HasMembers(status, desired)) return std::nullopt;
+  if (HasDesiredMembers(status, desired)) return std::nullopt;
 
   const bool all_are_members = std::all_of(
       desired.begin(), desired.end(),
       [&](const Member& member) { return Find(status.members, member.replica) != nullptr; });
   if (!all_are_members) {
-    // Keep the current voters. Drop learners left over from an earlier target.
+    // Keep the current voters, and add the other desired members as learners. This drops any
+    // current learner that is no longer desired.
     std::vector<Member> next;
     for (const Member& member : status.members) {
       if (!member.learner) next.push_back(member);
@@ -58,8 +59,8 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
   const bool has_transferee =
       std::any_of(desired.begin(), desired.end(),
                   [&](const Member& member) { return IsVoterIn(status.members, member.replica); });
-  // If every desired member is new, keep the leader as a voter until leadership can be transferred
-  // to a new member.
+  // If no desired member is a voter yet, keep the leader as a voter too, until it can transfer
+  // leadership to one of the new voters.
   if (!has_transferee) next.push_back(*Find(status.members, status.self));
   return next;
 }

@@ -8,22 +8,23 @@
 
 namespace vectron::consensus {
 
-// Returns the next membership to pass to Host::ChangeMembers so that the group converges on exactly
-// `desired`, all as voters. This is a pure function, called again after each step on the current
-// leader:
+// Returns the next membership to pass to Host::ChangeMembers, so that the Raft group ends up with
+// exactly the members in `desired`, all of them voters. This is a pure function. The current leader
+// calls it again after each of these steps:
 //
 //   1. Add missing replicas as learners, so that they receive the group's state.
-//   2. In one change, promote them and remove all other members. The host delays this until they
-//      have caught up.
-//   3. A leader that is being removed first transfers leadership, and the new leader continues.
+//   2. In one change, promote the learners and remove the members that are not in `desired`.
+//      Host::ChangeMembers delays this change until the learners have caught up.
 //
-// Returns nullopt on a non-leader, during joint consensus, once the target is reached, or if
-// `desired` is empty. Groups are never deleted by removing members.
+// A leader never removes itself. It transfers leadership, and the new leader continues the steps.
+//
+// Returns nullopt on a non-leader, during joint consensus, once the group has the desired members,
+// or if `desired` is empty (a group must keep at least one member).
 std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
                                                std::span<const Member> desired);
 
 // Returns true if, according to `status`, the group has exactly the desired voters and is not in
-// joint consensus. Former members are then no longer needed.
-bool HasMembers(const GroupStatus& status, std::span<const Member> desired);
+// joint consensus. From that point on, the replicas that were removed can be deleted.
+bool HasDesiredMembers(const GroupStatus& status, std::span<const Member> desired);
 
 }  // namespace vectron::consensus

@@ -37,7 +37,7 @@ TEST(MembershipPlanTest, MissingReplicaJoinsAsLearnerFirst) {
             (Members{Voter(1), Learner(2), Learner(3)}));
   EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Learner(2), Learner(3)}), desired), desired);
   EXPECT_EQ(NextMembers(LeaderStatus(1, desired), desired), std::nullopt);
-  EXPECT_TRUE(HasMembers(LeaderStatus(1, desired), desired));
+  EXPECT_TRUE(HasDesiredMembers(LeaderStatus(1, desired), desired));
 }
 
 TEST(MembershipPlanTest, ReplacedVoterStaysUntilReplacementIsPromoted) {
@@ -53,7 +53,8 @@ TEST(MembershipPlanTest, SingleReplicaMovesThroughTwoVoters) {
   EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1)}), desired), (Members{Voter(1), Learner(2)}));
   EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Learner(2)}), desired),
             (Members{Voter(2), Voter(1)}));
-  // The host transfers leadership, and the new leader completes the change.
+  // The last step removes replica 1. The Raft host (consensus::Host) first transfers leadership to
+  // replica 2, so both leaders must propose the same step.
   EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2)}), desired), desired);
   EXPECT_EQ(NextMembers(LeaderStatus(2, {Voter(1), Voter(2)}), desired), desired);
 }
@@ -64,14 +65,15 @@ TEST(MembershipPlanTest, NoChangeOnFollowerOrDuringJointConsensus) {
   status.is_joint = true;
   EXPECT_EQ(NextMembers(status, desired), std::nullopt);
   status.members = desired;
-  EXPECT_FALSE(HasMembers(status, desired));  // The outgoing voter is still needed.
+  EXPECT_FALSE(HasDesiredMembers(status, desired));  // The outgoing voter is still needed.
   status = LeaderStatus(1, {Voter(1), Voter(2)});
   status.is_leader = false;
   EXPECT_EQ(NextMembers(status, desired), std::nullopt);
   EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2)}), {}), std::nullopt);
 }
 
-// Simulates the host executing each step, with random targets and leader changes.
+// Simulates how consensus::Host executes each step, with random initial and desired memberships and
+// random leader changes.
 TEST(MembershipPlanTest, ConvergesFromAnyMembership) {
   Random random(7);
   const auto random_members = [&](uint64_t first, uint64_t last, bool learners) {
@@ -94,14 +96,15 @@ TEST(MembershipPlanTest, ConvergesFromAnyMembership) {
       ASSERT_LT(steps, 8);
       const GroupStatus status = LeaderStatus(leader, members);
       const auto next = NextMembers(status, desired);
-      ASSERT_EQ(next.has_value(), !HasMembers(status, desired));
+      ASSERT_EQ(next.has_value(), !HasDesiredMembers(status, desired));
       if (!next.has_value()) break;
       const std::set<ReplicaId> next_voters = VotersOf(*next);
-      // Model the changes that the host rejects or handles with a leadership transfer.
+      // Every new voter must already be a member, or the host would reject the change.
       for (const ReplicaId voter : next_voters) {
         ASSERT_TRUE(std::any_of(members.begin(), members.end(),
                                 [&](const Member& member) { return member.replica == voter; }));
       }
+      // If the change would remove the leader, the host transfers leadership instead.
       if (!next_voters.contains(ReplicaId(leader))) {
         const auto transferee = std::find_if(next_voters.begin(), next_voters.end(),
                                              [&](ReplicaId id) { return voters.contains(id); });

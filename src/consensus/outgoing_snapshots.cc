@@ -10,9 +10,10 @@
 namespace vectron::consensus {
 namespace {
 
-// Idle time after which the offered snapshot (the one that the Raft core may send) is deleted. The
-// snapshot prevents truncation of the log after its index, so the shorter timeout applies when the
-// log is large. If a follower still needs a snapshot, the next heartbeat triggers a new request.
+// A saved snapshot is "offered" to the Raft core (RawNode), which can then send it to followers. It
+// is deleted after it has been unused for this long. The log cannot be truncated past the
+// snapshot's index, so the shorter timeout applies when the log is large. If a follower still needs
+// a snapshot after the deletion, the core requests a new one after the next heartbeat.
 constexpr std::chrono::seconds kSnapshotIdleTimeout{10};
 constexpr std::chrono::seconds kSnapshotIdleTimeoutWithLargeLog{1};
 
@@ -33,8 +34,8 @@ void OutgoingSnapshots::OnSaved(const StatusOr<LogIndex>& index) {
   saved_->is_complete = true;
 }
 
-// The state machine may be ahead of the core's applied index, and the membership at the snapshot
-// index is known only once the core has caught up.
+// The snapshot's index may be higher than the core's applied index. Offering a snapshot requires
+// the membership at its index, which is known only after the core's applied index has reached it.
 Status OutgoingSnapshots::OfferIfReady() {
   if (!saved_.has_value() || !saved_->is_complete || saved_->index > node_->GetStatus().applied) {
     return OkStatus();
@@ -61,7 +62,7 @@ Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint n
     VECTRON_LOG_WARN("group {}: failed to send a snapshot: {}", group_.value(),
                      std::string(status.message()));
   }
-  // Keep the snapshot for a while so that a retry can resume the transfer.
+  // Restart the idle timeout, so that a failed transfer can be resumed from the same snapshot.
   if (offered_.has_value()) offered_->last_used = now;
   if (status.ok() && sending_.empty()) Withdraw();
   return node_->ReportSnapshot(to, status.ok());
@@ -82,11 +83,11 @@ void OutgoingSnapshots::Clear() {
   offered_.reset();
 }
 
-LogIndex OutgoingSnapshots::LimitTruncation(LogIndex point) const {
-  if (saved_.has_value()) point = std::min(point, saved_->index);
-  if (offered_.has_value()) point = std::min(point, offered_->index);
-  for (const auto& [replica, index] : sending_) point = std::min(point, index);
-  return point;
+LogIndex OutgoingSnapshots::LimitTruncation(LogIndex truncate_index) const {
+  if (saved_.has_value()) truncate_index = std::min(truncate_index, saved_->index);
+  if (offered_.has_value()) truncate_index = std::min(truncate_index, offered_->index);
+  for (const auto& [replica, index] : sending_) truncate_index = std::min(truncate_index, index);
+  return truncate_index;
 }
 
 }  // namespace vectron::consensus

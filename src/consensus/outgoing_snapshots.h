@@ -19,8 +19,9 @@ namespace vectron::consensus {
 //
 // Invariants:
 // - At most one snapshot is being saved, and at most one is offered.
-// - A snapshot is offered only after the core has applied its index.
-// - LimitTruncation keeps the entries after every snapshot that is being saved, offered or sent.
+// - A snapshot is offered only after the core's applied index has reached the snapshot's index.
+// - Log entries after a snapshot's index are kept while that snapshot is being saved, offered or
+//   sent (see LimitTruncation).
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class OutgoingSnapshots {
@@ -45,14 +46,15 @@ class OutgoingSnapshots {
 
   // Returns true if a snapshot is offered and no transfer is running.
   bool HasUnusedOffer() const { return offered_.has_value() && sending_.empty(); }
-  // Withdraws the offered snapshot if it has been unused for long enough, which is sooner if the
-  // log is large. Requires HasUnusedOffer().
+  // Withdraws the offered snapshot after an idle timeout. The timeout is shorter if the log is
+  // large, because the snapshot blocks log truncation. Requires HasUnusedOffer().
   void WithdrawIfIdle(bool is_log_large, TimePoint now);
   // Releases the saved and offered snapshots because the group is stopping.
   void Clear();
 
-  // Returns `point`, lowered to the index of the oldest snapshot in use.
-  LogIndex LimitTruncation(LogIndex point) const;
+  // Returns the index up to which the log may be truncated: `truncate_index` or the index of the
+  // oldest snapshot in use, whichever is lower.
+  LogIndex LimitTruncation(LogIndex truncate_index) const;
 
  private:
   // A snapshot being saved for a follower.

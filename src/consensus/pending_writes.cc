@@ -6,8 +6,8 @@
 namespace vectron::consensus {
 namespace {
 
-// A log sync slower than this is a disk stall. If the other replicas can form a quorum, the stalled
-// replica then transfers leadership or rejects requests (see Group::HandleDiskStall).
+// A log sync slower than this is a disk stall. If the other replicas can form a quorum, a stalled
+// leader transfers leadership and a stalled follower rejects requests (see Group::HandleDiskStall).
 constexpr std::chrono::seconds kStallTime{2};
 
 }  // namespace

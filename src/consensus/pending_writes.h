@@ -16,11 +16,12 @@
 namespace vectron::consensus {
 
 // Tracks one replica's log writes that are not yet durable, and holds back the messages that depend
-// on them. Also defers hard state updates until the next write, because a change of only the commit
-// index does not need a write of its own.
+// on them. A hard state update that changes only the commit index does not need a write of its own,
+// so this class also keeps such an update until the next write.
 //
 // Invariants:
-// - Writes are ordered by Ready number, which is the order in which they become durable.
+// - Each write has the sequence number of the Raft Ready that produced it. Writes become durable in
+//   the order of these numbers.
 // - A held message is released only after all writes added before it are durable.
 // - The deferred hard state, if any, is newer than the written one.
 //

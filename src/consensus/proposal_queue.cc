@@ -43,9 +43,9 @@ void ProposalQueue::OnAppended(std::vector<QueuedProposal> batch, LogIndex last,
   LogIndex index(last.value() - batch.size());
   for (QueuedProposal& proposal : batch) {
     index = Next(index);
-    // Insert in index order. `appended_` may hold proposals with higher indexes from an earlier
-    // term in which this replica was the leader, if another leader overwrote their entries. Their
-    // outcome is determined when those indexes are applied.
+    // Keep `appended_` sorted by index. It may already hold higher indexes: proposals that this
+    // replica appended as the leader of an earlier term, and whose entries another leader then
+    // overwrote. Those proposals stay until their indexes are applied, which reveals their outcome.
     const auto pos =
         std::upper_bound(appended_.begin(), appended_.end(), index,
                          [](LogIndex i, const AppendedProposal& other) { return i < other.index; });
@@ -95,7 +95,7 @@ void ProposalQueue::AbandonAfter(LogIndex index, const Status& error) {
 void ProposalQueue::Expire(TimePoint now) {
   for (const QueuedProposal& proposal : queued_) {
     const Deadline deadline = proposal.waiter->deadline();
-    if (LeaderWaitExpired(*node_, election_timeout_max_, proposal.since, deadline, now)) {
+    if (LeaderWaitExpired(*node_, election_timeout_max_, proposal.queued_at, deadline, now)) {
       proposal.waiter->Complete(
           MakeError(Reason::kUnavailable, "the group has no leader; the write was not applied"));
     }

@@ -18,19 +18,19 @@ namespace vectron::consensus {
 // log, and is removed once its index is applied. The Applier responds to applied proposals.
 //
 // Invariants:
-// - Queued proposals are in arrival order and are not in the log. An error for one of them means
-//   that it was not applied.
+// - Queued proposals are in arrival order and are not in the log. If one of them fails, the caller
+//   can be sure that it will never be applied.
 // - Appended proposals are sorted by index. They may still commit, so this class fails them only
 //   with OUTCOME_UNKNOWN. Proposals from different terms may have the same index.
 //
-// Not thread-safe. `node` must outlive it.
+// Not thread-safe. `node` must outlive the queue.
 class ProposalQueue {
  public:
   struct QueuedProposal {
-    std::string context;
+    std::string context;  // The encoded client session, used to deduplicate retries.
     std::string command;
     WaiterPtr<ProposalResult> waiter;
-    TimePoint since;
+    TimePoint queued_at;
   };
 
   ProposalQueue(const RawNode* node, Duration election_timeout_max)
@@ -52,7 +52,7 @@ class ProposalQueue {
   // Returns the appended proposals with an index in [first, last].
   std::vector<AppendedProposal> AppendedBetween(LogIndex first, LogIndex last) const;
   void OnApplied(LogIndex applied);
-  // Responds OUTCOME_UNKNOWN to the proposals that a snapshot at `index` replaced.
+  // Responds OUTCOME_UNKNOWN to the appended proposals up to `index`, the snapshot's last index.
   void OnSnapshotRestored(LogIndex index);
 
   void RejectQueued(const Status& error);

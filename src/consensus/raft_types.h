@@ -8,12 +8,12 @@
 #include "base/ids.h"
 #include "consensus/coding.h"
 
-// Types shared by the Raft core, the log and the host.
+// Types shared by the Raft core (raft-rs), the Raft log, and Host, which runs a node's Raft groups.
 
 namespace vectron::consensus {
 
 // Persistent state that must be durable before any message that depends on it is sent (Raft thesis
-// figure 3.1). `commit` is a hint and may lag.
+// figure 3.1). The stored `commit` may lag behind the actual commit index.
 struct HardState {
   Term term;
   ReplicaId vote;
@@ -22,7 +22,8 @@ struct HardState {
   bool operator==(const HardState&) const = default;
 };
 
-// Entries from `first` up to the next run have term `term`.
+// Consecutive log entries with the same term. The run starts at index `first` and ends where the
+// next run starts.
 struct TermRun {
   LogIndex first;
   Term term;
@@ -33,7 +34,7 @@ struct TermRun {
 enum class EntryType : uint8_t { kNormal = 0, kConfChange = 1, kConfChangeV2 = 2 };
 
 // One entry of a block, which is a sequence of entries encoded as in raft_core/src/codec.rs. The
-// views point into the block.
+// string views point into the block.
 struct EntryView {
   LogIndex index;
   Term term;
@@ -56,7 +57,7 @@ class EntryReader {
  public:
   EntryReader(LogIndex first, std::string_view block) : next_(first), reader_(block) {}
 
-  // Returns nullopt at the end of the block or if it is malformed.
+  // Returns nullopt at the end of the block or if the block is malformed.
   std::optional<EntryView> Next() {
     if (reader_.remaining() == 0) return std::nullopt;
     EntryView entry;

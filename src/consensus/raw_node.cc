@@ -54,7 +54,8 @@ std::vector<RawNode::Message> ToMessages(const rust::Vec<core::OutMessage>& mess
   std::vector<RawNode::Message> out;
   out.reserve(messages.size());
   for (const core::OutMessage& m : messages) {
-    out.push_back({ReplicaId(m.to), LogIndex(m.snapshot_index), m.is_urgent, ToString(m.bytes)});
+    out.push_back(
+        {ReplicaId(m.to), LogIndex(m.snapshot_index), m.is_high_priority, ToString(m.bytes)});
   }
   return out;
 }
@@ -98,8 +99,8 @@ StatusOr<std::unique_ptr<RawNode>> RawNode::Create(const Options& options, const
   core::LogState state{};
   state.hard_state.term = log.hard_state.term.value();
   state.hard_state.vote = log.hard_state.vote.value();
-  // Applied entries and a recorded membership are committed, even if the commit index was not
-  // persisted.
+  // The persisted commit index may lag. Applied entries are known to be committed, and so is the
+  // entry that produced the stored membership.
   state.hard_state.commit =
       std::max({log.hard_state.commit, options.applied, log.membership_index}).value();
   state.membership = ToRust(membership);
@@ -190,9 +191,10 @@ absl::Status RawNode::TakeReady(Ready* ready) {
   if (from.has_snapshot) {
     ready->snapshot.index = LogIndex(from.snapshot_index);
     ready->snapshot.term = Term(from.snapshot_term);
-    // The core supplies the replica IDs. The snapshot data maps each replica to its node.
-    const auto offered = DecodeMembership(ToString(from.snapshot_data));
-    if (offered.ok()) membership_.nodes = offered->nodes;
+    // raft-rs knows only replica IDs. The mapping from replicas to nodes is carried in the snapshot
+    // message's data field.
+    const auto decoded = DecodeMembership(ToString(from.snapshot_data));
+    if (decoded.ok()) membership_.nodes = decoded->nodes;
     CopyReplicaIds(from.snapshot_membership, &membership_);
   }
   return OkStatus();

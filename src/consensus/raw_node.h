@@ -50,8 +50,8 @@ class RawNode {
 
   struct Message {
     ReplicaId to;
-    LogIndex snapshot_index;  // Index of the attached snapshot, or 0 if there is none.
-    bool is_urgent = false;   // True for heartbeat and election messages.
+    LogIndex snapshot_index;        // Index of the attached snapshot, or 0 if there is none.
+    bool is_high_priority = false;  // True for heartbeat and election messages.
     std::string bytes;
   };
 
@@ -87,7 +87,7 @@ class RawNode {
     std::vector<ReadState> read_states;
     // A snapshot that replaces the log and the state machine.
     bool has_snapshot = false;
-    PendingSnapshot snapshot;  // Its membership field is empty. Use membership() instead.
+    PendingSnapshot snapshot;  // Its membership field is empty. Use RawNode::membership().
   };
 
   enum class Role { kFollower, kPreCandidate, kCandidate, kLeader };
@@ -128,11 +128,13 @@ class RawNode {
   absl::Status Step(std::string_view message);
   absl::Status Tick();
   absl::Status Campaign();
-  // Forgets a crashed leader without starting a new term.
+  // Makes this follower forget its leader, without starting a new term. Call it when the leader is
+  // believed to have crashed.
   absl::Status ForgetLeader();
   // Sends heartbeats to all followers immediately.
   absl::Status BroadcastHeartbeat();
-  // Proposes (context, data) pairs, either all or none. On success they are the last log entries.
+  // Proposes one entry per (context, data) pair. Either all entries are appended or none is. After
+  // a successful call, they are the last entries of the log.
   absl::Status Propose(const std::vector<std::pair<std::string_view, std::string_view>>& proposals);
   // Proposes a change to exactly the voters and learners of `target`. Uses joint consensus if more
   // than one replica changes.
@@ -154,8 +156,8 @@ class RawNode {
   absl::Status OnPersisted(uint64_t number);
   // Reports that the state machine has applied all entries up to `index`.
   absl::Status AdvanceApply(LogIndex index);
-  // Applies a committed membership change. Call before AdvanceApply passes its index.
-  // INVALID_ARGUMENT means that the change is a no-op on every replica.
+  // Applies a committed membership change. Call it before reporting the entry to AdvanceApply.
+  // Returns INVALID_ARGUMENT if the change is invalid. Every replica then ignores the change.
   absl::Status ApplyMembershipChange(std::string_view entry_data);
 
   // Returns the data of an entry that adds `member`. Used to bootstrap a group's log.
@@ -164,10 +166,10 @@ class RawNode {
   static std::string EncodeRemoval(ReplicaId replica);
 
   std::vector<Fetch> TakeFetches();
-  // Completes a Fetch. Pass an empty `block` if the read failed. Raft then retries or sends a
-  // snapshot.
+  // Completes a Fetch. `block` holds the encoded entries, starting at index `first`. If the read
+  // failed, pass an empty `block`, and Raft will repeat the Fetch or send a snapshot.
   absl::Status OnFetched(uint64_t id, LogIndex first, std::string_view block);
-  // Keeps at most `bytes_max` of applied entries in memory.
+  // Shrinks the in-memory cache of log entries to `bytes_max`. Only applied entries are evicted.
   void Evict(size_t bytes_max);
   // Reports that the entries up to `index` were truncated from the log.
   absl::Status Truncate(LogIndex index);

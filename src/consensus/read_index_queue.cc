@@ -21,15 +21,18 @@ void ReadIndexQueue::Add(WaiterPtr<LogIndex> waiter, TimePoint now) {
 Status ReadIndexQueue::Issue(TimePoint now) {
   if (queued_.empty()) return OkStatus();
   // Batch all waiting reads into one request, because each request costs at least a round trip
-  // (Raft thesis section 6.4). The context must be unique, or a response to an older request could
-  // supply a stale read index. `next_request_` is reset when the group restarts, so the context
-  // also includes the time.
+  // (Raft thesis section 6.4).
+  //
+  // The context identifies the request and must be unique. Otherwise, a response to an older
+  // request could supply a stale read index. `incarnation_` changes when the process restarts. A
+  // Raft group can also restart within a process, which resets `next_request_`, so the context
+  // includes the time as well.
   std::string context;
   PutFixed64(replica_->self().value(), &context);
   PutFixed64(incarnation_, &context);
   PutFixed64(static_cast<uint64_t>(now.time_since_epoch().count()), &context);
   PutFixed64(next_request_, &context);
-  // Fails if there is no leader, or if it has not committed in its term yet.
+  // Fails if there is no leader, or if the leader has not committed an entry in its term yet.
   VECTRON_RETURN_IF_ERROR(node_->ReadIndex(context));
   ++next_request_;
   in_flight_[context] = {std::exchange(queued_, {}), now};
@@ -68,7 +71,8 @@ void ReadIndexQueue::RequeueTimedOut(TimePoint now) {
 void ReadIndexQueue::Expire(TimePoint now) {
   RequeueTimedOut(now);
   std::erase_if(awaiting_apply_, [](const auto& waiter) { return waiter->completed(); });
-  // Avoid GetStatus when possible, because this also runs for the many hibernated groups.
+  // Call GetStatus only if reads are queued. Expire must be cheap, because it is also called for
+  // every hibernated (idle) Raft group.
   const bool leaderless = !queued_.empty() && node_->GetStatus().leader == ReplicaId();
   std::erase_if(queued_, [&](const QueuedRead& read) {
     const Deadline deadline = read.waiter->deadline();

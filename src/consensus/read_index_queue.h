@@ -20,8 +20,9 @@ namespace vectron::consensus {
 //
 // Invariants:
 // - A read is in only one of these three stages. A retry moves it back to the queue.
-// - A read's index comes from a request issued after the read arrived. Reads never join a batch
-//   that is in flight, and each request that this queue issues has a new context.
+// - A read gets its read index from a ReadIndex request that was issued after the read arrived. To
+//   ensure this, reads never join a batch that is in flight, and each request has a unique context
+//   (the id that Raft echoes in the response).
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class ReadIndexQueue {
@@ -45,7 +46,8 @@ class ReadIndexQueue {
 
   // Fails the reads in all stages.
   void Reject(const Status& error);
-  // Requeues the requests that got no response, and fails the queued reads that have timed out.
+  // Requeues the reads whose ReadIndex request got no response in time. Then fails the queued reads
+  // that have waited too long for a leader or are past their deadline.
   void Expire(TimePoint now);
 
  private:

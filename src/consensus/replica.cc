@@ -102,7 +102,8 @@ std::deque<ApplyTask> Replica::DropQueue() {
 
 void Replica::Fail(const Status& status) {
   SetUnreadable();
-  std::deque<ApplyTask> dropped;  // The Group class fails the proposals in these tasks.
+  // The proposals in the dropped tasks are failed by Group::FailAllRequests, not here.
+  std::deque<ApplyTask> dropped;
   {
     MutexLock lock(mutex_);
     if (!status_.health.ok()) return;
@@ -132,7 +133,8 @@ bool Replica::Push(ApplyTask task) {
   if (closed_ || !status_.health.ok()) return false;
   AddQueuedBytes(task.block.size());
   queue_.push_back(std::move(task));
-  // A stalled queue is retried periodically, not on every new entry.
+  // After a failed apply (see PutBack), the queue waits for the next periodic call to Resume. A new
+  // task does not trigger a retry.
   return !stalled_ && !std::exchange(applying_, true);
 }
 
@@ -162,7 +164,7 @@ std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
   MutexLock lock(mutex_);
   while (!closed_ && status_.health.ok() && !queue_.empty()) {
     ApplyTask& next = queue_.front();
-    // Snapshots and entries that must be read from the log are never batched with other tasks.
+    // A task is not batched with others if it restores a snapshot or reads entries from the log.
     const bool needs_own_batch = !next.snapshot_dir.empty() || !next.in_memory;
     if (!batch.empty() && (needs_own_batch || bytes + next.block.size() > bytes_max)) break;
     bytes += next.block.size();

@@ -35,14 +35,15 @@ struct ApplyTask {
   std::string snapshot_dir;  // If not empty, a snapshot to restore. `last` is its index.
 };
 
-// The part of a replica's state that several threads share: callers of Host, the step worker (the
-// thread that runs Raft for the group) and the apply thread pool. The rest is in Group, which the
-// step worker owns.
+// The part of a replica's state that is shared between the threads that call the Host API, the step
+// worker (the thread that runs Raft for the group) and the threads that apply committed entries
+// (see Applier). The rest of the state is in Group, which the step worker owns.
 //
 // Thread-safe.
 class Replica {
  public:
-  // `queued_bytes_total` counts the apply queue bytes of all replicas on this node.
+  // `tenant` identifies the owner of the replica, usually a collection, for fair scheduling.
+  // `queued_bytes_total` counts the bytes in the apply queues of all replicas on this node.
   Replica(GroupId group, ReplicaId self, Tenant tenant, std::shared_ptr<StateMachine> machine,
           std::atomic<size_t>* queued_bytes_total)
       : group_(group),
@@ -63,7 +64,8 @@ class Replica {
   void SetApplied(LogIndex index);
 
   // Returns true if the local state can serve a linearizable read without a read index round trip.
-  // This holds once the index passed to SetReadableFrom is applied. See Group::PublishReadable.
+  // This holds once the index passed to SetReadableFrom is applied. Group::UpdateLocalReadState
+  // sets that index only if this replica is the sole member of its group.
   bool readable() const {
     return readable_from_.load(std::memory_order_acquire) <=
            applied_.load(std::memory_order_acquire);
@@ -80,7 +82,7 @@ class Replica {
   void FailWaiters(const Status& error);
   bool HasWaiters() const;
 
-  // Sets the status that GetStatus returns. Keeps the current `health`.
+  // Sets the status that GetStatus returns. Ignores `status.health`, which only Fail changes.
   void Publish(GroupStatus status);
   GroupStatus GetStatus() const;
   // Marks the replica as failed, which stops the group. Only the first error is kept.
@@ -90,8 +92,9 @@ class Replica {
   // Adds a task to the apply queue. Returns true if the caller must schedule the Applier because it
   // is not already running.
   bool Push(ApplyTask task);
-  // Dequeues either one snapshot or several entry tasks. Returns nothing if the queue is empty or
-  // the replica is closed or failed. The caller must then stop processing the queue.
+  // Dequeues the next batch of tasks. A task that restores a snapshot is always returned alone.
+  // An empty result means that the queue is empty or that the replica is closed or failed. After an
+  // empty result, the caller must stop processing the queue.
   std::vector<ApplyTask> Take(size_t bytes_max);
   // Requeues tasks that could not be applied, for example on a full disk. The queue is paused until
   // Resume, which returns true if the caller must schedule the Applier.
@@ -106,8 +109,8 @@ class Replica {
   void EndStateMachineCall();
 
   // Shutdown sequence. Close stops applying and fails all waiters. AwaitIdle blocks until the state
-  // machine is no longer in use. Release then drops the state machine, because late events may keep
-  // the Replica itself alive a little longer.
+  // machine is no longer in use. Release then drops the reference to the state machine. This is not
+  // left to the destructor, because other threads may still hold references to the Replica.
   void Close(const Status& error);
   void AwaitIdle();
   bool IsIdle() const;

@@ -18,7 +18,8 @@ bool LeaderWaitExpired(const RawNode& node, Duration election_timeout_max, TimeP
                        Deadline deadline, TimePoint now) {
   if (RequestTimedOut(since, deadline, now)) return true;
   if (now - since <= election_timeout_max) return false;
-  // An election would have finished by now. This replica may be partitioned from the new leader.
+  // An election would have finished by now, so this replica may be partitioned from the leader.
+  // Stop waiting, unless it is the leader or the only voter.
   const RawNode::Status status = node.GetStatus();
   return !status.is_leader() && !status.is_sole_voter;
 }

@@ -17,21 +17,22 @@ namespace vectron::consensus {
 // The output of one round, that is, one iteration of a StepWorker's event loop. The worker collects
 // the messages and log writes of all its Raft groups here and then flushes them together.
 struct RoundContext {
-  // A replica that is waiting for its Ready `number` to become durable.
+  // A replica that is waiting for the log writes of one Raft Ready to become durable.
   struct PendingPersist {
     std::shared_ptr<Replica> replica;
-    uint64_t number = 0;
+    uint64_t number = 0;  // The sequence number of the Ready.
   };
 
   TimePoint now;
   // Messages that can be sent without waiting for the log write.
   std::map<NodeId, std::vector<GroupMessage>> messages;
-  // Log writes. The groups in `persists` are notified once the batch is durable.
+  // Log writes. The replicas in `persists` are notified once the batch is durable.
   LogBatch batch;
   std::vector<PendingPersist> persists;
-  // Callbacks for removed groups, run once `batch` has been queued for writing. A callback may then
-  // destroy its group's log, which must be ordered after `batch`.
-  std::vector<std::function<void()>> removed;
+  // One callback for each group that was removed in this round. A callback may delete its group's
+  // log, and that deletion must come after the writes in `batch`. The callbacks therefore run only
+  // after `batch` has been queued for writing.
+  std::vector<std::function<void()>> removal_callbacks;
 };
 
 }  // namespace vectron::consensus

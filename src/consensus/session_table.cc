@@ -14,6 +14,8 @@ namespace {
 // Persisted key-value layout:
 //   's', session ID                   ->  floor, sequence_max, last_index, idle
 //   'r', session ID, sequence number  ->  encoded result
+// `floor` is the sequence number below which the session's results have been discarded. An `idle`
+// session has had all of its results evicted, and is kept only to reject retries of its old writes.
 constexpr char kSessionTag = 's';
 constexpr char kResultTag = 'r';
 
@@ -21,14 +23,14 @@ enum ResultKind : uint8_t { kValue = 0, kError = 1, kOmitted = 2 };
 
 std::string SessionKey(uint64_t session) {
   std::string key(1, kSessionTag);
-  PutBig64(session, &key);
+  PutBigEndian64(session, &key);
   return key;
 }
 
 std::string ResultKey(uint64_t session, uint64_t sequence) {
   std::string key(1, kResultTag);
-  PutBig64(session, &key);
-  PutBig64(sequence, &key);
+  PutBigEndian64(session, &key);
+  PutBigEndian64(sequence, &key);
   return key;
 }
 
@@ -187,7 +189,7 @@ std::string SessionTable::EncodeResult(const ApplyResult& result) const {
 Status SessionTable::Load(std::string_view key, std::string_view value) {
   Reader reader(key);
   const char tag = static_cast<char>(reader.Fixed8());
-  const uint64_t id = reader.Big64();
+  const uint64_t id = reader.BigEndian64();
   if (tag == kSessionTag && reader.Done()) {
     Reader fields(value);
     Session& session = sessions_[id];
@@ -197,13 +199,13 @@ Status SessionTable::Load(std::string_view key, std::string_view value) {
     session.idle = fields.Fixed8() != 0;
     if (fields.Done() && session.last_index != LogIndex()) return OkStatus();
   } else if (tag == kResultTag) {
-    const uint64_t sequence = reader.Big64();
+    const uint64_t sequence = reader.BigEndian64();
     if (reader.Done() && DecodeResult(value).has_value()) {
       sessions_[id].results.emplace(sequence, value);
       return OkStatus();
     }
   }
-  return Corruption(fmt::format("session table: a record of {} and {} bytes is malformed",
+  return Corruption(fmt::format("session table: malformed record ({}-byte key, {}-byte value)",
                                 key.size(), value.size()));
 }
 

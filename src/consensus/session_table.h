@@ -33,10 +33,11 @@ struct SessionChange {
 //   // Write `changes` under a dedicated key prefix, in the same WriteBatch as the
 //   // entry's effects and the applied index.
 //
-// The table is bounded. Eviction depends only on the log, so all replicas agree. The least recently
-// used session becomes idle: it loses its results and keeps only its lowest acceptable sequence
-// number (its floor). A retry below the floor gets OUTCOME_FORGOTTEN and is not applied. The
-// session is dropped entirely only after `idle_session_count_max` newer sessions have become idle.
+// The table is bounded. When more than `session_count_max` sessions are active, the least recently
+// used one becomes idle: it loses its results and keeps only its lowest acceptable sequence number
+// (its floor). A retry below the floor gets OUTCOME_FORGOTTEN and is not applied. When more than
+// `idle_session_count_max` sessions are idle, the oldest one is deleted. Eviction depends only on
+// the log, so all replicas evict the same sessions.
 //
 // The limits affect the replicated state and must be identical on all replicas. Not thread-safe.
 // Owned by the state machine.
@@ -52,13 +53,15 @@ class SessionTable {
   SessionTable() : SessionTable(Options{}) {}
   explicit SessionTable(const Options& options);
 
-  // Looks up an earlier outcome of `write`. Returns nullopt if the write is new and should be
-  // applied. Otherwise returns its stored result, or OUTCOME_FORGOTTEN if it may have been applied
-  // and must not be applied again. Writes without a session are always new.
+  // Looks up the write that has the session id and sequence number in `write`. Returns:
+  // - nullopt if the write is new and should be applied. A write without a session is always new.
+  // - the stored result if the write has already been applied.
+  // - OUTCOME_FORGOTTEN if the write may have been applied, but no result is stored. The caller
+  //   must not apply it.
   std::optional<ApplyResult> Find(const WriteSession& write) const;
 
-  // Records the result of applying `write` at `index` and appends the changes to persist to
-  // `changes`. Find must have returned nullopt for `write`.
+  // Records the result of applying `write` at `index`. Appends to `changes` the updates that the
+  // caller must persist. Find must have returned nullopt for `write`.
   void Record(const WriteSession& write, LogIndex index, const ApplyResult& result,
               std::vector<SessionChange>* changes);
 

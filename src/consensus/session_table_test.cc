@@ -22,6 +22,9 @@ void ApplyChanges(const std::vector<SessionChange>& changes, KeyValueStore* stor
   }
 }
 
+// The tests spell a WriteSession as {session id, sequence number, acked_below}. The client has
+// received the results of all its writes whose sequence number is less than `acked_below`.
+// An evicted session becomes "idle": the table drops its results but still rejects its retries.
 class SessionTableTest : public ::testing::Test {
  protected:
   explicit SessionTableTest(const SessionTable::Options& options = SmallLimits())
@@ -36,7 +39,7 @@ class SessionTableTest : public ::testing::Test {
     return options;
   }
 
-  // Records `result` and returns true if the write is new.
+  // If the write is new, records `result` and returns true. Otherwise returns false.
   bool Apply(WriteSession write, const ApplyResult& result = std::string("done")) {
     index_ = Next(index_);
     if (table_.Find(write).has_value()) return false;
@@ -81,7 +84,7 @@ TEST_F(SessionTableTest, WritesWithoutSessionAreAlwaysNew) {
   EXPECT_TRUE(stored_.empty());
 }
 
-TEST_F(SessionTableTest, AcknowledgedResultsAreDroppedAndNeverAppliedAgain) {
+TEST_F(SessionTableTest, AcknowledgedWritesLoseTheirResultsAndAreNotAppliedAgain) {
   ASSERT_TRUE(Apply({7, 1, 0}));
   ASSERT_TRUE(Apply({7, 2, 0}));
   ASSERT_TRUE(Apply({7, 5, 3}));
@@ -96,8 +99,9 @@ TEST_F(SessionTableTest, WriteBelowAckedSequenceIsRejected) {
   EXPECT_EQ(FindErrorReason({7, 4, 9}), Reason::kOutcomeForgotten);
 }
 
-TEST_F(SessionTableTest, SequencesMayArriveOutOfOrderAcrossShards) {
-  // The first write that a shard sees from a session can have any sequence number.
+TEST_F(SessionTableTest, SequenceNumbersMayStartAnywhereAndArriveOutOfOrder) {
+  // A session numbers its writes to all shards with one counter, so the first write that one shard
+  // sees can have any sequence number.
   EXPECT_TRUE(Apply({7, 500, 499}));
   EXPECT_TRUE(Apply({7, 499, 499}));
   EXPECT_FALSE(Apply({7, 499, 499}));

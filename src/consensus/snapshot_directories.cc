@@ -19,7 +19,7 @@ void RemoveNow(const std::string& path) {
 }  // namespace
 
 SnapshotDirectories::Directory::~Directory() {
-  // The directory counts toward the limit until its disk space is freed.
+  // The directory counts toward the limit on outgoing snapshots until it has been deleted.
   owner_->executor_->Submit([owner = owner_, path = path_] {
     RemoveNow(path);
     owner->outgoing_count_.fetch_sub(1, std::memory_order_relaxed);
@@ -39,12 +39,12 @@ SnapshotDirectories::DirectoryPtr SnapshotDirectories::TryReserve(GroupId group,
 
 StatusOr<std::string> SnapshotDirectories::MoveToUniquePath(GroupId group,
                                                             const std::string& path) {
-  std::string adopted = fmt::format("{}/{}-arrived-{}", root_, group.value(),
-                                    next_id_.fetch_add(1, std::memory_order_relaxed));
+  std::string new_path = fmt::format("{}/{}-arrived-{}", root_, group.value(),
+                                     next_id_.fetch_add(1, std::memory_order_relaxed));
   std::error_code error;
-  std::filesystem::rename(path, adopted, error);
+  std::filesystem::rename(path, new_path, error);
   if (error) return Internal(fmt::format("moving {}: {}", path, error.message()));
-  return adopted;
+  return new_path;
 }
 
 bool SnapshotDirectories::HasAny(GroupId group) const {

@@ -41,12 +41,14 @@ class SnapshotDirectories {
   SnapshotDirectories(std::string root, int count_max, Executor* executor)
       : root_(std::move(root)), count_max_(count_max), executor_(executor) {}
 
-  // Reserves a new unique path without creating it. Returns null if the limit is reached.
+  // Reserves a unique path for an outgoing snapshot, without creating the directory. Returns null
+  // if `count_max` outgoing snapshots exist. `incarnation` increases each time the Raft log is
+  // opened, which keeps the path unique across restarts.
   DirectoryPtr TryReserve(GroupId group, uint64_t incarnation);
-  // Moves a received snapshot from `path` to a unique path and returns the new path. If it stayed
-  // at `path`, a sender that missed the acknowledgment could overwrite it by sending it again.
+  // Moves a received snapshot from `path` to a unique path and returns the new path. A sender that
+  // missed the acknowledgment sends the snapshot again, which would overwrite the files at `path`.
   StatusOr<std::string> MoveToUniquePath(GroupId group, const std::string& path);
-  // Returns true if an outgoing or incoming snapshot of the group ("<group>-...") is on disk.
+  // Returns true if an outgoing or incoming snapshot of the group is on disk.
   bool HasAny(GroupId group) const;
   // Deletes `path` in the background.
   void Remove(std::string path);

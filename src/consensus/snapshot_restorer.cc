@@ -26,8 +26,9 @@ void SnapshotRestorer::ResolvePendingSnapshot(GroupId group, LogIndex applied, G
   log->pending_snapshot.reset();
   // The state machine does not contain the snapshot, so the restore never happened.
   if (applied < pending.index) return;
-  // Keep the log if it already covers the snapshot index. An entry with a different term at that
-  // index belongs to an uncommitted suffix, which the snapshot replaced.
+  // Keep the log if it is truncated past the snapshot index, or if its term at that index matches
+  // the snapshot's term. Otherwise the log is too short or ends in uncommitted entries that
+  // conflict with the snapshot, so reset it to start after the snapshot.
   if (log->truncated_index > pending.index || TermAt(*log, pending.index) == pending.term) return;
   log->truncated_index = log->last_index = pending.index;
   log->truncated_term = pending.term;
@@ -57,7 +58,8 @@ Status SnapshotRestorer::Begin(RawNode::Ready* ready, const Membership& membersh
   if (restoring.dir.empty()) {
     return Internal("the raft core accepted a snapshot that has no files");
   }
-  // Persist the term and vote now. The new commit index is valid only for the new log.
+  // Persist the term and vote now, but keep the old commit index. The new commit index becomes
+  // valid only when OnApplied resets the log to start after the snapshot.
   HardState interim_state = restoring.hard_state;
   interim_state.commit = written.commit;
   round->batch.SetHardState(group_, interim_state);

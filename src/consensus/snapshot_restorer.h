@@ -20,21 +20,21 @@
 namespace vectron::consensus {
 
 // Replaces a replica's state and log with a snapshot from the leader (Raft thesis chapter 5):
-//   1. The log records the pending snapshot (Begin).
-//   2. The state machine restores it (the first OnPersisted).
-//   3. The log is reset to start after it (OnApplied).
+//   1. Begin records in the log that a snapshot is about to be restored.
+//   2. The first call to OnPersisted tells the state machine to restore the snapshot.
+//   3. OnApplied resets the log to start after the snapshot's index.
 //
 // Invariants:
-// - At most one restore is active. The caller takes no Ready from the RawNode until it ends.
+// - At most one restore is active. While it is, the caller takes no Ready from the RawNode.
 // - Each step is durable before the next begins, so a restart finds either the old state and log or
 //   the new state and log. ResolvePendingSnapshot handles a crash between steps 2 and 3.
 // - The messages that acknowledge the snapshot are held until step 3 is durable.
 //
-// Not thread-safe. The constructor's arguments must outlive it.
+// Not thread-safe. The constructor's arguments must outlive this object.
 class SnapshotRestorer {
  public:
   struct Restore {
-    uint64_t number = 0;  // Number of the Ready that contained the snapshot.
+    uint64_t number = 0;  // Sequence number of the Ready that contained the snapshot.
     PendingSnapshot snapshot;
     HardState hard_state;
     std::vector<RawNode::Message> messages;
@@ -50,17 +50,19 @@ class SnapshotRestorer {
       : group_(replica->group()), replica_(std::move(replica)), applier_(applier), dirs_(dirs) {}
 
   bool active() const { return restoring_.has_value(); }
-  // Returns true if Ready `number` is the one being restored.
+  // Returns true if the snapshot being restored came from the Ready with this sequence number.
   bool IsRestoring(uint64_t number) const { return active() && restoring_->number == number; }
 
-  // Takes ownership of a received snapshot's directory while the RawNode handles its message.
+  // Takes ownership of the directory that holds a received snapshot's files. The directory is kept
+  // while the RawNode decides whether to accept the snapshot.
   void SetIncoming(std::string dir) { incoming_dir_ = std::move(dir); }
   // Deletes the directory passed to SetIncoming, unless Begin has taken it.
   void DiscardIncoming();
 
   // Starts restoring the incoming snapshot, which the RawNode accepted in `ready`. `membership` is
-  // the snapshot's membership, and `written` is the hard state currently stored in the log. On
-  // error, the caller must stop the group.
+  // the snapshot's membership, and `written` is the hard state currently stored in the log. Adds
+  // the log write of step 1 to `round`, which collects the output of one event loop iteration. On
+  // error, the caller must stop the Raft group.
   Status Begin(RawNode::Ready* ready, const Membership& membership, const HardState& written,
                RoundContext* round);
   // Call when the write of step 1 or 3 is durable. After step 3, ends the restore and returns it.

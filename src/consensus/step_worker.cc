@@ -8,22 +8,25 @@
 namespace vectron::consensus {
 namespace {
 
-// Small messages such as heartbeats and votes may exceed the inbox limit by this slack, so that
-// they are not dropped when log entries fill the inbox.
+// For messages of at most kSmallMessageBytes, such as heartbeats and votes, the inbox size limit is
+// higher by kSmallMessageSlackBytes, so that they are not dropped when log entries fill the inbox.
 constexpr size_t kSmallMessageBytes = 256;
 constexpr size_t kSmallMessageSlackBytes = 128 << 20;
-// Maximum number of overdue ticks that one round runs after the thread was paused, so that queued
-// messages are handled before timeouts fire.
-constexpr int kTicksPerRound = 2;
-// Hibernated groups are ticked once per this many ticks, so that their pending requests time out.
+// Maximum number of ticks in one round (one iteration of the event loop). If the thread was paused
+// and more ticks are overdue, the rest are skipped, so that queued messages are handled before
+// timeouts fire.
+constexpr int kTicksPerRoundMax = 2;
+// Hibernated groups (idle groups that send no heartbeats) are still ticked once per this many
+// ticks, so that their pending requests can time out.
 constexpr int kHibernatedTickPeriod = 25;
-// A multi-shard request arrives as one Post call per shard. The worker thread has a higher priority
-// than the caller, so without a delay each call would cost its own round, packet and log sync. Once
-// two groups have sent messages within this interval, the worker waits this long to batch the
-// following calls.
+// A request to several shards arrives as one Post call per shard, and each shard is a Raft group.
+// The worker thread has a higher priority than the calling thread and preempts it after each call,
+// so each call would cost its own round, packet and log sync. To batch the calls, the worker sleeps
+// for kBatchDelay whenever two different groups send messages less than kBatchDelay apart.
 constexpr std::chrono::microseconds kBatchDelay{400};
-// The next read batch starts after this long even if responses are missing. This bounds the latency
-// that a slow or distant peer adds to the reads of other groups.
+// The ReadIndex requests of all groups are sent in batches, one batch at a time. If a batch is
+// still waiting for responses after this long, the next batch starts anyway. This bounds the
+// latency that one group's slow or distant peer adds to the reads of other groups.
 constexpr std::chrono::milliseconds kReadBatchWaitMax{2};
 
 }  // namespace
@@ -57,7 +60,7 @@ void StepWorker::Remove(std::shared_ptr<Replica> replica, std::function<void()> 
 
 void StepWorker::Post(std::shared_ptr<Replica> replica, Action action) {
   MutexLock lock(mutex_);
-  // Destroying the action destroys its Waiter, which fails the request.
+  // If the action is dropped here, the destructor of the Waiter that it holds fails the request.
   if (closed_) return;
   inbox_.items.push_back({std::move(replica), NodeId(), 0, std::move(action)});
   if (inbox_.items.size() == 1) wake_.NotifyOne();
@@ -84,7 +87,8 @@ void StepWorker::PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> 
 
 void StepWorker::PostPeerLost(NodeId peer) {
   MutexLock lock(mutex_);
-  // Drop the peer's queued messages. A heartbeat sent before its crash would delay the failover.
+  // Drop the queued messages from this peer. If it was a leader and has crashed, a heartbeat that
+  // it sent earlier would reset the election timer and delay the failover.
   size_t dropped_bytes = 0;
   std::erase_if(inbox_.items, [&](const Item& item) {
     if (item.from != peer) return false;
@@ -192,12 +196,12 @@ void StepWorker::Deliver(Inbox inbox, RoundContext* round) {
       dirty_groups_.erase(id);
       read_batch_.erase(id);
     }
-    round->removed.push_back(std::move(removal.done));
+    round->removal_callbacks.push_back(std::move(removal.done));
   }
 }
 
 void StepWorker::TickIfDue(RoundContext* round) {
-  for (int i = 0; i < kTicksPerRound && next_tick_ <= round->now; ++i) {
+  for (int i = 0; i < kTicksPerRoundMax && next_tick_ <= round->now; ++i) {
     ++tick_count_;
     next_tick_ += services_.options->tick;
     if (tick_count_ % kHibernatedTickPeriod == 0) {
@@ -257,7 +261,7 @@ void StepWorker::FlushRound(RoundContext round) {
   if (!round.batch.empty() || !round.persists.empty()) {
     Write(std::move(round.batch), std::move(round.persists));
   }
-  for (const auto& done : round.removed) done();
+  for (const auto& done : round.removal_callbacks) done();
 }
 
 void StepWorker::Write(LogBatch batch, std::vector<RoundContext::PendingPersist> persists) {

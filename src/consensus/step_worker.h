@@ -24,9 +24,9 @@ namespace vectron::consensus {
 // a round, delivers all pending events to the groups, then emits their combined output as one
 // message batch per peer and one log batch. Groups without events cost nothing.
 //
-// Linearizable reads are batched across groups (ADR 68). A read batch requests the read indexes of
-// all waiting reads in one round, so they share one packet per peer. Reads that arrive meanwhile
-// wait for the next batch, and do not wake the worker.
+// Linearizable reads are batched across groups (ADR 68). The worker sends the ReadIndex requests of
+// all waiting reads in the same round, so the requests share one packet per peer. Reads that arrive
+// while such a batch is in flight wait for the next batch, and do not wake the worker.
 //
 // RunRound must be called by one thread at a time. It never blocks on the disk, the network or a
 // state machine. The other methods are thread-safe.
@@ -59,8 +59,8 @@ class StepWorker {
   void WaitForWork(TimePoint until);
   // Makes WaitForWork return.
   void Wake();
-  // Runs a final round that fails all pending requests and writes deferred state. Later posts are
-  // dropped.
+  // Runs a final round, which fails all pending requests with `error` and submits the groups' last
+  // log writes. Anything posted afterwards is dropped.
   void CloseAll(const Status& error);
 
   size_t group_count() const;
@@ -111,7 +111,7 @@ class StepWorker {
 
   // Accessed only by the worker's thread.
   std::map<GroupId, std::unique_ptr<Group>> groups_;
-  std::set<GroupId> awake_groups_;
+  std::set<GroupId> awake_groups_;  // Groups that are neither hibernated nor failed.
   ElectionLogger election_logger_;
   std::set<GroupId> dirty_groups_;   // Groups that need a Process call.
   std::vector<Read> waiting_reads_;  // Reads for the next batch.
@@ -122,11 +122,13 @@ class StepWorker {
   int64_t tick_count_ = 0;
   GroupId last_sending_group_;
   TimePoint last_send_time_;
-  bool is_burst_ = false;  // If set, the next WaitForWork delays to batch more events.
+  // Set when different groups send messages in quick succession. The next WaitForWork then sleeps
+  // briefly, so that the next round can batch more events.
+  bool is_burst_ = false;
 
   mutable Mutex mutex_;
   CondVar wake_;
-  CondVar batch_delay_;  // Used for the batching delay. Posts do not signal it.
+  CondVar batch_delay_;  // Used for the sleep after a burst. The Post methods do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool wake_requested_ ABSL_GUARDED_BY(mutex_) = false;
   bool read_batch_in_flight_ ABSL_GUARDED_BY(mutex_) = false;

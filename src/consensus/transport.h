@@ -13,16 +13,17 @@ namespace vectron::consensus {
 // The interface between hosts on different nodes. A host (consensus/host.h) runs all Raft groups of
 // one node. A transport provides these guarantees:
 //
-// - Messages may be lost, duplicated, delayed or reordered. They are never altered, and the
-//   transport verifies that they come from node `from`. Raft retransmits, so a full send queue
-//   drops the new messages, or all queued ones, instead of blocking. Loss and reordering only
-//   affect performance.
-// - A broken connection is reported immediately, after all messages received on it, so that
-//   leadership can fail over within milliseconds. Nothing from that connection is delivered
-//   afterwards. The host itself detects peers that hang without disconnecting.
-// - Snapshots are files of any size, transferred without blocking messages. Either all files arrive
-//   intact or the sender gets an error. A failed transfer may be retried under the same name, and
-//   data that already arrived need not be resent.
+// - Messages may be lost, duplicated, delayed or reordered. This affects only performance, because
+//   Raft retransmits. Messages are never altered, and the transport verifies their sender.
+// - Sending never blocks. If a send queue is full, the transport drops either the new messages or
+//   all queued messages.
+// - When a connection breaks, the transport delivers the messages already received on it and then
+//   immediately calls OnPeerLost, so that leadership can fail over within milliseconds. Nothing
+//   from that connection is delivered afterwards. The host, not the transport, detects peers that
+//   hang without disconnecting.
+// - A snapshot is a set of files of any size. Its transfer does not delay messages. Either all
+//   files arrive intact or the sender gets an error. A failed transfer may be retried with the same
+//   SnapshotTransfer::name, and data that already arrived need not be resent.
 
 // Pseudo group ID for messages addressed to the host itself.
 inline constexpr GroupId kHostGroup{0};
@@ -31,9 +32,9 @@ inline constexpr GroupId kHostGroup{0};
 struct GroupMessage {
   GroupId group;
   std::string bytes;
-  // Set for heartbeats, votes and their responses, which must not queue behind entries. Urgent
-  // messages may overtake other messages of the same group.
-  bool is_urgent = false;
+  // Set for heartbeats, votes and their responses, which must not queue behind log entries.
+  // High-priority messages may overtake other messages of the same group.
+  bool is_high_priority = false;
 };
 
 // A snapshot in flight.
@@ -58,15 +59,15 @@ class TransportReceiver {
 
   // Called when `from` starts sending a snapshot of size `bytes`. Returns the directory for its
   // files, which contains at most the leftovers of an earlier attempt with the same name. The
-  // transport owns the directory until OnSnapshot and deletes it if it abandons the transfer. An
-  // error rejects the snapshot and is returned to the sender.
+  // transport owns the directory until it calls OnSnapshot, and deletes the directory if the
+  // transfer is abandoned. To reject the snapshot, return an error, which the sender receives.
   virtual StatusOr<std::string> OnSnapshotOffered(NodeId from, GroupId group,
                                                   const std::string& name, uint64_t bytes) = 0;
   // Called when all files are synced in `transfer.dir`, the path returned by OnSnapshotOffered.
   // Ownership of the directory passes to the receiver.
   virtual void OnSnapshot(NodeId from, SnapshotTransfer transfer) = 0;
 
-  // Called when the connection to `peer` breaks, which usually means that it crashed.
+  // Called when the connection to `peer` breaks, which usually means that the peer crashed.
   virtual void OnPeerLost(NodeId peer) = 0;
 };
 

@@ -15,23 +15,24 @@
 namespace vectron::consensus {
 namespace {
 
-// Returns a Raft core with all membership changes in the log applied.
+// Creates a RawNode for the surviving replica, whose ID is `options.successor_of`, and applies all
+// membership changes in that replica's log.
 StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options, LogIndex applied,
                                                     const LogStore& log, const GroupLogState& state,
                                                     const Membership& initial_membership) {
-  RawNode::Options core;
-  core.group = options.group;
-  core.self = options.successor_of;
-  core.applied = applied;
+  RawNode::Options node_options;
+  node_options.group = options.group;
+  node_options.self = options.successor_of;
+  node_options.applied = applied;
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<RawNode> node,
-                           RawNode::Create(core, state, initial_membership));
+                           RawNode::Create(node_options, state, initial_membership));
   for (const LogIndex index : state.conf_changes) {
     if (index <= state.membership_index) continue;
     VECTRON_ASSIGN_OR_RETURN(const EntryBlock block, log.Read(options.group, index, index, 0));
     const auto entry = EntryReader(index, block.bytes).Next();
     if (!entry.has_value()) return Corruption("a membership change is malformed");
     const Status status = node->ApplyMembershipChange(entry->data);
-    // A rejected change is a no-op on every replica.
+    // Ignore an invalid change. Every replica rejects it and keeps its membership.
     if (!status.ok() && ReasonOf(status) != Reason::kInvalidArgument) {
       return status;
     }
@@ -39,12 +40,12 @@ StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options,
   return node;
 }
 
-// Returns the membership changes that leave `survivor` as the only member. Each adds or removes a
-// single member, because joint consensus would need the lost voters.
-std::vector<std::string> ChangesToSoleMember(const Member& survivor, const Membership& from) {
+// Returns the membership changes that make `new_member` the only member. Members are added and
+// removed one at a time, because joint consensus would need votes from the lost replicas.
+std::vector<std::string> ChangesToSoleMember(const Member& new_member, const Membership& from) {
   std::vector<std::string> changes;
-  if (from.IsJoint()) changes.emplace_back();  // An empty change leaves the joint configuration.
-  changes.push_back(RawNode::EncodeAddition(survivor));
+  if (from.IsJoint()) changes.emplace_back();  // An empty change exits joint consensus.
+  changes.push_back(RawNode::EncodeAddition(new_member));
   for (const auto* replicas : {&from.voters, &from.learners, &from.learners_next}) {
     for (const ReplicaId replica : *replicas) changes.push_back(RawNode::EncodeRemoval(replica));
   }

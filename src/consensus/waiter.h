@@ -11,7 +11,7 @@
 
 namespace vectron::consensus {
 
-// Tracks and limits the bytes of in-flight proposals across all groups. Thread-safe.
+// Tracks and limits the bytes of in-flight proposals across all Raft groups. Thread-safe.
 class InflightBytes {
  public:
   explicit InflightBytes(size_t bytes_max) : bytes_max_(bytes_max) {}
@@ -33,7 +33,7 @@ class InflightBytes {
   std::atomic<size_t> bytes_{0};
 };
 
-// A pending request. Its callback runs exactly once, with the first result. Thread-safe.
+// A pending request. Its callback runs exactly once, on the first call of Complete. Thread-safe.
 template <typename T>
 class Waiter {
  public:

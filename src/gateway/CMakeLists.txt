@@ -10,7 +10,7 @@ vectron_library(vectron_gateway
     decode_budget.cc
     filtered_write.cc
     gateway.cc
-    mark_request.cc
+    verify_or_compact_request.cc
     merge.cc
     partial_write.cc
     query/distance_matrix.cc

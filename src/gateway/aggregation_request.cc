@@ -42,8 +42,8 @@ void AggregationOperation::Begin(Core&, const CollectionView& collection) {
   if (spec == nullptr) return;
   spec->merges_uuids = HasUuidIndex(collection->payload_schema, spec->path);
   if (collection->shards.size() == 1) return;
-  // Request all values, because the overall most frequent ones need not be in each shard's top
-  // list.
+  // Ask each shard for the counts of all values, and apply the limit after merging. A value can be
+  // among the most frequent overall without being among the most frequent in every shard.
   limit_ = std::exchange(spec->limit, 0);
 }
 
@@ -57,14 +57,14 @@ void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<Aggregati
 void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOperation>*>& all) {
   std::vector<Part<AggregationOperation>*> parts = all;
   if (options.allow_partial) {
-    // This aggregation is one step of a search that allows partial results. Skip the failed shards;
-    // the search reports them as missing.
+    // `allow_partial` is set when this aggregation is one step of a search that allows partial
+    // results. Skip the failed shards; the search reports them as missing.
     std::erase_if(parts, [](const auto* part) { return IsShardFailure(part->outcome.status()); });
     if (parts.empty()) parts = all;
   }
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
   AggregationReport report;
-  report.token = TokenOf(parts);
+  report.token = SessionTokenOf(parts);
   if (parts.size() == 1) {
     report.result = std::move(parts[0]->outcome->aggregation);
     return reply_(std::move(report));

@@ -35,7 +35,8 @@ class AggregationOperation : public OperationBase {
   AggregationQuery query_;
   AggregationQuery sent_query_;  // `query_` as sent to the shards in the current attempt.
   Reply<AggregationReport> reply_;
-  uint32_t limit_ = 0;  // The number of facet values to keep. 0 means all.
+  // How many of the most frequent values to keep after merging the shards' counts. 0 means all.
+  uint32_t limit_ = 0;
 };
 
 }  // namespace vectron::gateway

@@ -26,7 +26,8 @@ struct Batch {
 
   void RecordResult(StatusOr<WriteReport> written) {
     report.status = written.ok() ? written->status : written.status();
-    if (written.ok()) {  // A failed operation may be partly committed.
+    // Even if `written->status` is an error, part of the write may have been committed.
+    if (written.ok()) {
       MergeSessionToken(written->token, &report.token);
       changed_count += written->changed_count;
     }
@@ -41,8 +42,10 @@ struct Batch {
   }
 };
 
-// Runs the remaining writes. If a write's callback runs before RunWrite returns, the loop starts
-// the next write, so that the stack does not grow with the batch size. Otherwise the callback does.
+// Runs the remaining writes one after another. If a write completes before RunWrite returns, the
+// loop starts the next write, which avoids recursing once per write. If it completes later, its
+// callback calls ContinueBatch again. The loop and the callback both set `returned_or_completed`,
+// and whichever sets it second continues the batch.
 void ContinueBatch(const std::shared_ptr<Batch>& batch) {
   BatchReport& report = batch->report;
   while (report.status.ok() && report.done.size() < batch->requests.size()) {
@@ -79,6 +82,8 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
                RequestOptions options, Callback<BatchReport> done, CallbackWrapper wrap_callback) {
   options.write_session = {};
+  // All writes of the batch use the same version of the collection's metadata. The version is fixed
+  // once a shard or the placement driver has confirmed that it is current.
   EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   ContinueBatch(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
                                               std::move(options), std::move(done),

@@ -10,7 +10,8 @@
 namespace vectron::gateway {
 namespace {
 
-// Long enough to outlast a leader election in the placement driver.
+// Timeout for reading the cluster map from the placement driver. Long enough to outlast a leader
+// election there.
 constexpr std::chrono::seconds kMapTimeout{8};
 // Either the placement driver or the shards can confirm that a CatalogSnapshot is current. This is
 // how long to wait for one of these sources before falling back to the other.
@@ -32,8 +33,9 @@ void ConfirmWithPlacementDriver(Core* core, std::shared_ptr<CatalogSnapshot> cat
                  });
 }
 
-// Sends an empty read to the shards of `name`, as resolved by `cached`, and reports whether the
-// read passed the fence of any shard. A fence is the minimum map version that a shard accepts.
+// Looks up the collection or alias `name` in the map `cached`, sends an empty read to its shards,
+// and reports whether any shard accepted the read. A shard rejects requests whose map version is
+// below the shard's minimum, which is called its fence.
 void ProbeShards(Core* core, const std::string& name, CachedMap cached,
                  const RequestOptions& options, absl::AnyInvocable<void(bool)> done) {
   // The snapshot is pinned so that the probe does not fetch a newer map from the placement driver.
@@ -53,9 +55,10 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   RunOperation(core, std::move(read));
 }
 
-// Returns a map that shows `fenced_collection` without its pending change, at the version just
-// below its fence. A shard that accepts a request based on this map has not committed the fence, so
-// the change cannot have been committed either.
+// Returns a map that shows `fenced_collection` without its pending metadata change. The map's
+// version is just below the fence that was raised for that change. The change commits only after
+// every shard has committed the new fence. So if a shard accepts a request based on this map, the
+// change has not been committed.
 CachedMap MapBeforeFence(const cluster::CollectionInfo& fenced_collection,
                          const std::string& name) {
   const Fence& fence = fenced_collection.shards.front().fence;
@@ -66,8 +69,8 @@ CachedMap MapBeforeFence(const cluster::CollectionInfo& fenced_collection,
   return {std::move(map)};
 }
 
-// Waits for the current map from the placement driver. Responds with null instead as soon as the
-// routing table has a map that supersedes `cached_map`.
+// Reads the current map from the placement driver and passes it to `done`. If the routing table
+// gets a map that supersedes `cached_map` before that read finishes, passes null to `done` instead.
 class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
  public:
   MapWaiter(Core* core, CachedMap cached_map, Callback<cluster::ClusterMapPtr> done)
@@ -92,7 +95,8 @@ class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
 
   void Finish(StatusOr<cluster::ClusterMapPtr> map) {
     if (is_finished_.exchange(true)) return;
-    // The slower of the two callbacks must not keep the request alive.
+    // The poll timer or the map read may still hold this object. Move `done_` out, so that they do
+    // not keep the request's state alive.
     Callback<cluster::ClusterMapPtr> done = std::move(done_);
     done(std::move(map));
   }
@@ -175,8 +179,8 @@ void ConfirmName(Core* core, const std::string& name, const RequestOptions& opti
     ConfirmWithShards(core, name, options,
                       [core, name, options, done = std::move(done)](bool is_confirmed) mutable {
                         if (is_confirmed) return done(false);
-                        // The map is outdated, or the placement driver and the shards were all
-                        // electing leaders.
+                        // Neither source confirmed the map. Either the map is outdated, or the
+                        // placement driver and the shards were all electing leaders.
                         RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),
                                       std::move(done));
                       });

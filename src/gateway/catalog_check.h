@@ -9,9 +9,10 @@
 #include "gateway/retry.h"
 
 // Confirms that a request's CatalogSnapshot (its copy of the collection metadata) is current. This
-// usually happens when a shard accepts the request, because a shard rejects map versions below its
-// fence (model/fence.h). These functions handle the remaining cases. They require `options` to have
-// a deadline and a snapshot.
+// usually needs no extra work: shards reject requests that were routed with outdated metadata
+// (model/fence.h), so a shard that accepts the request confirms the snapshot. These functions are
+// for requests that no shard has accepted. They require `options.deadline` and `options.catalog`
+// (the snapshot) to be set.
 
 namespace vectron::gateway {
 
@@ -25,14 +26,15 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
                        absl::AnyInvocable<void(bool)> done);
 
 // Confirms the metadata for `name` with the placement driver or, if that is down, with the shards.
-// Returns true if the snapshot was replaced, in which case earlier work must be repeated, and
-// `name` may still be unconfirmed. Fails with UNAVAILABLE if neither source can confirm it.
+// Passes false to `done` if the existing snapshot was confirmed. Passes true if the snapshot was
+// replaced. The caller must then repeat its work, and `name` may not be confirmed yet in the new
+// snapshot. Fails with UNAVAILABLE if neither source can confirm the metadata.
 void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
                  Callback<bool> done);
 
-// Runs a multi-stage read on one snapshot, and again if that snapshot turns out to be outdated.
-// The snapshot is checked even if the read failed: a query that the outdated strict mode settings
-// reject may be allowed now.
+// Runs all stages of a read with the same CatalogSnapshot, and repeats the read if that snapshot
+// turns out to be outdated. The snapshot is checked even if the read failed, because the outdated
+// metadata may have caused the failure, for example through a query limit that was since raised.
 template <typename T>
 class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
  public:

@@ -5,11 +5,17 @@
 namespace vectron::gateway {
 namespace {
 
-// Returns true if requests may be routed with the cached map. A shard detects an outdated map by
-// rejecting versions below a minimum, its fence. A map that shows a pending change still passes the
-// fence after that change commits, so the gateway must reread the map from the placement driver. If
-// the placement driver is down and only settings are changing, the cached map is safe: the fence is
-// raised again, above this map's version, before the change is acknowledged.
+// Returns true if requests may be routed with the cached cluster map. `pending_scope` is the kind
+// of metadata change that this map shows as pending for the collection.
+//
+// A cached map is normally safe, because each shard rejects requests that were routed with a map
+// version below a minimum, called the shard's fence. However, a change raises the fence only to the
+// version that marks the change as pending. Shards still accept that version after the change has
+// committed, so a gateway that has it must reread the map from the placement driver.
+//
+// There is one exception: if the placement driver is down, such a map may be used while only the
+// collection's settings are changing. This is safe because a settings change raises the fence a
+// second time, above this map's version, before the change is acknowledged.
 bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
   return pending_scope == FenceScope::kNone ||
          (pending_scope == FenceScope::kSettings && cached.is_placement_down);
@@ -18,9 +24,11 @@ bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
 }  // namespace
 
 FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name) {
-  const FenceScope scope_that_unbinds_name =
+  // The collection's own name is removed only by a drop (kAll). An alias can also be removed by an
+  // alias change.
+  const FenceScope scope_that_removes_name =
       collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
-  if (ScopeIncludes(collection.pending_change_scope, scope_that_unbinds_name))
+  if (ScopeIncludes(collection.pending_change_scope, scope_that_removes_name))
     return FenceScope::kAll;
   return ScopeIncludes(collection.pending_change_scope, FenceScope::kSettings)
              ? FenceScope::kSettings

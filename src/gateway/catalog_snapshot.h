@@ -11,26 +11,30 @@
 
 namespace vectron::gateway {
 
-// Returns how the collection's pending change affects requests for `name`, which is its name or an
-// alias: kNone, kSettings, or kAll if the name may stop referring to the collection.
+// Returns how a pending metadata change to `collection` affects requests for `name`, which is the
+// collection's name or an alias. Returns kAll if `name` may stop referring to the collection,
+// kSettings if only the settings may change, and kNone if such requests are unaffected.
 FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name);
 
 // The single version of the metadata that all stages of a client request use (docs/adr/0048).
 //
 // It starts as the gateway's cached cluster map, which may be outdated. A collection name or alias
 // is *confirmed* once its metadata is known to have been current at some time during the request.
-// This is the case if the map was read from the placement driver, or if a shard accepted a request
-// for the name, because a shard rejects map versions below its fence (model/fence.h). A response
-// may depend only on confirmed names.
+// A response may depend only on confirmed names. There are two ways to confirm a name:
+//
+// - The gateway reads the map from the placement driver during the request.
+// - A shard accepts a request for the name. This suffices because a shard rejects requests that
+//   were routed with an outdated map, that is, one older than the shard's fence (model/fence.h).
 //
 // Thread-safe.
 class CatalogSnapshot {
  public:
-  // When the snapshot becomes pinned, after which a stage may not replace an outdated map.
+  // Says when the snapshot becomes pinned. While it is not pinned, a stage that finds the map
+  // outdated may install a newer map and retry. Once it is pinned, a stage may not do so.
   enum class Pin {
     kNever,                   // A single operation, which can restart itself.
     kAfterFirstConfirmation,  // A sequence of writes. Only the first write can restart.
-    kAlways,                  // A multi-stage read. Its owner restarts all stages.
+    kAlways,                  // A multi-stage read, which can restart only as a whole.
   };
 
   struct Resolution {
@@ -39,9 +43,9 @@ class CatalogSnapshot {
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
-    // True if the map is usable only because the placement driver is down. Newer settings may be
-    // committed but not yet acknowledged. Points may be read and written, but the settings must not
-    // be returned to the client.
+    // True if the map shows a pending settings change, and the placement driver is down, so the
+    // gateway cannot find out whether the change has committed. Points may be read and written, but
+    // the settings may be outdated and must not be returned to the client.
     bool is_provisional = false;
   };
 
@@ -51,7 +55,7 @@ class CatalogSnapshot {
 
   // `name` is a collection's name or an alias.
   Resolution Resolve(const std::string& name, const RoutingTable& routing);
-  // Records that a shard admitted a request for `name`.
+  // Records that a shard accepted a request for `name`.
   void Confirm(const std::string& name);
   // Records that the map is outdated or that only the placement driver can confirm it.
   void Invalidate();
@@ -60,8 +64,8 @@ class CatalogSnapshot {
   bool SetCurrentMap(cluster::ClusterMapPtr map);
   // Installs another cached map, which shards must confirm. Earlier work must be repeated.
   void SetCachedMap(CachedMap cached);
-  // Calls SetCachedMap and returns true if `cached` supersedes the snapshot and is usable for
-  // `name`.
+  // If `cached` supersedes the snapshot's map and is usable for `name`, calls SetCachedMap and
+  // returns true. Otherwise changes nothing and returns false.
   bool TrySetNewerMap(const std::string& name, const CachedMap& cached);
 
   bool is_pinned() const;

@@ -6,8 +6,9 @@
 namespace vectron::gateway {
 namespace {
 
-// kName is an alias of "blue". The gateway's watch is paused, so its cached cluster map becomes
-// stale. A fenced shard rejects requests that were routed with a stale map (model/fence.h).
+// Creates the collections "blue" and "green". Requests use kName, which starts as an alias of
+// "blue". The gateway's watch on the cluster map is paused, so its cached map becomes stale. A
+// fenced shard rejects requests that were routed with a stale map (model/fence.h).
 class StaleGatewayTest : public GatewayFixture {
  protected:
   void SetUp() override {
@@ -45,7 +46,7 @@ class StaleGatewayTest : public GatewayFixture {
   void FenceBlue() {
     for (const size_t number : {0, 1}) cluster_.FenceShard(BlueShard(number));
   }
-  // Publishes the map that begins a change of "blue".
+  // Publishes a cluster map in which a metadata change to "blue" is pending.
   void BeginChange(FenceScope scope) {
     cluster_.EditMap([&](cluster::ClusterMap& map) {
       cluster::CollectionInfo& blue = map.collections.at("blue");
@@ -75,14 +76,14 @@ class StaleGatewayTest : public GatewayFixture {
   }
 };
 
-TEST_F(StaleGatewayTest, FencedWriteGoesToNewCollection) {
+TEST_F(StaleGatewayTest, WriteRejectedByFenceIsRetriedOnNewAliasTarget) {
   FenceAndMoveAlias();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(PointCountIn("blue"), 0u);
   EXPECT_EQ(PointCountIn("green"), 20u);
 }
 
-TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
+TEST_F(StaleGatewayTest, WriteAcceptedByOneShardFinishesOnOldAliasTarget) {
   cluster_.FenceShard(BlueShard(0));
   MoveAlias();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
@@ -90,7 +91,7 @@ TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
   EXPECT_EQ(PointCountIn("green"), 0u);
 }
 
-TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
+TEST_F(StaleGatewayTest, CachedMapWithPendingChangeIsRefreshedBeforeUse) {
   FenceBlue();
   cluster_.EditMap(
       [](auto& map) { map.collections.at("blue").pending_change_scope = FenceScope::kAliases; });
@@ -151,17 +152,18 @@ TEST_F(StaleGatewayTest, WithoutPlacementDriverRequestsSucceedUntilShardsAreFenc
 TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementDriverStopsDuringSettingsChange) {
   FenceBlue();
   BeginChange(FenceScope::kSettings);
-  cluster_.StopPlacement();
+  cluster_.StopPlacementDriver();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(QueryNearPoint(1).status(), OkStatus());
   EXPECT_EQ(Count(), 20u);
   EXPECT_EQ(ReasonOf(Find()), Reason::kUnavailable);  // The settings may be outdated.
 }
 
-TEST_F(StaleGatewayTest, SecondFenceRejectsOldSettings) {
+// A settings change fences the shards twice: before it commits and again afterwards.
+TEST_F(StaleGatewayTest, SecondFenceRejectsWritesThatUseOldSettings) {
   FenceBlue();
   BeginChange(FenceScope::kSettings);
-  cluster_.StopPlacement();
+  cluster_.StopPlacementDriver();
   ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   FenceBlue();
   EXPECT_EQ(ReasonOf(Write(PointsOnLine(20, 5)).status()), Reason::kUnavailable);
@@ -171,7 +173,7 @@ TEST_F(StaleGatewayTest, SecondFenceRejectsOldSettings) {
 TEST_F(StaleGatewayTest, PendingAliasChangeBlocksRequestsOnlyOnceEveryShardIsFenced) {
   cluster_.FenceShard(BlueShard(0));
   BeginChange(FenceScope::kAliases);
-  cluster_.StopPlacement();
+  cluster_.StopPlacementDriver();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(QueryNearPoint(1).status(), OkStatus());
   EXPECT_EQ(Find(), OkStatus());
@@ -182,7 +184,7 @@ TEST_F(StaleGatewayTest, PendingAliasChangeBlocksRequestsOnlyOnceEveryShardIsFen
 
 TEST_F(StaleGatewayTest, GetsAliasChangeFromPeersWhilePlacementDriverIsDown) {
   FenceAndMoveAlias();
-  cluster_.StopPlacement();
+  cluster_.StopPlacementDriver();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(PointCountIn("green"), 20u);
 }

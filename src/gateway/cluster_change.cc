@@ -52,6 +52,8 @@ Status Normalize(cluster::ForceDropCollection* change) {
   return ValidateCollectionName(change->name);
 }
 
+// PublishCollection is the last step of restoring a backup: it gives the restored collection its
+// final name. Clients may not request it directly.
 Status Normalize(cluster::PublishCollection*) {
   return InvalidArgument("only a restore can publish a collection");
 }

@@ -10,8 +10,8 @@ namespace vectron::gateway {
 // form. Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Status NormalizeClusterChange(cluster::ClusterChange* change);
 
-// Sends a cluster::ForceDropCollection. The result has the same meaning as for
-// Gateway::DropCollection.
+// Like Gateway::DropCollection, but succeeds even if a shard of the collection has lost its quorum.
+// See cluster::ForceDropCollection for the risks.
 void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                          Callback<bool> done);
 
@@ -28,9 +28,9 @@ struct IssuedApiKey {
   std::string secret;  // Not stored anywhere, so the response is the only chance to read it.
 };
 
-// Generates a secret and stores its hash. `now_ms` is the wall-clock time. The errors are those of
-// ValidateApiKey and cluster::CreateApiKey. After OUTCOME_UNKNOWN, a key with that name may exist
-// although its secret was never returned.
+// Creates an API key with a random secret. Only the secret's hash is stored. `now_ms` is the
+// wall-clock time. The errors are those of ValidateApiKey and cluster::CreateApiKey. If the call
+// fails with OUTCOME_UNKNOWN, the key may have been created although its secret was never returned.
 void IssueApiKey(Gateway* gateway, ApiKeyRequest request, int64_t now_ms, Deadline deadline,
                  Callback<IssuedApiKey> done);
 

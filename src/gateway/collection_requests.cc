@@ -11,16 +11,16 @@
 namespace vectron::gateway {
 namespace {
 
-// For each indexed field from `field` to the end of the schema, counts the points that have a value
-// in it.
+// Counts the points that have a value in the indexed payload field `field`, and then does the same
+// for each later field of the payload schema.
 void CountIndexedFields(Gateway* gateway, Deadline deadline,
                         const std::shared_ptr<CollectionDetails>& details,
                         PayloadSchema::const_iterator field, Callback<CollectionDetails> done) {
-  // Counting a field makes the shards keep an in-memory index of it (see PayloadIndexes), so the
-  // number of fields is limited.
+  // Limit the number of counted fields, because each count makes the shards keep that field's index
+  // in memory (see PayloadIndexes).
   constexpr size_t kCountedFieldsMax = 32;
-  // A count blocks until the payload index is built. Skip counting if more payloads than this are
-  // unindexed, so that clients that poll for progress are not blocked.
+  // A count request waits until the payload index is built. If more than this many payloads are
+  // still unindexed, skip the counts, so that clients polling the indexing progress do not wait.
   constexpr uint64_t kUnindexedCountMax = 10'000;
   const CollectionReport& report = details->report;
   if (field == report.info.payload_schema.end() ||

@@ -15,16 +15,17 @@ namespace vectron::gateway {
 
 struct CollectionDetails {
   CollectionReport report;
-  // The number of points with a value in each indexed field. Some or all fields are omitted while
-  // the indexes are being built, if a shard fails, or if the collection has very many indexed
-  // fields.
+  // For each payload field that has an index, the number of points with a value in that field.
+  // Fields may be missing from this map in three cases: the payload indexes are still being built,
+  // a shard failed to respond, or the collection has more than 32 payload indexes.
   std::map<std::string, uint64_t, std::less<>> indexed_counts;
 };
 void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
                         Callback<CollectionDetails> done);
 
 enum class IndexWait { kUntilCreated, kUntilBuilt };
-// `change` must have an index. Returns the version of the first map that includes it.
+// `change` must contain an index definition. Passes to `done` the first version of the cluster map
+// (the cluster metadata) that includes the new index.
 void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, IndexWait wait,
                         Deadline deadline, Callback<uint64_t> done);
 
@@ -32,9 +33,9 @@ struct AliasEntry {
   std::string alias;
   std::string collection;
 };
-// Lists the aliases of `collection`, or of all collections if it is empty. If `collection` is
-// itself an alias, the list is empty. Fails with COLLECTION_NOT_FOUND if it is neither a collection
-// nor an alias.
+// Lists the aliases of `collection`, or of all collections if `collection` is "". If `collection`
+// is itself an alias, the list is empty. Fails with COLLECTION_NOT_FOUND if no collection or alias
+// has that name.
 void ListAliases(Gateway* gateway, std::string collection, Deadline deadline,
                  Callback<std::vector<AliasEntry>> done);
 

@@ -49,10 +49,11 @@ void Core::Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::
 Duration Core::Backoff(uint32_t attempt) {
   constexpr Duration kMin = std::chrono::milliseconds(5);
   constexpr Duration kMax = std::chrono::milliseconds(500);
-  // Doubling only every second attempt keeps the extra delay after a leader election small.
-  const Duration full = std::min<Duration>(kMin * (1u << std::min(attempt / 2, 10u)), kMax);
+  // The delay doubles only every second attempt, so that a request that is waiting for a leader
+  // election retries soon after the election ends.
+  const Duration delay = std::min<Duration>(kMin * (1u << std::min(attempt / 2, 10u)), kMax);
   MutexLock lock(mutex_);
-  return full / 2 + Duration(random_.Below(static_cast<uint64_t>(full.count() / 2) + 1));
+  return delay / 2 + Duration(random_.Below(static_cast<uint64_t>(delay.count() / 2) + 1));
 }
 
 }  // namespace vectron::gateway

@@ -33,7 +33,8 @@ class LeaderHints {
   }
 
  private:
-  // Bounds the entries left behind by dropped shards. Evicted leaders are simply rediscovered.
+  // Entries of dropped shards are never removed individually, so the whole cache is cleared when it
+  // reaches this size. Later requests find the leaders again.
   static constexpr size_t kCountMax = 1 << 17;
   mutable Mutex mutex_;
   absl::flat_hash_map<ShardId, NodeId> leaders_ ABSL_GUARDED_BY(mutex_);
@@ -61,7 +62,7 @@ class Core {
   // Returns the request's work and memory budget, creating it if necessary.
   const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
   // Runs a stage of a query on a compute thread. The stage must call `budget->Check()` first,
-  // because it also runs if the request was cancelled or timed out while it was queued.
+  // because the stage is run even if its request has already been cancelled or has timed out.
   void Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage);
 
   // Returns the delay before attempt `attempt` (zero-based). It grows exponentially and has jitter,

@@ -29,7 +29,7 @@ Budget* DecodeScope::CurrentBudget() {
   return current_decode_scope == nullptr ? nullptr : current_decode_scope->memory_->budget();
 }
 
-Status ChargeDecoded(size_t bytes) {
+Status ChargeDecodedBytes(size_t bytes) {
   constexpr size_t kChunkBytes = 64 << 10;
   DecodeScope* const scope = current_decode_scope;
   if (scope == nullptr) return OkStatus();
@@ -40,33 +40,33 @@ Status ChargeDecoded(size_t bytes) {
 }
 
 StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax) {
-  // Estimate the number of list values and path components by counting the characters that precede
-  // them.
+  // Count the estimated memory against the request's limit before parsing. Each list value and each
+  // path component follows a ',', '.' or '[', so counting those characters estimates their number.
   constexpr size_t kItemBytes = 64;
   const size_t item_count = std::count_if(json.begin(), json.end(),
                                           [](char c) { return c == ',' || c == '.' || c == '['; });
   const size_t estimate = json.size() + item_count * kItemBytes;
-  VECTRON_RETURN_IF_ERROR(ChargeDecoded(estimate));
+  VECTRON_RETURN_IF_ERROR(ChargeDecodedBytes(estimate));
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ParseFilterJson(json, syntax));
   VECTRON_RETURN_IF_ERROR(
-      ChargeDecoded(std::max(filter.shape().memory_bytes, estimate) - estimate));
+      ChargeDecodedBytes(std::max(filter.shape().memory_bytes, estimate) - estimate));
   return filter;
 }
 
 StatusOr<FilterRef> DecodeFilter(FilterRef filter) {
   VECTRON_RETURN_IF_ERROR(CheckFilterShape(filter.shape()));
-  VECTRON_RETURN_IF_ERROR(ChargeDecoded(filter.shape().memory_bytes));
+  VECTRON_RETURN_IF_ERROR(ChargeDecodedBytes(filter.shape().memory_bytes));
   VECTRON_RETURN_IF_ERROR(RunDecoder([&] { return CompileFilter(filter).status(); }));
   return filter;
 }
 
 Status ChargeDecodedEmbedding(std::string_view text, size_t term_count) {
   const size_t bytes = term_count * (sizeof(uint32_t) + sizeof(float));
-  return ChargeDecoded(bytes - std::min(bytes, text.size()));
+  return ChargeDecodedBytes(bytes - std::min(bytes, text.size()));
 }
 
 Status ChargeDecodedPath(const PayloadPath& path) {
-  return ChargeDecoded(sizeof(path) + path.steps.capacity() * sizeof(PayloadPath::Step));
+  return ChargeDecodedBytes(sizeof(path) + path.steps.capacity() * sizeof(PayloadPath::Step));
 }
 
 StatusOr<PayloadPath> DecodePayloadPath(std::string_view text) {

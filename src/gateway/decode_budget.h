@@ -10,10 +10,10 @@
 
 namespace vectron::gateway {
 
-// Returns the MemoryCharge that accounts for the memory of one decoded request. Its Budget has the
-// work and memory limits in `options`, and the request's deadline and cancellation flag. The
-// deadline is ignored if `options` has no clock. `cancelled` may be null, and must stay valid while
-// the request is decoded.
+// Returns a MemoryCharge, which counts the memory of one decoded request against a Budget. That
+// Budget takes its work and memory limits from `options`, and also checks `deadline` and
+// `cancelled`. The deadline is ignored if `options` has no clock. `cancelled` may be null;
+// otherwise it must stay valid while the request is decoded.
 std::shared_ptr<MemoryCharge> MakeDecodeCharge(Budget::Options options, Deadline deadline,
                                                const std::atomic<bool>* cancelled);
 
@@ -22,8 +22,9 @@ std::shared_ptr<MemoryCharge> MakeDecodeCharge(Budget::Options options, Deadline
 // not bound that memory: two bytes of input can become an object of a few hundred bytes. Bytes that
 // are merely copied, such as vector components and payloads, are not charged.
 //
-// Only decoders see this scope, so it may stay open while the handler calls the gateway. The front
-// end keeps the charge until it has responded, because the request lives that long.
+// The scope affects only the decoders, so it may stay open while the request handler calls the
+// gateway. The front end (REST or gRPC) keeps the MemoryCharge until it has sent the response,
+// because the decoded request stays in memory until then.
 class DecodeScope {
  public:
   // `memory` comes from MakeDecodeCharge and outlives the scope.
@@ -36,7 +37,7 @@ class DecodeScope {
   static Budget* CurrentBudget();
 
  private:
-  friend Status ChargeDecoded(size_t bytes);
+  friend Status ChargeDecodedBytes(size_t bytes);
 
   MemoryCharge* const memory_;
   DecodeScope* const outer_;
@@ -45,9 +46,10 @@ class DecodeScope {
 
 // Charges `bytes` to this thread's DecodeScope, if it has one, and periodically checks whether the
 // request was cancelled or timed out. Errors: those of MemoryCharge::Add and Budget::Check.
-Status ChargeDecoded(size_t bytes);
+Status ChargeDecodedBytes(size_t bytes);
 
-// Runs a decoder whose loops call ChargeWork, so that it stops if the request is cancelled or times
+// Runs the decoder `body` with the budget of this thread's DecodeScope. The decoder's loops must
+// call ChargeWork (base/budget.h), which tells them to stop if the request is cancelled or times
 // out.
 template <typename Body>
 auto RunDecoder(Body&& body) -> decltype(body()) {
@@ -60,8 +62,8 @@ StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax)
 // Validates a filter that a front end has built from its own messages, and charges its memory.
 StatusOr<FilterRef> DecodeFilter(FilterRef filter);
 
-// Charges the memory of a sparse vector of `term_count` terms that was computed from `text`, to the
-// extent that the vector is larger than the text.
+// Charges for a sparse vector of `term_count` terms that was computed from `text`. The amount is
+// the size of the vector minus the size of the text, or 0 if the text is larger.
 Status ChargeDecodedEmbedding(std::string_view text, size_t term_count);
 
 Status ChargeDecodedPath(const PayloadPath& path);

@@ -35,9 +35,10 @@ struct Part {
   // Writes only: an attempt ended without a response, so the write may have been applied or may
   // still be applied.
   bool maybe_applied = false;
-  CatalogStamp stamp;
-  // Why the request's metadata turned out to be outdated. kFenced: the shard rejected the map
-  // version as too old (see model/fence.h). kDropped: the collection was dropped.
+  CatalogStamp stamp;  // The version of the cluster map in which the collection was looked up.
+  // Why the request's metadata turned out to be outdated.
+  // - kFenced: `stamp` is below the shard's fence, the minimum map version that the shard accepts.
+  // - kDropped: the collection was dropped.
   enum class StaleReason : uint8_t { kNone, kFenced, kDropped } stale_reason = StaleReason::kNone;
   // The parts that replace this one after its shard was split.
   std::vector<Part> children;
@@ -45,7 +46,9 @@ struct Part {
   uint32_t attempts = 0;
   uint32_t corruption_count = 0;  // Consecutive attempts that failed with corruption.
   RetryWindow retry_window;
-  Status cause;  // The last DISK_FULL error or, without one, the last UNAVAILABLE error.
+  // The error to report if the last attempt ends in a redirect to the leader. It is the last
+  // DISK_FULL error if there was one, and otherwise the last UNAVAILABLE error.
+  Status cause;
   size_t first_replica = 0;      // Index into `shard->replicas` for the first attempt.
   NodeId target;                 // The node of the current attempt.
   TimePoint sent_at;             // When the current attempt began. See ShouldRecordLatency.
@@ -65,18 +68,17 @@ struct OperationBase {
   // True for a read that is sent only to confirm that the cached metadata is current. One shard
   // accepting the read is enough to confirm that.
   bool is_probe = false;
-  // For the fetch phase of a search: the replicas that served the first phase. Those replicas are
-  // tried first, because they have already applied everything that phase read and need no second
-  // read index.
+  // A search can have two phases: the first finds the best hits, and the fetch phase reads their
+  // payloads and vectors. For the fetch phase, this holds the replicas that served the first phase.
+  // They are tried first, because they are known to be up to date and need no second ReadIndex.
   ReadSources sources = {};
 
-  // Estimates of the memory needed to split the request, to copy it for each shard, and
-  // additionally to send it to each remote shard. Operations that can be large redefine these
-  // methods.
+  // Memory estimates: the bytes needed to split the request, the bytes of each shard's copy, and
+  // the extra bytes for each shard on another node. Operations that can be large redefine these.
   size_t BytesToSplit() const { return 0; }
   size_t BytesPerShard() const { return 0; }
   size_t BytesPerRemoteShard() const { return 0; }
-  // Rejects a valid request that the cluster version does not allow yet.
+  // Rejects a request that uses a feature which not all nodes of the cluster support yet.
   Status CheckFeatures(const CollectionView&) const { return OkStatus(); }
 };
 
@@ -105,7 +107,7 @@ using ShardPointers = std::vector<const cluster::ShardInfo*>;
 //   void Send(cluster::WorkerApi&, const Part<Op>&, Deadline, Callback<Response>);
 //   void RestoreInput(std::vector<Input>);     // Optional. Undoes TakeInput before a restart.
 //   void Finish(Core&, const std::vector<Part<Op>*>&);  // All parts have an outcome.
-//   void Fail(Core&, Status);                  // Instead of Finish if nothing was applied.
+//   void Fail(Core&, Status);                  // Replaces Finish if the request fails early.
 template <typename Op>
 class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
  public:
@@ -121,7 +123,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       rejection = op_.options.guard->Admit(op_.collection, resolved.collection.info);
     }
     if (!rejection.ok()) {
-      // Do not recheck with the placement driver, or rate-limited clients could overload it.
+      // Other rejections are rechecked against current metadata below. These two are not: an
+      // invalid name stays invalid, and rate-limited clients could overload the placement driver.
       const bool is_final = ReasonOf(rejection) == Reason::kRateLimited ||
                             !ValidateCollectionName(op_.collection).ok();
       if (is_final) return op_.Fail(core_, std::move(rejection));
@@ -139,7 +142,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     if (resolved.is_confirmed || catalog().is_pinned())
       return op_.Fail(core_, std::move(rejection));
-    // The current metadata may allow a request that the cached map rejects.
+    // The rejection is based on cached metadata. Make sure that the metadata is current, and retry.
     ConfirmName(&core_, op_.collection, op_.options,
                 [self = this->shared_from_this()](const StatusOr<bool>& confirmed) {
                   confirmed.ok() ? self->Run() : self->op_.Fail(self->core_, confirmed.status());
@@ -186,7 +189,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
     op_.Begin(core_, collection);
     if (stamp_.version == 0) {
-      // This is a later stage of a long request, and replicas may have moved since its snapshot.
+      // Version 0 means that an earlier step of this client request already confirmed the metadata.
+      // Replicas may have moved since then, so route with the gateway's latest cluster map.
       CollectionView latest = FindSameCollection(core_.routing().Map(), *collection.info);
       if (latest) collection = std::move(latest);
     }
@@ -250,7 +254,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   void SendAll(std::vector<PartType>* parts) {
-    // The last response may finish the request, so keep it alive until the loop ends.
+    // The last response may finish the request, so keep this object alive until the loop ends.
     const auto self = this->shared_from_this();
     for (PartType& part : *parts) Send(&part);
   }
@@ -365,7 +369,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     if (op_.options.allow_partial && part->attempts > part->shard->replicas.size() + 2) {
       return StopRetrying(part);
     }
-    // Another replica may serve the part even if the placement driver is down.
+    // Limit the wait for a new cluster map. If the placement driver is down, a retry with the old
+    // map may still succeed on another replica.
     const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
     core_.routing().RefreshIfStale(
         part->collection.map->version, deadline,
@@ -405,7 +410,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   void StopRetrying(PartType* part) {
-    // A follower's redirect does not explain why the request failed.
+    // A follower's redirect does not explain why the request failed, so report the earlier error.
     if (LeaderHint(part->outcome.status()) && !part->cause.ok()) part->outcome = part->cause;
     part->outcome = RetriesExhaustedError(*part->shard, part->outcome.status(), Op::kIsWrite,
                                           part->maybe_applied);
@@ -414,9 +419,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   // Finishes the part with its last error.
   void FailPart(PartType* part) {
-    // If an earlier attempt got no response, the outcome of a write is normally unknown. The
-    // exception is POINT_NOT_FOUND, which is the state machine's result of applying either that
-    // attempt or its retry.
+    // If an earlier attempt of a write got no response, a later error normally leaves the outcome
+    // unknown. POINT_NOT_FOUND is the exception. The shard returns it only after applying the
+    // write's log entry, and retries are deduplicated, so it is the result of all attempts.
     const bool is_outcome_known = ReasonOf(part->outcome.status()) == Reason::kPointNotFound;
     if (part->maybe_applied && !is_outcome_known) return StopRetrying(part);
     part->outcome = AnnotateWithShard(*part->shard, part->outcome.status());
@@ -437,7 +442,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   void OnAllPartsFinished() {
-    memory_.Release();  // From here on, the merged report is charged instead of the parts.
+    // From here on, the merged result counts against the memory budget instead of the parts.
+    memory_.Release();
     std::vector<PartType*> leaves;
     leaves.reserve(parts_.size());
     CollectLeaves(&parts_, &leaves);
@@ -491,8 +497,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   // Resends the parts that a shard's fence rejected, this time bypassing the fence. Returns false
-  // if there are none. This is safe because another shard applied the write before its own fence
-  // was raised, which proves that the metadata was still current when the request began.
+  // if there are no such parts. Called only after another shard has applied its part of the write.
+  // That shard's fence had not been raised yet, so the metadata was still current when the request
+  // began, and bypassing the fence is safe.
   bool ResendFenced(std::vector<PartType*> parts) {
     std::erase_if(parts,
                   [](const PartType* part) { return part->stale_reason != StaleReason::kFenced; });

@@ -38,8 +38,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
         filter_(std::move(filter)),
         done_(std::move(done)) {}
 
-  // Issues the next call. If the response arrives synchronously, the outer loop continues instead
-  // of recursing, which keeps the stack bounded.
+  // Issues the next call. If the response arrives synchronously, its callback re-enters Run. That
+  // nested Run only increments `pending_calls_`, and the loop below issues the call, so the stack
+  // does not grow.
   void Run() {
     if (pending_calls_.fetch_add(1) > 0) return;
     do {
@@ -105,8 +106,8 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     const Status& status = report.ok() ? report->status : report.status();
     if (report.ok()) {  // Some shards may have committed even if the page failed.
       MergeSessionToken(report->token, &report_.token);
-      // A point that another client changed after our write looks skipped and is written again, so
-      // cap the count at the size of the page.
+      // If another client changes a point after our write, we cannot tell that our write succeeded,
+      // and we write the point again. It would be counted twice, so cap the count at the page size.
       const uint64_t newly_changed = std::min(report->changed_count, uncounted_points_);
       report_.changed_count += newly_changed;
       uncounted_points_ -= newly_changed;
@@ -125,8 +126,8 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     report->changed_count >= ids.size() ? Advance() : RetryAfterConflict(ids);
   }
 
-  // Handles a page in which concurrently modified points were skipped. They may still match, so
-  // recheck them in smaller batches, which are less likely to conflict.
+  // Called when a shard skipped points because they were modified after we read them. They may
+  // still match the filter, so retry in smaller batches, which are less likely to conflict.
   void RetryAfterConflict(const std::vector<PointId>& ids) {
     if (++conflict_count_ <= kConflictsMax) return RetryInSmallerBatches(ids);
     Fail(MakeError(Reason::kUnavailable, "concurrent writes keep changing the matching points"));
@@ -190,7 +191,8 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
 
 void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                    RequestOptions options, Callback<WriteReport> done) {
-  // Each page is a separate write.
+  // The client's session deduplicates retries of one write. Each page is a separate write, so the
+  // pages cannot use that session.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
   EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);

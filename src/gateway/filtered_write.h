@@ -7,10 +7,13 @@
 namespace vectron::gateway {
 
 // Applies `op` to the points that match `filter`, ignoring the ids in `op`. `filter` must not be
-// empty (see MatchAll). The points are written in pages, so no log entry exceeds the size of a
-// client request. A point that is modified concurrently is skipped if it no longer matches. If the
-// write fails after changing points, the report has a PartialWriteError and no id lists. `gateway`
-// must outlive the write.
+// empty; pass MatchAll() to write to every point. `gateway` must outlive the write.
+//
+// The points are written in batches, so that no Raft log entry is larger than a client request may
+// be. A point that is modified concurrently is skipped if it no longer matches.
+//
+// If the write fails after changing some points, `done` receives a report whose status is a
+// PartialWriteError. The report says how many points changed, but not which.
 void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                    RequestOptions options, Callback<WriteReport> done);
 

@@ -51,7 +51,8 @@ TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
       const char* const payload = still_matches ? R"({"n":3})" : R"({"n":100})";
       ASSERT_TRUE(Write(OverwritePayload{{PointId(3)}, payload}).ok());
     });
-    // The new payload matches too, so the retry finds the points that are already written.
+    // The write to point 3 above happens after the filter is evaluated, which forces a retry. The
+    // payload written below also matches the filter, so the retry finds the updated points again.
     const auto report = WriteWhere(JsonFilter(R"({"must":{"key":"n","range":{"lt":50}}})"),
                                    OverwritePayload{{}, R"({"n":1})"});
     ASSERT_TRUE(report.ok()) << report.status();
@@ -69,7 +70,7 @@ TEST_F(FilteredWriteTest, StopsAtFirstError) {
   EXPECT_EQ(Count(), 10u);
 }
 
-TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
+TEST_F(FilteredWriteTest, FailedBatchCountsThePointsWrittenOnOtherShards) {
   const cluster::CollectionInfo info = Create(Config(2));
   const auto fail_after_first = [&](Callback<WriteReport> next) -> Callback<WriteReport> {
     return [&, next = std::move(next)](StatusOr<WriteReport> report) mutable {
@@ -95,6 +96,7 @@ TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
   ExpectPartial(status, Count());
 }
 
+// A write session deduplicates retries, which is not possible for a write by filter.
 TEST_F(FilteredWriteTest, RejectsWriteSession) {
   Create(Config(1));
   const auto report = Await<WriteReport>([&](auto done) {

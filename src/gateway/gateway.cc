@@ -10,13 +10,13 @@
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
-#include "gateway/mark_request.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/query/distance_matrix.h"
 #include "gateway/query/query_dispatch.h"
 #include "gateway/query/query_plan.h"
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
+#include "gateway/verify_or_compact_request.h"
 #include "gateway/write_request.h"
 #include "model/cluster_version.h"
 #include "model/vector_values.h"
@@ -26,8 +26,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// How long ClusterStatus waits for the placement driver before it falls back to this node's local
-// view, which may be stale.
+// How long ClusterStatus waits for the placement driver (the cluster's metadata service) before it
+// falls back to this node's local view of the cluster, which may be stale.
 constexpr std::chrono::seconds kPlacementStatusTimeout{2};
 constexpr std::chrono::seconds kRefreshAfterChangeTimeout{1};
 
@@ -80,9 +80,12 @@ class GatewayImpl final : public Gateway {
     return Reply<T>(&core_.metrics(), operation, std::move(done));
   }
 
-  // Creates the read's work and memory budget, and returns a callback that charges the report's
-  // memory to that budget. A read that already has a budget is part of a query, which continues on
-  // a compute thread rather than on the network thread that delivers the response.
+  // Gives a read a budget (its limits on CPU work and memory), and wraps `done` so that the memory
+  // of the read's result counts toward that budget.
+  //
+  // If `options` already has a budget, the read is a subrequest of a multi-stage query and uses the
+  // query's budget. For a subrequest, `done` runs on a compute thread, so that the query's next
+  // stage does not block the network thread.
   template <typename Report>
   Callback<Report> WithBudget(std::string_view collection, RequestOptions* options,
                               Callback<Report> done) {
@@ -110,12 +113,12 @@ class GatewayImpl final : public Gateway {
     return DeadlineOrDefault(deadline, core_.options().write_timeout);
   }
 
-  // Refreshes the cached map after a metadata change, so that later requests to this gateway see
-  // the change, and then replies with `result`. If the refresh fails, it replies anyway, and the
-  // watch delivers the map later.
+  // Called after a metadata change. Refreshes the cluster map (this gateway's cached copy of the
+  // metadata), so that later requests see the change, and then replies with `result`. Replies even
+  // if the refresh fails, because the gateway also watches the map and will get the change later.
   template <typename T>
   void RefreshMapAndReply(Deadline deadline, T result, Reply<T> reply) {
-    // The client must not time out on a change that has succeeded.
+    // The change has succeeded, so end the refresh early enough that the client does not time out.
     const TimePoint now = core_.clock().Now();
     deadline = now + std::min<Duration>((deadline - now) / 2, kRefreshAfterChangeTimeout);
     core_.routing().Refresh(deadline, [result = std::move(result), reply = std::move(reply)](
@@ -124,11 +127,13 @@ class GatewayImpl final : public Gateway {
     });
   }
 
-  void Describe(const std::string& name, RequestOptions options, Reply<CollectionReport> reply);
+  // Confirms that the cached metadata of the collection is current, then collects its statistics.
+  void ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
+                                  Reply<CollectionReport> reply);
   void SendClusterChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
   void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
 
-  // Looks up the collection in the request's CatalogSnapshot, which may still be outdated.
+  // Looks up the collection in the request's snapshot of the metadata, which may be outdated.
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
     VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     CollectionView view = options.catalog->Resolve(name, core_.routing()).collection;
@@ -137,10 +142,11 @@ class GatewayImpl final : public Gateway {
     return view;
   }
 
-  // Rejects settings that an older node would misread. For example, an older gateway would reject
-  // every request to a collection with a limit that it does not support. Tuning hints have no
-  // effect, so they are dropped instead.
-  Status ApplyFeatureGates(cluster::CollectionSettings* settings) {
+  // Rejects settings that the cluster version does not allow yet, because nodes that run an older
+  // release would mishandle them. For example, an older gateway would fail every request to a
+  // collection that has a rate limit. Tuning hints are stored but have no effect, so if they are
+  // not allowed yet, they are removed from `settings` instead of causing an error.
+  Status EnforceFeatureGates(cluster::CollectionSettings* settings) {
     VECTRON_ASSIGN_OR_RETURN(const StrictMode mode,
                              ParseStrictMode(settings->attributes.strict_mode));
     std::vector<Feature> used;
@@ -165,23 +171,24 @@ class GatewayImpl final : public Gateway {
     return OkStatus();
   }
 
-  // Whether the cached map has a strict mode limit on the size of the collection.
+  // Whether the collection's strict mode (its configured limits) restricts the collection's size,
+  // according to the cached cluster map.
   bool HasSizeLimit(std::string_view collection) {
     cluster::ClusterMapPtr map = core_.routing().Map();
     if (map == nullptr) return false;
     const CollectionView view = FindCollectionInMap(std::move(map), collection);
     if (!view || view->attributes.strict_mode.empty()) return false;
     const StatusOr<StrictMode> mode = ParseStrictMode(view->attributes.strict_mode);
-    return mode.ok() && mode->enabled.value_or(false) && mode->LimitsGrowth();
+    return mode.ok() && mode->enabled.value_or(false) && mode->HasCollectionSizeLimit();
   }
 
   Gateway* GatewayForStages(const RequestOptions& options) {
     return options.stage_gateway != nullptr ? options.stage_gateway : this;
   }
 
-  // Calls run(request, options, done) for a multi-stage read, and again if the metadata was
-  // outdated. Strict mode is enforced once for the whole request through check(strict, request),
-  // not for each stage.
+  // Executes a multi-stage read by calling run(request, options, done). Repeats the read if the
+  // metadata that it used turns out to be outdated. Before each attempt, check(strict, request)
+  // enforces strict mode on the whole request. The individual stages are not checked.
   template <typename T, typename Request, typename Check, typename Run>
   void RunStages(const std::string& collection, Request request, RequestOptions options,
                  Check check, Run run, Callback<T> done) {
@@ -210,7 +217,7 @@ void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadlin
   auto reply = WithMetrics(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
   if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
-  if (status.ok()) status = ApplyFeatureGates(&settings);
+  if (status.ok()) status = EnforceFeatureGates(&settings);
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
@@ -241,7 +248,7 @@ void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline
       index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster, std::move(done));
   Status status = NormalizeClusterChange(&change);
   if (auto* settings = std::get_if<cluster::ChangeSettings>(&change); settings && status.ok()) {
-    status = ApplyFeatureGates(&settings->to);
+    status = EnforceFeatureGates(&settings->to);
   }
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
@@ -313,19 +320,19 @@ void GatewayImpl::GetCollection(std::string name, Deadline deadline,
   if (!status.ok()) return reply(std::move(status));
   RequestOptions options{.deadline = ReadDeadline(deadline)};
   EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
-  Describe(name, std::move(options), std::move(reply));
+  ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
 }
 
-void GatewayImpl::Describe(const std::string& name, RequestOptions options,
-                           Reply<CollectionReport> reply) {
+void GatewayImpl::ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
+                                             Reply<CollectionReport> reply) {
   ConfirmName(
       &core_, name, options,
       [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
         if (!confirmed.ok()) return reply(confirmed.status());
         if (options.catalog->FindUnconfirmed().has_value()) {
-          return Describe(name, std::move(options), std::move(reply));
+          return ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
         }
-        // Statistics are available without a quorum.
+        // Use eventual consistency, so that a shard without a quorum still reports its statistics.
         options.consistency = Consistency::kEventual;
         RunOperation(&core_,
                      StatsOperation(name, FilterRef(), std::move(options), std::move(reply)));
@@ -356,8 +363,9 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
   WriteOperation write(std::move(collection), std::move(op), std::move(options),
                        WithMetrics(Operation::kWrite, std::move(done)));
   if (!needs_count) return RunOperation(&core_, std::move(write));
-  // Count the stored points first. The write checks the count against the size limit, but only
-  // after it is authorized. A failed count is ignored here, because the write will fail too.
+  // Count the stored points first. WriteOperation compares the count with the size limit after it
+  // has authorized the request. An error from counting is ignored, because its cause, such as a
+  // missing collection, normally makes the write fail too.
   std::string name = write.collection;
   auto run = [this, write = std::move(write)](const StatusOr<CollectionReport>& report) mutable {
     if (report.ok()) write.set_stored_point_count(report->stats.point_count);
@@ -461,9 +469,9 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
                 std::move(finish));
     };
     if (groups.lookup_collection.empty()) return search(true);
-    // Confirm now that the lookup collection's metadata is current, because the query can no longer
-    // restart when the lookup runs. If the shards cannot confirm it, SnapshotRead asks the
-    // placement driver.
+    // After grouping, the query fetches one point per group from `lookup_collection`. By then it is
+    // too late to restart the query, so first ask that collection's shards to confirm that its
+    // cached metadata is current. If they cannot, RunStages asks the placement driver afterwards.
     ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
   };
   RunStages<GroupsReport>(collection, std::move(query), std::move(options),
@@ -480,8 +488,8 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
         return strict.CheckRead(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);
       },
       [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
-        RunMatrix(GatewayForStages(stage), core_.limits(), collection, matrix, stage,
-                  std::move(finish));
+        ComputeDistanceMatrix(GatewayForStages(stage), core_.limits(), collection, matrix, stage,
+                              std::move(finish));
       },
       std::move(done));
 }
@@ -520,18 +528,20 @@ void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOpt
                                Callback<CompactReport> done) {
   const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
-                                     WithMetrics(Operation::kCompactShard, std::move(done))));
+  RunOperation(&core_,
+               VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
+                                        WithMetrics(Operation::kCompactShard, std::move(done))));
 }
 
 void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                               Callback<VerifyReport> done) {
   const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
-  // Only hashing the data is slow. Committing the marker entry before that gets the normal write
-  // timeout.
+  // Verification first commits a Raft log entry, and then every replica hashes its data as of that
+  // entry. The commit has the normal write timeout. Hashing is slow and may run until `end`.
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
-                                     WithMetrics(Operation::kVerifyShard, std::move(done))));
+  RunOperation(&core_,
+               VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
+                                        WithMetrics(Operation::kVerifyShard, std::move(done))));
 }
 
 }  // namespace

@@ -29,8 +29,9 @@ class CatalogSnapshot;
 class Gateway;
 
 // Decides whether a request may use a collection. The gateway calls it whenever the request or one
-// of its stages resolves a name, passing the metadata used for routing, so a concurrent alias
-// change cannot redirect the request to an unchecked collection. Thread-safe.
+// of its stages (the internal reads that make up a query) resolves a collection name. The guard
+// checks the same metadata that the gateway routes with, so a concurrent alias change cannot
+// redirect the request to an unchecked collection. Thread-safe.
 class CollectionGuard {
  public:
   virtual ~CollectionGuard() = default;
@@ -44,8 +45,8 @@ class CollectionGuard {
 struct RequestOptions {
   // kNoDeadline selects the gateway's default timeout.
   Deadline deadline = kNoDeadline;
-  // Reads only. If not null, the caller sets it to cancel the request, which then usually fails
-  // with CANCELLED. Must remain valid until the callback runs.
+  // Reads only. May be null. The caller sets the flag to true to cancel the request, which then
+  // usually fails with CANCELLED. Must remain valid until the callback runs.
   const std::atomic<bool>* cancelled = nullptr;
   Consistency consistency = Consistency::kLinearizable;
   SessionToken session;        // Used with Consistency::kSession.
@@ -56,12 +57,12 @@ struct RequestOptions {
   // Writes only. The client's exactly-once session, which lets the client retry safely after the
   // gateway has stopped retrying. If the session id is 0, the gateway uses one of its own sessions.
   WriteSession write_session;
-  // Writes by id only. If not null, points that were modified or deleted after these versions are
-  // skipped.
+  // Only for writes that list point ids. If not null, holds the version at which the caller read
+  // each point. The write skips points that have been modified or deleted since then.
   std::shared_ptr<const std::map<PointId, uint64_t>> versions;
   std::optional<uint64_t> timeout_s;  // The timeout that the client specified, if any.
-  // Who issued the request. Internal subrequests are exempt from the collection's strict mode,
-  // except for the filter of a write by filter.
+  // Who issued the request: a client, or the gateway itself while it executes a write by filter or
+  // a query. kQuery requests are exempt from strict mode (a collection's limits on requests).
   enum class Origin : uint8_t { kClient, kFilteredWrite, kQuery };
   Origin origin = Origin::kClient;
   // The request's work and memory limits. Set by the gateway and shared by all reads that make up a
@@ -73,7 +74,8 @@ struct RequestOptions {
   // If not null, a query sends its stages to this wrapper of the gateway, which may apply access
   // restrictions to them. Must remain valid until the callback runs.
   Gateway* stage_gateway = nullptr;
-  // Reads return cosine vectors with unit length, as Qdrant does, instead of as they were written.
+  // If true, reads normalize the returned vectors of fields that use the cosine metric, as Qdrant
+  // does. If false, they return the vectors as they were written.
   bool normalize_cosine = false;
 };
 
@@ -86,8 +88,8 @@ struct WriteReport {
   std::vector<PointId> unknown;
   uint64_t changed_count = 0;
   SessionToken token;
-  // The ids sent to each shard that committed, and its result. Filled only if
-  // RequestOptions::versions is set.
+  // One entry for each shard that committed its part of the write: the ids sent to the shard, and
+  // the shard's result. Filled only if RequestOptions::versions is set.
   struct CommittedPart {
     std::vector<PointId> ids;
     WriteResult result;
@@ -95,8 +97,8 @@ struct WriteReport {
   std::vector<CommittedPart> committed_parts = {};
 };
 
-// Counts a report (the result of a request) against the request's memory budget until the front end
-// has encoded the report. May be null.
+// Counts a report (the result of a request) against the request's memory budget until the REST or
+// gRPC handler has encoded the report. May be null.
 using ReportMemory = std::shared_ptr<MemoryCharge>;
 
 struct SearchReport {
@@ -157,7 +159,7 @@ struct CollectionReport {
   ShardStats stats;
   // Shards whose data is corrupt.
   std::vector<std::pair<ShardId, Status>> failed_shards;
-  // The metadata that `info` is from, for further reads of the same client request.
+  // The metadata snapshot that `info` came from. Later reads of the same client request reuse it.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
   SessionToken token = {};
 };
@@ -186,8 +188,8 @@ struct CompactReport {
 
 // The client-facing API, shared by the gRPC service and the REST handlers. It validates requests,
 // routes them using the cached ClusterMap, fans them out to shards and merges the responses. It
-// retries when that is safe: after NOT_LEADER, STALE_EPOCH and SHARD_NOT_FOUND, and after a lost
-// write response, using the same write session. Thread-safe.
+// retries after NOT_LEADER, STALE_EPOCH and SHARD_NOT_FOUND. It also retries a write whose response
+// was lost, which is safe because shards deduplicate writes by their write session. Thread-safe.
 class Gateway {
  public:
   virtual ~Gateway() = default;
@@ -198,8 +200,8 @@ class Gateway {
   // Linearizable. Fails with UNAVAILABLE while the placement driver is down.
   virtual void ListCollections(Deadline deadline,
                                Callback<std::vector<cluster::CollectionInfo>> done) = 0;
-  // Confirms that the metadata is current by asking the placement driver or, if that is down, the
-  // collection's shards.
+  // Returns the collection's metadata and statistics. Confirms that the metadata is current by
+  // asking the placement driver or, if that is down, the collection's shards.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionReport> done) = 0;
   // Like GetCollection, but without shard statistics. If `options.catalog` is set, the result comes
@@ -235,18 +237,19 @@ class Gateway {
   // Returns the status from the placement driver. If that is unavailable, returns this node's local
   // view with placement_error set.
   virtual void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) = 0;
-  // Submits an admin command or a payload index change, and returns the version of the first map
-  // that includes it. Errors: INVALID_ARGUMENT if the change is impossible or would lose data or a
-  // quorum, UNAVAILABLE if it may succeed later, LIMIT_EXCEEDED, COLLECTION_NOT_FOUND.
+  // Submits an admin command or a payload index change, and returns the version of the first
+  // cluster map that includes it. Errors: INVALID_ARGUMENT if the change is impossible or would
+  // lose data or a quorum, UNAVAILABLE if it may succeed later, LIMIT_EXCEEDED,
+  // COLLECTION_NOT_FOUND.
   virtual void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                              Callback<uint64_t> done) = 0;
 
   // Returns the named API keys, including expired ones, sorted by name. Linearizable. Keys are
   // created with IssueApiKey (gateway/cluster_change.h) and revoked with ChangeCluster.
   virtual void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) = 0;
-  // Returns the cached map, for looking up API keys. Never blocks or returns null. The map reflects
-  // every revocation older than GatewayOptions::key_staleness_max. If the gateway cannot guarantee
-  // that, it returns UNAVAILABLE.
+  // Returns the cached cluster map, for looking up API keys. Never blocks or returns null. Returns
+  // UNAVAILABLE if the map may be more than GatewayOptions::key_staleness_max out of date, because
+  // it could still contain a revoked key.
   virtual StatusOr<cluster::ClusterMapPtr> MapForAuth() const = 0;
 
   // Makes every replica of the shard read and hash all of its data. This may take minutes, and the
@@ -254,9 +257,9 @@ class Gateway {
   // collection has no such shard.
   virtual void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                            Callback<VerifyReport> done) = 0;
-  // Makes every replica of the shard remove deleted data from its files. The report includes
-  // removed replicas whose files still exist. The timeout and errors are the same as for
-  // VerifyShard.
+  // Makes every replica of the shard remove deleted data from its files. The report also lists
+  // former replicas of the shard whose files have not been deleted yet. The timeout and errors are
+  // the same as for VerifyShard.
   virtual void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                             Callback<CompactReport> done) = 0;
 
@@ -276,14 +279,16 @@ struct GatewayOptions {
   // Returns this node's local view of the cluster, used when the placement driver does not respond.
   // Its placement_error is set if the placement driver is already known to be down. May be null.
   std::function<cluster::ClusterStatus()> local_status = nullptr;
-  // Called repeatedly while the placement driver is down. Returns the newest map that other nodes
-  // have sent, or null, and requests a newer one without blocking. May be null.
+  // Called repeatedly while the placement driver is down. Returns the newest cluster map that other
+  // nodes have sent, or null if there is none. Also asks them for a newer map, without waiting for
+  // the response. May be unset.
   std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
-  // If set, ClusterStatus reports this id instead of the one in the catalog. A copy of a cluster
-  // has the same catalog id as the original.
+  // If set, ClusterStatus reports this id instead of the one in the cluster metadata. The two
+  // differ in a cluster that was started from a copy of another cluster's data directories, because
+  // the copied metadata still contains the original cluster's id.
   std::string cluster_id = {};
   // Default timeouts for requests without a deadline.
   std::chrono::milliseconds write_timeout{30'000};

@@ -15,6 +15,9 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
+// A search or scroll over several shards has two phases. First, every shard returns the ids of its
+// best matches. Then the gateway merges them and fetches the payloads and vectors of the points
+// that it will return. In these tests, "fetch" means the second phase.
 using GatewayReadsTest = GatewayFixture;
 
 TEST_F(GatewayReadsTest, MergesSearchResultsAcrossShards) {
@@ -152,7 +155,8 @@ TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
     ASSERT_TRUE(Await<cluster::CollectionInfo>([&](auto done) {
                   cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
                 }).ok());
-    // Each read starts with the map from the previous round.
+    // HoldWatchers keeps the gateway from being notified of the change, so each read starts with
+    // stale routing metadata that still describes the dropped collection.
     switch (round) {
       case 1: {
         const auto found = Search({{.vector = {0, 1}}});
@@ -312,8 +316,8 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   fail_fetch();
   const auto page = Scroll({.limit = 60}, {.vectors = true});
   cluster_.AfterRead(last, nullptr);
-  // On the last attempt, the shards return vectors with the ids, and the page is truncated to the
-  // size limit.
+  // The third and last attempt has no fetch phase: the shards return the vectors together with the
+  // ids, and the gateway truncates the page to the response size limit.
   ASSERT_TRUE(page.ok()) << page.status();
   EXPECT_EQ(cluster_.scroll_count(), 9);
   ASSERT_THAT(page->records, SizeIs(10));
@@ -343,8 +347,8 @@ class GatewayReplicasTest : public GatewayFixture {
     return info_.shards[is_first ? 0 : 1].id;
   }
 
-  // Applies `op` during the next read of the shard that holds point 0, after its read index is
-  // taken, and only on the replica being read.
+  // Applies `op` during the next read of the shard that holds point 0, after the read has obtained
+  // its Raft read index. Only the replica that serves the read applies `op`; the others lag behind.
   void ApplyDuringNextRead(WriteOp op) {
     const ShardId shard = ShardOfPointZero();
     cluster_.BeforeRead(shard, [this, shard, op = std::move(op)](NodeId node) {
@@ -413,7 +417,7 @@ TEST_F(GatewayReplicasTest, SessionTokenCoversWritesThatTheReadObserved) {
   EXPECT_EQ(page->records[0].id, PointId(uint64_t{1}));
   expect_deleted_then_reinsert(page->token);
 
-  // Delete it after the page's ids are read but before its records are fetched.
+  // Delete point 0 after the page's ids are read but before its records are fetched.
   cluster_.AfterRead(shard, [&] {
     cluster_.BeforeRead(shard, [&](NodeId node) {
       cluster_.FreezeOtherReplicas(shard, node);
@@ -462,6 +466,7 @@ TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
   ASSERT_TRUE(equal.ok()) << equal.status();
   ASSERT_THAT(equal->replicas, SizeIs(3));
   const cluster::ContentHash content = *equal->replicas[0].content;
+  // In the `high` field of the hash, the fake replicas return the log index they were asked for.
   EXPECT_EQ(content.high, equal->index.value());
   for (const VerifyReport::Replica& replica : equal->replicas) EXPECT_EQ(*replica.content, content);
 
@@ -522,8 +527,9 @@ TEST_F(GatewayReadsTest, SessionTokensReachTheirShards) {
   ASSERT_THAT(reads, SizeIs(2));
   EXPECT_EQ(reads[0].second.consistency, Consistency::kSession);
   EXPECT_EQ(reads[0].second.min_index, LogIndex(5));
-  // The token has no entry for this shard. The shard may have been split from a shard that is in
-  // the token, so the read must be linearizable.
+  // The token has no entry for the second shard. That shard may have been split off from one that
+  // is in the token, and so may hold the session's writes. Only a linearizable read is sure to see
+  // those writes.
   EXPECT_EQ(reads[1].second.consistency, Consistency::kLinearizable);
 }
 

@@ -19,6 +19,9 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
+// `cluster_` is a fake cluster. Inject makes upcoming requests to a shard fail. HoldWatchers stops
+// it from pushing updates of the cluster map (the routing table), so that the gateway's cached copy
+// becomes stale.
 using GatewayTest = GatewayFixture;
 
 TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
@@ -50,7 +53,7 @@ TEST_F(GatewayTest, InvalidPointRejectsWholeBatch) {
   EXPECT_THAT(cluster_.Writes(), IsEmpty());
 }
 
-TEST_F(GatewayTest, RejectsSmallRequestWithExcessiveWriteVolume) {
+TEST_F(GatewayTest, RejectsSmallRequestThatWouldWriteTooManyBytes) {
   Create(Config(4));
   const std::string payload = R"({"a":")" + std::string(1'000'000, 'x') + R"("})";
   const auto report = Write(SetPayload{Ids(0, 100), payload});
@@ -92,7 +95,8 @@ TEST_F(GatewayTest, RetriesUseSameSessionAndSequence) {
   }
 }
 
-TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
+// The gateway has received the results of all writes with a sequence number below `acked_below`.
+TEST_F(GatewayTest, SequenceNumbersAreUniqueAndAcknowledged) {
   Create(Config(1));
   constexpr int kWriters = 4;
   constexpr int kWritesPerWriter = 50;
@@ -113,7 +117,7 @@ TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
   }
   EXPECT_THAT(seen, SizeIs(kWriters * kWritesPerWriter));
   ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
-  // No other write is in flight, so all earlier sequences are acknowledged.
+  // No other write is in flight, so all earlier sequence numbers are acknowledged.
   const WriteSession last = cluster_.Writes().back().session;
   EXPECT_EQ(last.acked_below, last.sequence);
 }
@@ -170,6 +174,8 @@ TEST_F(GatewayTest, OutcomeStaysUnknownIfRetryFails) {
   EXPECT_THAT(report->not_done, IsEmpty());
 }
 
+// kOutcomeForgotten means that an earlier attempt may have been applied, but the shard no longer
+// stores its result.
 TEST_F(GatewayTest, DoesNotRetryAfterOutcomeForgottenError) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
@@ -196,7 +202,7 @@ TEST_F(GatewayTest, OutcomeStaysUnknownIfCollectionIsDropped) {
   EXPECT_THAT(MessageOf(report->status), HasSubstr("was dropped"));
 }
 
-TEST_F(GatewayTest, DoesNotRetryFinalErrors) {
+TEST_F(GatewayTest, ReturnsOverloadedAndNotFoundErrorsWithoutRetrying) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy", {{"retry_after_ms", "20"}})});
   const auto report = Write(PointsOnLine(0, 3));
@@ -235,7 +241,8 @@ TEST_F(GatewayTest, ShardErrorsIncludeShardId) {
   }
 }
 
-// If the placement driver has no quorum, the gateway reports this node's local view.
+// The cluster status normally comes from the placement driver (the cluster's metadata service). If
+// the placement driver has no quorum, the gateway reports what this node knows locally.
 TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   std::string error;
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
@@ -306,7 +313,7 @@ TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
 TEST_F(GatewayTest, AsksPlacementDriverBeforeReturningCollectionNotFound) {
   EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1)).status()), Reason::kCollectionNotFound);
   EXPECT_EQ(cluster_.get_map_count(), 1);
-  // The collection is created through another gateway, and the watch is delayed.
+  // Create the collection without going through this gateway, whose cached map stays stale.
   cluster_.HoldWatchers();
   ASSERT_TRUE(Await<cluster::CollectionInfo>([&](auto done) {
                 cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
@@ -341,7 +348,7 @@ TEST_F(GatewayTest, FollowsShardSplit) {
 TEST_F(GatewayTest, WriteDuringShardSplitIsAppliedOnce) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.HoldWatchers();
-  // The write is applied, its response is lost, and the retry finds the shard split.
+  // The write is applied, its response is lost, and the shard splits before the retry.
   cluster_.Inject(shard, {.status = MakeError(Reason::kOutcomeUnknown, "lost"),
                           .after_applying = true,
                           .before_response = [&] { cluster_.Split(kName, shard); }});
@@ -364,7 +371,8 @@ TEST_F(GatewayTest, DetectsDroppedAndRecreatedCollection) {
   ASSERT_TRUE(*Await<bool>(drop));
   EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1)).status()), Reason::kCollectionNotFound);
 
-  // Recreate it under the same name with different settings, without updating the cached map.
+  // Recreate the collection twice under the same name, the second time with another dimension. The
+  // gateway is not notified of either change.
   CollectionConfig other = Config(2);
   const auto create = [&](auto done) {
     cluster_.CreateCollection({other}, kNoDeadline, std::move(done));

@@ -22,7 +22,8 @@ std::vector<uint64_t> IdNumbersOf(const ScrollPage& page) {
 }
 
 TEST(MergePagesTest, StopsAtSmallestNextId) {
-  // The first shard's page ends before id 4, so its later ids are unknown.
+  // Each page holds one shard's records and the id at which that shard's next page starts. The
+  // first shard has not yet returned its ids from 4 on, so the merged page must stop before 4.
   ScrollPage truncated{Records({1, 3}), PointId(uint64_t{4})};
   ScrollPage full{Records({2, 5, 6}), std::nullopt};
   const ScrollPage page = MergePages({&truncated, &full}, 10);
@@ -71,11 +72,11 @@ TEST(SplitWriteTest, IdSetChangeGoesToEveryShard) {
     EXPECT_EQ(set.name, "team");
     EXPECT_EQ(set.ids.size(), shard->range.Contains(PointId(7).RingHash()) ? 1u : 0u);
   }
-  EXPECT_TRUE(IdsOf(change).empty()) << "the ids of an id set are not points";
+  EXPECT_TRUE(IdsOf(change).empty()) << "changing an id set does not write to any point";
   EXPECT_EQ(SplitWrite(DeletePoints{{PointId(7)}}, shards).size(), 1u);
 }
 
-TEST(MergeSessionTokenTest, KeepsLargerIndexPerShard) {
+TEST(MergeSessionTokenTest, KeepsLargerLogIndexPerShard) {
   const auto token = [](std::vector<std::pair<uint64_t, uint64_t>> pairs) {
     SessionToken new_token;
     for (const auto& [shard, index] : pairs)
@@ -87,7 +88,10 @@ TEST(MergeSessionTokenTest, KeepsLargerIndexPerShard) {
   EXPECT_EQ(seen.seen, token({{16, 7}, {17, 5}, {20, 1}}).seen);
 }
 
-TEST(WriteSessionsTest, StuckWriteStartsNewSession) {
+// Shards deduplicate retried writes by session id and sequence number. `acked_below` is the
+// sequence number of the session's oldest unfinished write. A session is replaced once it has
+// issued kWindow sequence numbers from there.
+TEST(WriteSessionsTest, SessionIsReplacedIfAWriteNeverFinishes) {
   WriteSessions sessions(1);
   const auto stuck = sessions.Begin();
   EXPECT_EQ(stuck.identity.sequence, 1u);
@@ -105,7 +109,7 @@ TEST(WriteSessionsTest, StuckWriteStartsNewSession) {
   sessions.End(stuck);
 }
 
-TEST(WriteSessionsTest, AckedBelowWaitsForOldestWrite) {
+TEST(WriteSessionsTest, AckedBelowAdvancesOnlyWhenOldestWriteFinishes) {
   WriteSessions sessions(1);
   const auto first = sessions.Begin();
   const auto second = sessions.Begin();

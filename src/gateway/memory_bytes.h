@@ -62,8 +62,8 @@ inline size_t MemoryBytes(const Matrix& r) { return MemoryBytes(r.nearest); }
 inline size_t MemoryBytes(const GroupsReport::Group& group) { return MemoryBytes(group.hits); }
 inline size_t MemoryBytes(const GroupsReport& r) { return MemoryBytes(r.groups); }
 
-// Counts the report's memory against `budget` for as long as the report lives, replacing an earlier
-// charge.
+// Counts the memory of `report`, the result of a gateway request, against `budget` for as long as
+// the report exists. This replaces any earlier MemoryCharge in `report->memory`.
 template <typename Report>
 Status ChargeReport(std::shared_ptr<Budget> budget, Report* report) {
   report->memory = std::make_shared<MemoryCharge>(std::move(budget));

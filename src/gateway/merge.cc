@@ -63,8 +63,8 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op
       [&](auto& typed_op) {
         auto pieces = SplitItems(std::exchange(ItemsOf(typed_op), {}), shards);
         for (size_t i = 0; i < shards.size(); ++i) {
-          // An id set (a named list of ids for use in filters) must exist on every shard or on
-          // none, even if a shard holds none of its ids.
+          // An id set is a named list of ids for use in filters. Every shard must know that the set
+          // exists, so a change to it also goes to shards that own none of the ids.
           constexpr bool kGoesToEveryShard =
               std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>;
           if (pieces[i].empty() && !kGoesToEveryShard) continue;
@@ -108,7 +108,7 @@ std::vector<PointId> IdsOf(const WriteOp& op) {
   std::vector<PointId> ids;
   std::visit(
       [&](const auto& typed_op) {
-        // The ids in an id set do not refer to points.
+        // Changing an id set does not modify any points.
         if constexpr (std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>) return;
         for (const auto& item : ItemsOf(typed_op)) ids.push_back(IdOf(item));
       },
@@ -140,6 +140,8 @@ std::vector<ScoredRecord> MergeTopK(const std::vector<std::vector<ScoredRecord>*
     return a.record.id < b.record.id;
   };
   const size_t result_count = std::min<size_t>(k, merged.size());
+  // ChargedSort is a partial sort that returns false if the request is cancelled, times out or
+  // exceeds its work budget.
   if (!ChargedSort(&merged, better, result_count)) return {};
   merged.resize(result_count);
   return merged;
@@ -171,8 +173,8 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
 
 ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
   ScrollPage merged;
-  // A shard may have more records from its `next` id on, so the merged page is complete only up to
-  // the smallest `next`.
+  // A page's `next` is the id at which the shard's next page starts. Records with that id or a
+  // higher one may be missing, so the merged page is complete only below the smallest `next`.
   for (ScrollPage* page : pages) {
     if (page->next.has_value() && (!merged.next.has_value() || *page->next < *merged.next)) {
       merged.next = page->next;

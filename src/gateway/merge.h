@@ -13,8 +13,8 @@
 namespace vectron::gateway {
 
 // Splits `op` by id hash, preserving the order of points and ids. `shards` must be sorted by range
-// and cover all of the hashes. Shards that get no points are omitted, except for a ChangeIdSet,
-// which goes to every shard.
+// and cover the hash of every id in `op`. Shards that get no points are omitted, unless `op` is a
+// ChangeIdSet, which goes to every shard.
 std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
                                                                       const ShardPointers& shards);
 std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds(

@@ -15,7 +15,9 @@
 namespace vectron::gateway {
 namespace {
 
-// Returns options for a second read that sees at least the state covered by the token `first`.
+// A search or scroll over several shards can have two phases: the first finds the point ids, and
+// the fetch phase reads the payloads and vectors. Returns options that make the fetch phase see
+// data at least as recent as the first phase did. `first` is the first phase's session token.
 RequestOptions FetchPhaseOptions(const SessionToken& first, const RequestOptions& options) {
   RequestOptions second = options;
   second.consistency = Consistency::kSession;
@@ -25,8 +27,9 @@ RequestOptions FetchPhaseOptions(const SessionToken& first, const RequestOptions
 }
 
 // Runs `merge` and charges it to the request's work budget. If the request runs out of budget or
-// time, the merge stops early and this function returns an error. A short merge always completes,
-// so that a result that arrived just before the deadline is not discarded.
+// time, the merge stops early and this function returns an error. These limits are checked only
+// periodically during the merge, not before or after it. A short merge therefore always completes,
+// and a result that arrived just before the deadline is not discarded.
 template <typename Merge>
 Status MergeWithBudget(const RequestOptions& options, const Merge& merge) {
   const BudgetScope scope(options.budget.get());
@@ -43,6 +46,7 @@ struct FetchTarget {
   ReadSources sources;
 };
 
+// Returns the node that served each shard's part of the request, for shards with several replicas.
 template <typename Op>
 ReadSources SourcesOf(const std::vector<Part<Op>*>& parts) {
   ReadSources sources;
@@ -95,9 +99,9 @@ class ResponseSizeLimiter {
   size_t count_ = 0;
 };
 
-// Replaces the hits in `results` with the fetched records. On entry, each hit's version holds the
-// read index of its shard. Returns false if a point was deleted or modified since then, which
-// invalidates its score.
+// Replaces the hits in `results` with the fetched records. The caller must have set each hit's
+// `record.version` to the Raft log index at which its shard was searched. Returns false if a point
+// was deleted or modified after that index, because its score is then out of date.
 StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& limits,
                            std::vector<std::vector<ScoredRecord>>* results) {
   absl::flat_hash_map<PointId, const Record*> records;
@@ -129,6 +133,7 @@ struct PageFetch {
   Reply<RecordsReport> reply;
 };
 
+// Returns true if the scroll has an order other than the default order by id.
 bool IsOrdered(const ScrollQuery& query) {
   return query.order_by.has_value() || query.sample_seed.has_value();
 }
@@ -170,10 +175,10 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
           const bool is_ordered = IsOrdered(page->query);
           if (fetched.ok()) {
             if (is_ordered) {
-              const StatusOr<bool> complete =
+              const StatusOr<bool> unchanged =
                   FillOrderedRecords(fetched->records, core.limits(), &page->report.records);
-              if (!complete.ok()) return page->reply(complete.status());
-              if (!*complete) return RestartScroll(core, page);
+              if (!unchanged.ok()) return page->reply(unchanged.status());
+              if (!*unchanged) return RestartScroll(core, page);
             } else {
               page->report.records = std::move(fetched->records);
             }
@@ -275,7 +280,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
     changed[i].filter = std::move(filter);
   }
   // Drop the quantization options until the whole cluster supports them, because older workers
-  // would reject them. Older gateways also accept and ignore these options.
+  // would reject them. The client gets no error, just as with an older gateway, which ignores them.
   if (!IsEnabled(feature::kQuantizationParams, collection.map->cluster_version)) {
     for (size_t i = 0; i < queries_.size(); ++i) {
       const model::SearchParams& params = queries_[i].params;
@@ -325,13 +330,13 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   }
   if (succeeded == nullptr) return reply_(failed->outcome.status());
   if (failed != nullptr) core.metrics().RecordPartialSearch();
-  report.token = TokenOf(parts);
+  report.token = SessionTokenOf(parts);
   const Status merged = MergeWithBudget(options, [&] { Merge(parts, &report); });
   if (!merged.ok()) return reply_(merged);
   if (fetch_top_hits_) {
     return FetchTopHits(core, succeeded->collection->id, SourcesOf(parts), std::move(report));
   }
-  // Each shard has checked only its own results against the limit.
+  // Each shard has checked only its own results against the response size limit.
   const Status size_status =
       parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
   if (!size_status.ok()) return reply_(size_status);
@@ -406,9 +411,9 @@ void SearchOperation::OnFetched(Core& core, SearchReport report, StatusOr<Record
     const bool is_overloaded = ReasonOf(fetched.status()) == Reason::kOverloaded;
     return is_overloaded ? RestartSearchAfterBackoff(core) : RestartSearch(core);
   }
-  const StatusOr<bool> complete = FillResults(fetched->records, core.limits(), &report.results);
-  if (!complete.ok()) return reply_(complete.status());
-  if (!*complete) return RestartSearch(core);
+  const StatusOr<bool> unchanged = FillResults(fetched->records, core.limits(), &report.results);
+  if (!unchanged.ok()) return reply_(unchanged.status());
+  if (!*unchanged) return RestartSearch(core);
   reply_(std::move(report));
 }
 
@@ -469,7 +474,7 @@ void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& pa
 void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return done_(failed->outcome.status());
   RecordsReport report;
-  report.token = TokenOf(parts);
+  report.token = SessionTokenOf(parts);
   if (parts.size() == 1) {
     report.records = std::move(parts[0]->outcome->records);
   } else {
@@ -515,8 +520,9 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
     page_memory_bytes_max_ =
         options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
   }
-  // A point may stop matching the filter before it is fetched, so filtered scrolls in id order skip
-  // the fetch phase. Ordered scrolls can use it, because they compare versions to detect changes.
+  // A point may stop matching the filter between the two phases, so a filtered scroll in id order
+  // reads everything in the first phase. A scroll with `order_by` or `sample_seed` can use a fetch
+  // phase even with a filter, because it restarts if the version of a point has changed.
   fetch_records_ = collection->shards.size() > 1 && select_.includes_content() &&
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kReadAttemptsMax;
 }
@@ -531,7 +537,7 @@ void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperatio
 void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
   RecordsReport report;
-  report.token = TokenOf(parts);
+  report.token = SessionTokenOf(parts);
   std::vector<ScrollPage*> pages;
   for (Part<ScrollOperation>* part : parts) {
     const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
@@ -543,7 +549,7 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
     page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
   });
   if (!merged.ok()) return reply_(merged);
-  // Each shard has checked only its own page against the limit.
+  // Each shard has checked only its own page against the response size limit.
   if (pages.size() > 1) TruncatePage(core.limits().response_bytes_max, &page);
   report.next = std::move(page.next);
   if (!fetch_records_ || page.records.empty()) {
@@ -569,7 +575,7 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
     for (Record& record : report.records) record.order_value.reset();
   }
   if (!fetch_records_ || report.records.empty()) {
-    // Each shard has checked only its own page against the limit.
+    // Each shard has checked only its own page against the response size limit.
     ResponseSizeLimiter limiter(core.limits());
     for (const Record& record : report.records) {
       Status size_status = limiter.Add(record);
@@ -602,10 +608,10 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
   CollectionReport report;
   report.info = *collection_.info;
   report.catalog = options.catalog;
-  report.token = TokenOf(parts);
+  report.token = SessionTokenOf(parts);
   for (const Part<StatsOperation>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
-      // Corruption is persistent, so it is listed in the report instead of failing the request.
+      // A corrupt shard would make every retry fail too, so list it in the report and continue.
       if (!IsDataCorruption(status)) return done_(status);
       report.failed_shards.emplace_back(part->shard->id, status);
       continue;

@@ -25,7 +25,7 @@ const Part<Op>* FirstFailure(const std::vector<Part<Op>*>& parts) {
 }
 
 template <typename Op>
-SessionToken TokenOf(const std::vector<Part<Op>*>& parts) {
+SessionToken SessionTokenOf(const std::vector<Part<Op>*>& parts) {
   SessionToken token;
   token.seen.reserve(parts.size());
   for (const Part<Op>* part : parts) {
@@ -37,8 +37,9 @@ SessionToken TokenOf(const std::vector<Part<Op>*>& parts) {
 // The input type of reads that send the same request to every shard.
 using NoInput = std::monostate;
 
-// The maximum number of attempts for a search or scroll that restarts because points changed or
-// shards failed before the fetch phase. The last attempt has no separate fetch phase.
+// The maximum number of attempts for a search or scroll. These operations first find point ids, and
+// then fetch the points in a second phase. They restart if a point changes or a shard fails between
+// the phases. The last attempt uses a single phase.
 inline constexpr int kReadAttemptsMax = 3;
 
 std::vector<std::pair<const cluster::ShardInfo*, NoInput>> OnePartPerShard(
@@ -55,9 +56,9 @@ cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& optio
 // Searches every shard and merges the top k hits.
 //
 // With several shards, the first phase returns only ids and scores. A second phase fetches the
-// payloads and vectors of the merged top k from a state at least as recent. If one of those points
-// was modified or deleted in between, the search restarts. The last attempt reads payloads and
-// vectors together with the hits, so they always match the scores.
+// payloads and vectors of the merged top k, from replicas that are at least as up to date as in the
+// first phase. If one of those points was modified or deleted in between, the search restarts. The
+// last attempt reads payloads and vectors together with the hits, so they always match the scores.
 class SearchOperation : public OperationBase {
  public:
   using Input = NoInput;
@@ -160,7 +161,7 @@ class ScrollOperation : public OperationBase {
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
  private:
-  // Finishes a scroll that is not in id order.
+  // Finishes a scroll whose results are sorted by something other than the point id.
   void FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
                      const std::vector<ScrollPage*>& pages, RecordsReport report);
 

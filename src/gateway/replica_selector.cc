@@ -8,8 +8,8 @@ namespace {
 
 // The weight of a new sample in a node's average latency is 1 / kLatencySmoothing.
 constexpr int kLatencySmoothing = 8;
-// A read goes to a remote node instead of the local one only if the remote node is this many times
-// faster.
+// A read goes to a remote node instead of the local one only if the remote node is more than this
+// many times as fast.
 constexpr int kRemoteSpeedupMin = 2;
 
 bool IsServing(const cluster::ShardReplica& replica) {
@@ -23,13 +23,14 @@ uint64_t ReplicaSelector::NewRankingSeed() {
   return random_.Next();
 }
 
-// Rendezvous hashing (Thaler and Ravishankar, 1998): over many rankings, each replica of a shard is
-// first equally often.
+// Prefers serving replicas over joining ones, and then the local replica over remote ones. Breaks
+// ties by rendezvous hashing (Thaler and Ravishankar, 1998) of `ranking_seed` and the node id, so
+// that over many seeds, each of the tied replicas is chosen equally often.
 size_t ReplicaSelector::Preferred(const std::vector<cluster::ShardReplica>& replicas,
-                                  uint64_t ranking) const {
+                                  uint64_t ranking_seed) const {
   const auto rank = [&](const cluster::ShardReplica& replica) {
     return std::tuple(IsServing(replica), replica.node == self_,
-                      Random(ranking + replica.node.value()).Next());
+                      Random(ranking_seed + replica.node.value()).Next());
   };
   size_t best = 0;
   for (size_t i = 1; i < replicas.size(); ++i) {
@@ -38,20 +39,22 @@ size_t ReplicaSelector::Preferred(const std::vector<cluster::ShardReplica>& repl
   return best;
 }
 
-size_t ReplicaSelector::Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking,
-                               TimePoint now) {
-  const size_t preferred = Preferred(replicas, ranking);
+size_t ReplicaSelector::Choose(const std::vector<cluster::ShardReplica>& replicas,
+                               uint64_t ranking_seed, TimePoint now) {
+  const size_t preferred = Preferred(replicas, ranking_seed);
   MutexLock lock(mutex_);
   const Duration latency = loads_[replicas[preferred].node].latency;
   if (latency < kBusyLatency) return preferred;
-  // The preferred replica still gets a share of the reads, so its average stays current.
+  // The preferred replica is busy, so consider a random replica instead. The random choice includes
+  // the preferred replica, so that it still gets some reads and its average latency stays current.
   const size_t other = random_.Below(replicas.size());
   if (other == preferred || !IsServing(replicas[other])) return preferred;
   if (replicas[preferred].node != self_) return other;
   NodeLoad& load = loads_[replicas[other].node];
   if (now >= load.probe_due) {
-    // The remote node's average is outdated. Until that node responds, assume that it is as busy as
-    // the local node, so that a node that hangs gets only the probes.
+    // The remote node's average latency is outdated, so send it this read as a probe. Until it
+    // responds, assume that it is as slow as the local node. If the remote node hangs, it therefore
+    // gets only one read per kProbeInterval.
     load = {.latency = latency, .probe_due = now + kProbeInterval, .is_probing = true};
     return other;
   }

@@ -19,12 +19,12 @@ namespace vectron::gateway {
 //
 // A call to another node costs about as much CPU time as a small search, so a read prefers the
 // local replica. For shards without a local replica, each request ranks the nodes at random and
-// prefers the highest-ranked node. The request's calls then go to few nodes, so they can share
-// network packets and ReadIndex round trips.
+// prefers the replica on the highest-ranked node. All shards of the request use the same ranking,
+// so their calls go to only a few nodes and can share network packets and ReadIndex round trips.
 //
-// While reads on the preferred node are slow, they are spread over all replicas instead. Local
-// reads move only to nodes that respond much faster: if all nodes are equally busy, remote calls
-// would only add to the load.
+// While the preferred node is busy (see kBusyLatency), reads are spread over all replicas instead.
+// If the busy node is the local one, a read goes to a remote node only if that node responds much
+// faster. When all nodes are equally busy, remote calls would only add to the load.
 //
 // Thread-safe.
 class ReplicaSelector {
@@ -40,8 +40,9 @@ class ReplicaSelector {
   // Returns a seed that defines a random ranking of the nodes, to be used for all shards of one
   // request.
   uint64_t NewRankingSeed();
-  // Returns an index into `replicas`, which must not be empty. Avoids joining replicas.
-  size_t Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking,
+  // Returns an index into `replicas`, which must not be empty. Avoids replicas that are still
+  // joining the shard, because they may not have its data yet.
+  size_t Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking_seed,
                 TimePoint now);
   // Records a read on `node`, whether it succeeded or not.
   void Record(NodeId node, TimePoint sent, TimePoint now);
@@ -53,7 +54,7 @@ class ReplicaSelector {
     bool is_probing = false;  // The next sample replaces the average.
   };
 
-  size_t Preferred(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking) const;
+  size_t Preferred(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking_seed) const;
 
   const NodeId self_;
   Mutex mutex_;

@@ -20,8 +20,8 @@ class ReplicaSelectorTest : public ::testing::Test {
     return replicas;
   }
 
-  // Sends a read every millisecond and returns each node's share. A node that is not in
-  // `latencies` never responds.
+  // Simulates a read every millisecond and returns the fraction of the reads that each node got. A
+  // node that is not in `latencies` never responds. Node 1 is the local node.
   std::map<uint64_t, double> Shares(const std::vector<cluster::ShardReplica>& replicas,
                                     const std::map<uint64_t, Duration>& latencies) {
     std::map<uint64_t, double> shares;
@@ -56,7 +56,7 @@ TEST_F(ReplicaSelectorTest, ReadsStayLocalUntilAnotherNodeIsLessBusy) {
   EXPECT_GT(shares[3], 0.25);
 }
 
-TEST_F(ReplicaSelectorTest, NodeThatHangsGetsOnlyProbes) {
+TEST_F(ReplicaSelectorTest, UnresponsiveNodeGetsOnlyOccasionalProbeReads) {
   Shares(ReplicasOn({1, 2, 3}), {{1, kSlow}, {2, kFast}, {3, kFast}});
   EXPECT_LT(Shares(ReplicasOn({1, 2, 3}), {{1, kSlow}, {2, kFast}})[3], 0.05);
 }
@@ -67,7 +67,7 @@ TEST_F(ReplicaSelectorTest, JoiningReplicaIsNotChosen) {
   EXPECT_FALSE(Shares(replicas, {{2, kSlow}, {3, kSlow}}).contains(1));
 }
 
-TEST_F(ReplicaSelectorTest, RemoteShardsOfOneRequestShareANode) {
+TEST_F(ReplicaSelectorTest, OneRequestReadsAllRemoteShardsFromTheSameNode) {
   const auto first = ReplicasOn({2, 3, 4});
   const auto second = ReplicasOn({4, 2, 3});
   for (int i = 0; i < 20; ++i) {

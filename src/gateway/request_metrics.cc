@@ -53,7 +53,7 @@ RequestMetrics::RequestMetrics(MetricsRegistry* registry, const Clock* clock)
   }
   partial_searches_ = &prometheus::BuildCounter()
                            .Name("vectron_gateway_partial_searches_total")
-                           .Help("Searches that returned results without some of the shards.")
+                           .Help("Searches that returned partial results because shards failed.")
                            .Register(*registry)
                            .Add({});
 }

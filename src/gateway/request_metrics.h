@@ -17,7 +17,7 @@ enum class Operation {
   kSetPayloadIndex,
   kListCollections,
   kGetCollection,
-  kFindCollection,
+  kFindCollection,  // Like kGetCollection, but without shard statistics.
   kWrite,
   kSearch,
   kGet,
@@ -26,7 +26,7 @@ enum class Operation {
   kAggregate,
   kQuery,
   kClusterStatus,
-  kChangeCluster,
+  kChangeCluster,  // An admin command that changes the cluster, such as moving a replica.
   kVerifyShard,
   kCompactShard,
   kListApiKeys,
@@ -38,7 +38,7 @@ inline constexpr size_t kOperationCount = 18;
 //   vectron_gateway_requests_total{operation, reason}   reason is "OK" or the error reason
 //   vectron_gateway_request_seconds{operation}
 //   vectron_gateway_retries_total{reason}               retried shard requests
-//   vectron_gateway_partial_searches_total
+//   vectron_gateway_partial_searches_total              searches missing some shards' results
 class RequestMetrics {
  public:
   RequestMetrics(MetricsRegistry* registry, const Clock* clock);
@@ -65,8 +65,8 @@ class Reply {
       : metrics_(metrics), operation_(operation), start_(metrics->Now()), done_(std::move(done)) {}
 
   void operator()(StatusOr<T> result) { Respond(std::move(result), OkStatus()); }
-  // Like operator(), but if `result` is OK, records the status `outcome` in the metrics. Use this
-  // for results that contain their own status, such as a WriteReport.
+  // Like operator(), for a value that can itself report a failure, such as a WriteReport. If
+  // `result` holds a value, the metrics record `outcome` as the status of the request.
   void Respond(StatusOr<T> result, const Status& outcome) {
     metrics_->RecordRequest(operation_, start_, result.ok() ? outcome : result.status());
     done_(std::move(result));

@@ -24,7 +24,7 @@ RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_co
     case Reason::kShardNotFound:
       return RetryAction::kReroute;
     case Reason::kOutcomeUnknown:
-      // The write session deduplicates the retry.
+      // Retrying a write is safe, because the shard deduplicates writes within a client session.
       return is_write ? RetryAction::kRetry : RetryAction::kFinal;
     case Reason::kDiskFull:  // The placement driver moves leaders off nodes with a full disk.
     case Reason::kShuttingDown:
@@ -33,8 +33,8 @@ RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_co
       // Another replica may be able to serve the request.
       return replica_count > 1 ? RetryAction::kRetry : RetryAction::kFinal;
     case Reason::kNone:
-      // A transport error. For a write that was already sent, the stub reports OUTCOME_UNKNOWN
-      // instead.
+      // An error without a Vectron reason comes from the transport. If a write had already been
+      // sent when the transport failed, the RPC client reports kOutcomeUnknown instead.
       return status.code() == absl::StatusCode::kUnavailable ? RetryAction::kRetry
                                                              : RetryAction::kFinal;
     default:
@@ -72,7 +72,7 @@ Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status) 
   const std::string name = fmt::format("shard {}", shard.id.value());
   const std::string_view message = MessageOf(status);
   const size_t found = message.find(name);
-  // "shard 1" is also a prefix of "shard 12".
+  // Check that no digit follows the match, so that "shard 1" does not match "shard 12".
   const bool mentions_shard =
       found != std::string_view::npos &&
       message.find_first_of("0123456789", found + name.size()) != found + name.size();

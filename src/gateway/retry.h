@@ -8,9 +8,9 @@ namespace vectron::gateway {
 // What to do when one part of a request fails. The gateway splits a request into one part per
 // shard.
 enum class RetryAction {
-  kFinal,    // Return the error. A retry would fail again, or the client must decide on it.
+  kFinal,    // Return the error. Either a retry cannot help, or retrying is up to the client.
   kRetry,    // Resend the part, possibly to another replica.
-  kReroute,  // Refresh the cluster map, then resend the part.
+  kReroute,  // Refresh the cluster map (which nodes host which shards), then resend the part.
 };
 
 // Decides how to handle a worker's error for one part of a request. `replica_count` is the number
@@ -21,14 +21,15 @@ RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_co
 bool IsDataCorruption(const Status& status);
 
 // Returns true if the error means that the shard cannot serve right now, as opposed to an error in
-// the request. A partial search skips such shards.
+// the request. A search that allows partial results skips such shards.
 bool IsShardFailure(const Status& status);
 
-// Adds the shard id to the message if `status` is a shard failure and does not mention it yet.
+// If IsShardFailure(status), adds the shard id to the message, unless the id is already there.
 Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status);
 
-// Returns the error for a part that has no time or replicas left for another attempt.
-// Internal routing errors, such as NOT_LEADER, are reported to clients as UNAVAILABLE.
+// Returns the error for a part that has no time or replicas left for another attempt. `last` is the
+// error of the last attempt. Internal routing errors, such as NOT_LEADER, become UNAVAILABLE.
+// `maybe_applied` is true if any attempt of a write may have taken effect.
 Status RetriesExhaustedError(const cluster::ShardInfo& shard, const Status& last, bool is_write,
                              bool maybe_applied);
 

@@ -27,7 +27,7 @@ CollectionView FindCollectionInMap(cluster::ClusterMapPtr map, std::string_view 
     view.info = &it->second;
     return view;
   }
-  for (const auto& [own_name, info] : view.map->collections) {
+  for (const auto& [collection_name, info] : view.map->collections) {
     if (!std::binary_search(info.aliases.begin(), info.aliases.end(), name)) continue;
     view.info = &info;
     break;

@@ -34,7 +34,8 @@ CollectionView FindSameCollection(cluster::ClusterMapPtr map,
 
 struct CachedMap {
   cluster::ClusterMapPtr map;  // Null until the first map is received.
-  // The watch has failed on every placement driver member, and none has responded since.
+  // True if watching the cluster map has failed on every placement driver member, and none of them
+  // has responded since.
   bool is_placement_down = false;
 
   // Whether this has a newer map than `other`, or the same map with is_placement_down newly set.
@@ -46,8 +47,9 @@ struct CachedMap {
 };
 
 // The gateway's cached cluster map, kept up to date by a watch on the placement driver, or by
-// polling other nodes while the watch fails. The cache may be stale at any time. Workers reject
-// requests routed with an old epoch, and RefreshIfStale then fetches a newer map. Thread-safe.
+// polling other nodes while the watch fails. The cache may be stale at any time. When a worker
+// rejects a request that was routed with outdated shard information, the gateway calls
+// RefreshIfStale to get a newer map. Thread-safe.
 class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
   // The pointers must remain valid until Stop() returns.

@@ -10,6 +10,7 @@
 namespace vectron::gateway {
 namespace {
 
+// MapForAuth returns the cached cluster map only if it is recent enough to verify API keys against.
 class MapForAuthTest : public ::testing::Test {
  protected:
   struct ManualClock final : Clock {
@@ -21,7 +22,8 @@ class MapForAuthTest : public ::testing::Test {
 
   static constexpr std::chrono::seconds kStalenessMax{60};
 
-  // The table is not started, so only Refresh calls the placement driver.
+  // Fetches the cluster map. The tests never start the routing table's background updates, so this
+  // is the only way that the table gets a map.
   void Refresh() {
     table_->Refresh(kNoDeadline, [](const StatusOr<cluster::ClusterMapPtr>&) {});
   }

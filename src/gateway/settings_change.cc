@@ -26,6 +26,7 @@ void SubmitSettingsChange(const std::shared_ptr<PendingSettingsChange>& change,
   cluster::CollectionSettings to = from;
   Status status = change->modify(&to);
   if (!status.ok()) return change->done(std::move(status));
+  // This is a compare-and-swap. It fails with STALE_EPOCH if the settings no longer equal `from`.
   change->gateway.ChangeCluster(
       cluster::ChangeSettings{from, std::move(to)}, change->deadline,
       [change](StatusOr<uint64_t> version) {
@@ -40,7 +41,8 @@ void SubmitSettingsChange(const std::shared_ptr<PendingSettingsChange>& change,
 
 void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change) {
   using Infos = std::vector<cluster::CollectionInfo>;
-  // Read the current settings from the placement driver instead of the cached map.
+  // ListCollections reads the current settings from the placement driver. The gateway's cached copy
+  // could be stale.
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
     if (!infos.ok()) return change->done(infos.status());
     const auto found = std::find_if(infos->begin(), infos->end(), [&](const auto& info) {

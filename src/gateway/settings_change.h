@@ -8,9 +8,10 @@
 namespace vectron::gateway {
 
 // Updates a collection's settings with a read-modify-write loop. `modify` edits the current
-// settings and is called again after a concurrent change. If it returns an error, the update fails
-// with that error. Some settings cannot change (see cluster::ChangeSettings). Fails with
-// COLLECTION_NOT_FOUND if there is no such collection. `gateway` must outlive the call.
+// settings, and is called again if another update changed them first. Some settings are immutable
+// (see cluster::ChangeSettings). `done` receives the new version of the cluster metadata, or an
+// error: for example the error that `modify` returned, or COLLECTION_NOT_FOUND. `gateway` must stay
+// alive until `done` is called.
 void ChangeSettings(Gateway* gateway, std::string collection,
                     std::function<Status(cluster::CollectionSettings*)> modify, Deadline deadline,
                     Callback<uint64_t> done);

@@ -8,9 +8,9 @@
 
 namespace vectron::gateway {
 
-// A proxy that lets the front ends listen while the node is still starting. Until Open is called,
-// it rejects every request with STARTING and a progress message, and the request has no effect.
-// Afterwards, it forwards to the real gateway. Thread-safe.
+// A proxy that lets the REST and gRPC servers listen while the node is still starting. Until Open
+// is called, it rejects every request with STARTING and a progress message, and the request has no
+// effect. Afterwards, it forwards to the real gateway. Thread-safe.
 class StartingGateway final : public Gateway {
  public:
   // Sets the progress message. May be called repeatedly before Open.

@@ -42,10 +42,11 @@ constexpr std::string_view kOversamplingField = "search_max_oversampling";
 // This limit is not supported, because shards do not track the size of their payloads.
 constexpr std::string_view kUnsupportedLimit = "max_collection_payload_size_bytes";
 
-// A field of the form {VECTOR_NAME: {LIMIT: number}, ...}.
+// A strict_mode_config setting that holds one limit per named vector, for example
+// "sparse_config": {"my_vector": {"max_length": 100}}.
 struct VectorLimitsField {
-  std::string_view name;
-  std::string_view limit;
+  std::string_view name;   // "sparse_config" in the example.
+  std::string_view limit;  // "max_length" in the example.
   StrictMode::VectorLimits StrictMode::*member;
 };
 constexpr VectorLimitsField kVectorLimits[] = {
@@ -55,8 +56,8 @@ constexpr VectorLimitsField kVectorLimits[] = {
 
 using Value = simdjson::dom::element;
 
-// Stores `value` in the member of `mode` that `fields` lists for `name`, or sets `status` if the
-// value has the wrong type. Returns false if `fields` has no entry for `name`.
+// `fields` maps JSON keys to members of StrictMode. Returns false if `name` is not one of the keys.
+// Otherwise stores `value` in that member of `mode`, or sets `status` on a type mismatch.
 template <typename T, typename Fields>
 bool ParseScalarField(const Fields& fields, std::string_view name, Value value, StrictMode* mode,
                       Status* status) {
@@ -145,7 +146,8 @@ bool IndexSupports(const PayloadIndex& index, const MatchValues& match) {
   return supports_integers || supports_strings || index.type == Type::kBool;
 }
 
-// Returns whether Qdrant would use `index` to evaluate `predicate`.
+// Returns whether `index` can evaluate `predicate`. The rules are Qdrant's, because strict mode is
+// part of the Qdrant-compatible API and must reject the same filters.
 bool IndexSupports(const PayloadIndex& index, const ValuePredicate& predicate) {
   if (const auto* match = std::get_if<MatchValues>(&predicate)) return IndexSupports(index, *match);
   if (const auto* text = std::get_if<MatchText>(&predicate)) {

@@ -28,11 +28,12 @@ struct StrictMode {
   std::optional<uint64_t> filter_max_conditions;
   std::optional<uint64_t> condition_max_size;  // The number of values in one condition.
   std::optional<uint64_t> max_payload_index_count;
-  // Requests per minute on each gateway, at least 1. auth::Session enforces them.
+  // Rate limits in requests per minute, at least 1. Each gateway enforces them separately, in
+  // auth::Session.
   std::optional<uint64_t> read_rate_limit;
   std::optional<uint64_t> write_rate_limit;
   std::optional<bool> search_allow_exact;
-  // Whether reads and writes may filter on fields without an index.
+  // Whether reads (retrieve) and writes (update) may filter on payload fields without an index.
   std::optional<bool> unindexed_filtering_retrieve;
   std::optional<bool> unindexed_filtering_update;
   std::optional<double> search_max_oversampling;
@@ -41,18 +42,18 @@ struct StrictMode {
   // Once the collection reaches one of these limits, writes of vectors are rejected.
   std::optional<uint64_t> max_points_count;
   std::optional<uint64_t> max_collection_vector_size_bytes;
-  // Maps the name of a vector field to the maximum number of vectors in a multivector
-  // (multivector_config) or of values in a sparse vector (sparse_config).
+  // Maps the name of a vector field to a limit.
   using VectorLimits = std::optional<std::map<std::string, uint64_t>>;
-  VectorLimits multivector_config;
-  VectorLimits sparse_config;
+  VectorLimits multivector_config;  // The maximum number of vectors in a multivector.
+  VectorLimits sparse_config;       // The maximum number of values in a sparse vector.
 
-  bool LimitsGrowth() const {
+  bool HasCollectionSizeLimit() const {
     return max_points_count.has_value() || max_collection_vector_size_bytes.has_value();
   }
-  // Whether any field that needs feature::kDataLimits is set.
+  // Whether any limit on the size of the data is set. These limits require a cluster version that
+  // supports feature::kDataLimits.
   bool HasDataLimits() const {
-    return LimitsGrowth() || max_resident_memory_percent.has_value() ||
+    return HasCollectionSizeLimit() || max_resident_memory_percent.has_value() ||
            multivector_config.has_value() || sparse_config.has_value();
   }
 };
@@ -83,7 +84,7 @@ class StrictModeChecker {
   Status CheckQueries(const std::vector<QueryTree>& queries) const;
   Status CheckGroups(const GroupQuery& query) const;
   Status CheckWrite(const WriteOp& op) const;
-  // Checks that a collection of `point_count` points may grow.
+  // Checks that a collection with `point_count` points has not reached its size limits.
   Status CheckGrowth(uint64_t point_count) const;
   Status CheckNewPayloadIndex(const std::string& field) const;
 

@@ -26,8 +26,9 @@ class StrictModeTest : public testing::Test {
   cluster::CollectionInfo info_;
 };
 
-TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
+TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClientRequests) {
   const auto search = [](const StrictModeChecker& strict) {
+    // `k` includes the offset, so this query has a limit of 5.
     SearchQuery query{.k = 15, .offset = 10};
     query.params.set_ef(9);
     query.params.set_exact(true);
@@ -40,7 +41,8 @@ TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
   EXPECT_EQ(ErrorMessage(search), "") << "the offset does not count toward the limit";
   SetMode(R"({"enabled":true,"max_query_limit":4})");
   EXPECT_THAT(ErrorMessage(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
-  EXPECT_EQ(ErrorMessage(search, {.origin = RequestOptions::Origin::kQuery}), "");
+  EXPECT_EQ(ErrorMessage(search, {.origin = RequestOptions::Origin::kQuery}), "")
+      << "the internal subrequests of a query are exempt";
   SetMode(R"({"enabled":true,"search_max_hnsw_ef":8})");
   EXPECT_THAT(ErrorMessage(search), HasSubstr("hnsw_ef"));
   SetMode(R"({"enabled":true,"search_allow_exact":false})");

@@ -56,7 +56,8 @@ std::string FormatPointIds(const std::vector<PointId>& ids) {
 // outcome takes precedence over a definite failure. The id lists in `report` must be complete.
 Status FailedWriteStatus(const WriteReport& report, const Status& worst) {
   const bool is_partial = !report.token.seen.empty();  // Some shard committed its part.
-  // A change to a stored id set does not write points, so there are no point ids to report.
+  // If a shard committed but `done` is empty, the write changed a named set of ids (ChangeIdSet)
+  // instead of points, so there are no point ids to report.
   if (is_partial && report.done.empty()) {
     return PartialWriteError(worst, "the change was applied on only some shards; retry it",
                              report.changed_count);
@@ -126,9 +127,10 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split
 
 void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
-  // The write skips points that changed after their versions were read. Sending only the highest
-  // version is enough: all of a shard's versions were read from the same state, so any later change
-  // has a higher version.
+  // If set, options.versions holds the version of each point when the caller read it, and the shard
+  // must skip points that have changed since. A version is the log index of the point's last
+  // change. Sending only the highest version is enough: all of a shard's versions were read from
+  // the same state, so any later change has a higher version.
   uint64_t max_mod_index = 0;
   if (options.versions != nullptr) {
     for (const PointId& id : IdsOf(part.input)) {

@@ -8,9 +8,9 @@
 
 namespace vectron::gateway {
 
-// The write operation that FanOut executes. The whole write is validated before any part is sent.
-// Each shard applies its part atomically. All parts share one write session and sequence number,
-// which the shards use to deduplicate retries.
+// A write that FanOut splits into parts, one per shard. The whole write is validated before any
+// part is sent. Each shard applies its part atomically. All parts carry the same session id and
+// sequence number, which the shards use to deduplicate retries.
 class WriteOperation : public OperationBase {
  public:
   using Input = WriteOp;
@@ -22,8 +22,8 @@ class WriteOperation : public OperationBase {
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   Status CheckFeatures(const CollectionView& collection) const;
-  // Sets the collection's current point count. Without it, Validate does not check the strict mode
-  // limits on the size of the collection.
+  // Sets the collection's current point count. If this is not called, Validate skips the limits on
+  // collection size in the collection's strict mode config (gateway/strict_mode.h).
   void set_stored_point_count(uint64_t count) { stored_point_count_ = count; }
   void Begin(Core& core, const CollectionView& collection);
   WriteOp TakeInput() { return std::move(op_); }
@@ -39,7 +39,7 @@ class WriteOperation : public OperationBase {
  private:
   WriteOp op_;
   std::optional<uint64_t> stored_point_count_;
-  FilterRef original_condition_;  // The condition of op_, as the client sent it.
+  FilterRef original_condition_;  // For a conditional write, the filter as the client sent it.
   Reply<WriteReport> reply_;
   WriteSession session_;
   WriteSessions::Ticket ticket_;  // Empty if the client supplied its own session.

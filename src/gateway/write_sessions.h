@@ -11,17 +11,18 @@
 namespace vectron::gateway {
 
 // Assigns each write a session and sequence number for exactly-once application (see WriteSession),
-// and tracks which outcomes are known. Thread-safe.
+// and tracks which writes have finished. Each write also carries `acked_below`: all writes of the
+// session with a lower sequence number have finished, so shards may forget their outcomes.
+// Thread-safe.
 //
 // A write to several shards uses the same session and sequence on all of them. This is unambiguous
 // because each shard has its own session table and receives one part of the write. If a shard
-// splits during the write, both halves inherit its table. Each half can therefore detect whether
-// the part was already applied, and otherwise applies its own points once. The same holds for
-// client sessions.
+// splits during the write, both new shards inherit its table. Each can therefore detect whether the
+// original shard already applied the write. If it did not, each new shard applies its own points.
 //
-// A shard retains a bounded number of outcomes per session, and one write that is retried for a
-// long time would keep acked_below from advancing. Therefore, once a session has issued kWindow
-// sequence numbers beyond acked_below, it is replaced by a new session.
+// One write that is retried for a long time keeps acked_below from advancing, but a shard retains
+// only a bounded number of outcomes per session. To stay within that bound, a session is replaced
+// by a new one once it has issued kWindow sequence numbers beyond acked_below.
 class WriteSessions {
  public:
   // Must be below the 1,024 outcomes per session that consensus::SessionTable retains.
@@ -33,8 +34,8 @@ class WriteSessions {
   struct Window {
     uint64_t session = 0;
     uint64_t acked_below = 1;
-    // Whether the outcome is known, for each sequence number starting at acked_below.
-    std::deque<bool> is_outcome_known;
+    // Whether the write has finished, for each sequence number starting at acked_below.
+    std::deque<bool> is_finished;
   };
 
  public:

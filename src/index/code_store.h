@@ -12,22 +12,27 @@
 
 namespace vectron::index {
 
-// Stores the quantized codes of all vectors and trains the quantizer that produces them.
+// Stores the quantized codes of all vectors and trains the quantizer that produces them. Codes are
+// addressed by slot, which is a vector's position in the index.
 //
-// Until there are enough vectors to train on, there are no codes and graph searches use floats. A
-// graph builder thread then trains the quantizer. It is retrained each time the index grows
-// fourfold (until the sample reaches its maximum size), when too many new vectors lie outside the
-// trained ranges or far from the trained centroid, and when searches often fall back to floats and
-// retraining may help.
+// Until there are enough vectors to train on, there are no codes and graph searches use the float
+// vectors. Once there are enough, a graph builder thread trains the quantizer on a sample. The
+// quantizer is retrained when:
+// - the index has grown fourfold and the last training sample was smaller than the maximum size;
+// - too many new vectors lie outside the trained ranges (8-bit scalar quantizer) or far from the
+//   trained centroid (RaBitQ);
+// - most searches fall back to the float vectors because the codes are too inaccurate, and many
+//   vectors have been added since the last training.
 //
-// Training builds a new generation of codes while searches and puts continue. New operations use it
-// once it is complete. The old generation is kept up to date until its last user has finished.
-// Retraining does not modify the graph. It affects the accuracy of the traversal, but never the
-// distances that a search returns. It is postponed while the new generation does not fit into the
-// memory limit. It is abandoned, and tried again later, if an on-disk vector cannot be read.
+// Each training builds a new generation of codes (a CodeSet) while searches and inserts continue.
+// New operations use that generation once it is complete. The old generation is kept up to date
+// until its last user has finished. Retraining does not modify the graph. It affects the accuracy
+// of graph traversal, but not the distances of rescored results. Training is postponed while a new
+// generation would exceed the memory limit. If an on-disk vector cannot be read, training is
+// abandoned and retried later.
 //
-// Thread safety: only the apply thread calls Reserve and Encode. Any thread may call TrainIfDue,
-// and current() while holding an epoch guard.
+// Thread safety: only the thread that applies writes to the index may call Reserve and Encode. Any
+// thread may call TrainIfDue. A caller of current() must hold an EpochManager::Guard.
 class CodeStore {
  public:
   // `quantization` must be the result of EffectiveQuantization.
@@ -36,14 +41,14 @@ class CodeStore {
 
   // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
-  // Like current(), but needs no guard. The codes of the vectors put so far stay valid until their
-  // slots are freed, even if the quantizer is retrained.
+  // Like current(), but needs no epoch guard. In the returned set, the code of each vector inserted
+  // before this call stays valid until its slot is freed, even if the quantizer is retrained.
   std::shared_ptr<const CodeSet> Pin() const;
 
   [[nodiscard]] bool Reserve(uint64_t slots);
 
-  // Encodes the vector of `slot` into every generation in use, then calls publish() to make it
-  // visible. No new generation can start between the two steps.
+  // Encodes the vector of `slot` into every generation in use, then calls publish(), which must
+  // make the vector visible to readers. No new generation can start between the two steps.
   template <typename Publish>
   void Encode(Slot slot, const float* vector, Publish&& publish) {
     MutexLock lock(mutex_);
@@ -54,21 +59,24 @@ class CodeStore {
 
   // Checkpoint loading, which must finish before the first search:
   // 1. Restore installs the saved quantizer. It returns false if out of memory.
-  // 2. Any number of threads restore the codes (a no-op without a quantizer). RestoreCode encodes a
-  //    vector and returns its number of out-of-range components. RestoreExact copies byte values
-  //    directly, or returns false if the quantizer is not integral. RestoreSaved copies a code
-  //    that a checkpoint holds, or returns false if it is invalid. It requires a quantizer.
-  // 3. FinishRestore records the totals.
+  // 2. Any number of threads restore the codes, calling one of these for each slot:
+  //    - RestoreByEncoding encodes a float vector and returns its number of out-of-range
+  //      components. It does nothing if there is no quantizer.
+  //    - RestoreFromUint8 uses a vector of uint8 components as its own code. It returns false
+  //      unless the quantizer encodes each integer from 0 to 255 as itself.
+  //    - RestoreSavedCode copies a code from the checkpoint. It requires a quantizer, and returns
+  //      false if the code is invalid.
+  // 3. FinishRestore records the numbers of encoded vectors and of out-of-range components.
   [[nodiscard]] bool Restore(std::unique_ptr<const Quantizer> quantizer, uint64_t sample_count,
                              uint64_t slots);
-  size_t RestoreCode(Slot slot, const float* vector);
-  bool RestoreExact(Slot slot, const uint8_t* values);
-  bool RestoreSaved(Slot slot, const uint8_t* saved);
+  size_t RestoreByEncoding(Slot slot, const float* vector);
+  bool RestoreFromUint8(Slot slot, const uint8_t* values);
+  bool RestoreSavedCode(Slot slot, const uint8_t* saved);
   void FinishRestore(uint64_t encoded_count, uint64_t out_of_range_count);
 
-  // Trains the quantizer if necessary. If another thread is already training, returns immediately
-  // unless there are no codes yet. `live_count` (> 0) is the number of vectors available for
-  // training.
+  // Trains the quantizer if necessary. Waits if another thread is doing the first training, but
+  // returns immediately if another thread is retraining. `live_count` (> 0) is the number of
+  // vectors available for training.
   void TrainIfDue(uint64_t live_count);
 
   // Frees generations that are no longer in use. Thread-safe.
@@ -82,20 +90,21 @@ class CodeStore {
  private:
   struct Generation {
     std::shared_ptr<CodeSet> set;
-    uint64_t unused_after = 0;  // Epoch at which it was replaced; 0 while in use.
+    uint64_t unused_after = 0;  // Epoch at which a newer generation replaced this one, or 0.
   };
 
   bool IsTrainingDue(uint64_t live_count) const;
   void Train(uint64_t live_count);
   std::vector<Slot> SampleSlots() const;
   std::unique_ptr<const Quantizer> TrainOn(const std::vector<Slot>& sample) const;
-  // Whether a vector outside the trained ranges makes the codes unusable.
+  // Whether the trained ranges must contain every vector. True for 8-bit codes with the dot metric.
   bool MustCoverAllVectors() const;
   // Returns the number of out-of-range components.
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
   void CountOutOfRange(CodeSet& set, size_t out_of_range) const;
-  // Returns false as soon as VectorStore::failed_read_count differs from `failed_read_count`.
+  // Stops and returns false if reading a vector from disk has failed since training began.
+  // `failed_read_count` is the value that VectorStore::failed_read_count had at that time.
   bool EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count) const;
   void DropUnused() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -107,8 +116,9 @@ class CodeStore {
   MemoryLimit* const memory_;  // Null means unlimited.
 
   std::atomic<CodeSet*> current_{nullptr};
-  std::atomic<uint32_t> clip_retrain_count_{0};  // Number of retrainings caused by clipped codes.
-  Mutex train_mutex_;                            // Held by the thread that is training.
+  // Number of retrainings caused by an out-of-range vector while MustCoverAllVectors() is true.
+  std::atomic<uint32_t> clip_retrain_count_{0};
+  Mutex train_mutex_;  // Held by the thread that is training.
   mutable Mutex mutex_;
   std::vector<Generation> generations_ ABSL_GUARDED_BY(mutex_);
   uint64_t reserved_slots_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.

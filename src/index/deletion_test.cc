@@ -133,15 +133,15 @@ TEST(Deletion, IndexWorksAfterDeletingEverything) {
   EXPECT_LE(index->Stats().slot_count, 1500u);
 }
 
-// There are too few deleted nodes to trigger consolidation by their number alone, but they fill the
-// beam of nearby searches.
+// The deleted nodes are too few to trigger consolidation by their number alone. However, they are
+// adjacent, so they fill the candidate list of nearby searches, which also triggers consolidation.
 TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
   constexpr size_t kCount = 20'000;
   const auto index = MakeIndex({.dimension = 8, .m = 8, .ef_construction = 32});
   const Vectors vectors = ClusteredVectors(kCount, 8, 1);
   PutAll(*index, vectors);
   IndexAll(*index);
-  // Searches get past the smaller cluster of deleted nodes by widening the beam.
+  // Test two cluster sizes. With 40 deleted nodes, a search reaches live nodes by increasing ef.
   for (const size_t deleted : {40, 1000}) {
     SearchOptions options;
     options.exact = true;

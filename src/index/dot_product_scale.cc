@@ -9,8 +9,9 @@
 namespace vectron::index {
 namespace {
 
-// Exponent of the largest component after scaling. Products with the smallest floats are then
-// normal numbers, and products with vectors of the largest supported norm do not overflow.
+// A tiny vector is scaled so that its largest component has this binary exponent. The value is high
+// enough that this component times the smallest float is not subnormal, and low enough that a dot
+// product with a vector of the largest supported norm does not overflow.
 constexpr int kScaledExponent = 30;
 
 // Returns the largest absolute value in `vector`. Compares bit patterns without the sign bit, which
@@ -21,8 +22,9 @@ float LargestComponent(std::span<const float> vector) {
   return std::bit_cast<float>(largest);
 }
 
-// Maps x in (0, FLT_MIN) to a subnormal float, preserving order. The 23 mantissa bits are used as 8
-// more exponent bits and a 15-bit mantissa, which covers any product of floats.
+// Maps x in (0, FLT_MIN) to a subnormal float, preserving order but not magnitude. A plain cast
+// would round most such values to 0. Instead, the result's 23 mantissa bits encode x as an 8-bit
+// exponent and a 15-bit mantissa. That range includes the smallest product of two floats.
 float ToOrderedSubnormal(double x) {
   constexpr int kDroppedBits = DBL_MANT_DIG - 1 - 15;
   constexpr double kSmallest = 0x1p-382;  // FLT_MIN * 2^-256

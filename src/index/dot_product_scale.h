@@ -8,12 +8,12 @@
 namespace vectron::index {
 
 // Prevents underflow in inner products. The product of two tiny vectors rounds to 0 as a float,
-// which destroys the ranking. This class scales one operand by a power of two, which is exact, and
-// converts the resulting distances back.
+// which destroys the ranking. This class multiplies one vector by a power of two, which causes no
+// rounding error, and converts the resulting distances back.
 class DotProductScale {
  public:
-  // A vector is scaled if its largest component is below this value. Larger vectors need no
-  // scaling: their products keep full precision even if the other vector is as small as 1e-30.
+  // A vector is scaled if the magnitudes of all its components are below this value. Any other
+  // vector is large enough that its inner product with a vector of norm 1e-30 keeps full precision.
   static constexpr float kScalingThreshold = 1.0f / 128;
 
   // No scaling.
@@ -25,9 +25,9 @@ class DotProductScale {
   std::span<const float> vector() const { return vector_; }
   // The scale factor. Distances to vector() must be divided by it.
   double factor() const { return factor_; }
-  // Converts a distance to vector() into the distance to the original vector. Results below FLT_MIN
-  // map to subnormal floats that preserve order but not magnitude, so users see scores near 0 in
-  // the correct order.
+  // Converts a distance to vector() into the distance to the original vector. If the result's
+  // magnitude is below FLT_MIN, returns a subnormal float instead. Its value is not accurate, but
+  // such distances still sort in the correct order.
   float ToMetric(float distance) const { return factor_ == 1 ? distance : Unscale(distance); }
 
  private:

@@ -9,8 +9,10 @@
 namespace vectron::index {
 namespace {
 
-// The cache must hold all vectors of an index that is too small to train a quantizer, and all
-// candidate neighbors of one graph insertion.
+// The cache must be large enough for each of these working sets:
+// - All vectors of an index that is still too small to train a quantizer. Such an index has no
+//   quantized codes, so its searches read the full vectors.
+// - All candidate neighbors of one graph insertion.
 constexpr uint64_t kCacheEntryCount = 1024;
 
 Status& ThreadReadError() {

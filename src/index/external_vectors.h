@@ -20,17 +20,20 @@ namespace vectron::index {
 // microseconds if the source has the vector in memory, and a disk read otherwise, so graph
 // traversals should use the quantized codes.
 //
-// A deleted node stays in the graph for longer than its vector stays in the source. Such a node
-// only guides traversals and is never a result, so reading it returns an approximation.
+// After a vector is deleted, its node can remain in the HNSW graph although the source no longer
+// has the vector. Read then returns an approximation. That is sufficient, because such a node only
+// guides traversals and is never a search result.
 //
 // Thread safety: as for VectorStore. No method waits for another thread.
 class ExternalVectors {
  public:
-  // Callbacks into the rest of the index. Called under the reader's epoch guard.
+  // Callbacks into the rest of the index. They run on the reading thread, which holds an epoch
+  // guard (as in epoch-based memory reclamation).
   struct Context {
-    // Returns the label of the slot, or nullopt if the slot is empty or its vector is deleted.
+    // Returns the label (external id) of the slot's vector, or nullopt if the slot is empty or its
+    // vector is deleted.
     std::function<std::optional<uint64_t>(Slot slot)> live_label;
-    // Writes a finite substitute for a vector that cannot be read.
+    // Fills `vector` with an approximation of a vector that cannot be read. All values are finite.
     std::function<void(Slot slot, float* vector)> substitute;
   };
 
@@ -50,7 +53,8 @@ class ExternalVectors {
 
   // Returns and clears the calling thread's first read error. Distance computations cannot return
   // errors, so Read substitutes an approximation and records the error instead. An operation that
-  // must return exact results calls this before it starts and when it ends.
+  // must return exact results calls this twice: at the start to discard any earlier error, and at
+  // the end to check whether one of its own reads failed.
   static Status TakeError();
   // Returns how many reads from the source have failed, on all threads. Reading a vector that no
   // longer exists does not count as a failure.

@@ -4,6 +4,10 @@
 
 namespace vectron::index {
 
+// A slot is a position for one vector in the index. Slots are managed in groups of group_slots_.
+// Once all slots of a group are free, the group's memory is returned to the OS, and the group moves
+// from resident_ to released_.
+
 std::optional<Slot> FreeSlots::Take() {
   MutexLock lock(mutex_);
   if (resident_.empty()) {
@@ -50,8 +54,9 @@ std::vector<FreeSlots::Range> FreeSlots::PlanEvacuation() {
   MutexLock lock(mutex_);
   uint64_t free_count = 0;
   for (const uint64_t group_index : resident_) free_count += groups_[group_index].slots.size();
-  // Emptying a group uses up group_slots_ free slots: the group's own free slots, plus one in
-  // another group for each vector that has to move.
+  // Choose groups to empty, highest first, while the other groups have space for their vectors.
+  // Each chosen group reduces free_count by group_slots_: its own free slots can no longer be used,
+  // and each of its vectors takes a free slot in another group.
   std::vector<Range> ranges;
   for (auto it = resident_.rbegin(); free_count >= group_slots_; ++it, free_count -= group_slots_) {
     ranges.push_back({*it * group_slots_, (*it + 1) * group_slots_});

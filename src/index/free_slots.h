@@ -30,7 +30,7 @@ class FreeSlots {
   explicit FreeSlots(Release release, uint64_t group_slots = kGroupSlots)
       : release_(std::move(release)), group_slots_(group_slots) {}
 
-  // Returns a slot from the lowest group that has a free one.
+  // Removes and returns a free slot. Prefers the group with the lowest slot numbers.
   std::optional<Slot> Take();
   void Add(std::span<const Slot> slots);
 
@@ -38,8 +38,9 @@ class FreeSlots {
     uint64_t begin = 0;
     uint64_t end = 0;  // exclusive
   };
-  // Returns the slot ranges of the partly free groups whose vectors fit into the free slots of
-  // lower groups. Moving those vectors to slots from Take() lets the groups be released.
+  // Chooses partly free groups that can be emptied by moving their vectors into the free slots of
+  // lower-numbered groups. Returns the slot range of each chosen group. The caller moves the
+  // vectors to slots from Take(), so that the chosen groups can be released.
   std::vector<Range> PlanEvacuation();
 
   // Bytes returned to the OS and not yet reused.
@@ -56,8 +57,8 @@ class FreeSlots {
   std::atomic<uint64_t> released_bytes_{0};
   Mutex mutex_;
   std::vector<Group> groups_ ABSL_GUARDED_BY(mutex_);  // Indexed by slot / group_slots_.
-  // Indexes of the resident groups that have free slots, and of the released groups. A group that
-  // is being released is in neither set.
+  // Positions in groups_. resident_ holds the groups that have free slots and still have their
+  // memory. released_ holds the released groups. A group that is being released is in neither set.
   std::set<uint64_t> resident_ ABSL_GUARDED_BY(mutex_);
   std::set<uint64_t> released_ ABSL_GUARDED_BY(mutex_);
 };

@@ -11,6 +11,8 @@
 namespace vectron::index {
 namespace {
 
+// FreeSlots divides the slots (positions of vectors in the index) into fixed-size groups, and
+// releases a group's memory when all of its slots are free.
 constexpr uint64_t kGroups = 4;
 constexpr uint64_t kBytesPerGroup = 1000;
 
@@ -58,9 +60,9 @@ TEST_F(FreeSlotsTest, PrefersPartlyUsedGroup) {
   std::vector<Slot> slots(FreeSlots::kGroupSlots);
   std::iota(slots.begin(), slots.end(), 0);
   free_.Add(slots);
-  const Slot later = 3 * FreeSlots::kGroupSlots + 7;
-  free_.Add({&later, 1});
-  EXPECT_EQ(free_.Take(), later);
+  const Slot slot_in_used_group = 3 * FreeSlots::kGroupSlots + 7;
+  free_.Add({&slot_in_used_group, 1});
+  EXPECT_EQ(free_.Take(), slot_in_used_group);
   EXPECT_EQ(free_.released_bytes(), kBytesPerGroup);
   EXPECT_LT(free_.Take().value(), FreeSlots::kGroupSlots);
   EXPECT_EQ(free_.released_bytes(), 0u);

@@ -16,11 +16,13 @@
 namespace vectron::index {
 namespace {
 
-// Slots are reserved in batches to amortize locking in the components.
+// A slot is a vector's position in the index's arrays (vectors, codes, graph and labels). Growing
+// these arrays takes locks, so they grow by this many slots at a time.
 constexpr uint64_t kSlotBatch = 64;
 
-// Backpressure: once more than a ninth of the nodes are deleted, IndexPending runs one
-// consolidation step for every kInsertsPerConsolidationStep vectors that it adds to the graph.
+// Consolidation removes deleted (dead) nodes from the graph and frees their slots. If more than
+// 1 / kBackpressureDeadDivisor of the nodes are deleted, IndexPending runs one consolidation step
+// for every kInsertsPerConsolidationStep vectors that it adds to the graph.
 constexpr uint64_t kBackpressureDeadDivisor = 9;
 constexpr size_t kInsertsPerConsolidationStep = 16;
 
@@ -58,7 +60,8 @@ class ThreadScratch {
   Scratch* scratch_ = nullptr;
 };
 
-// Memory is released in groups of about 1 MiB of vectors.
+// The memory of free slots is released one group of consecutive slots at a time. Returns the number
+// of slots in a group, chosen so that their vectors take about 1 MiB.
 uint64_t SlotsPerGroup(uint64_t dimension) {
   const uint64_t slots = std::bit_floor((uint64_t{1} << 20) / (dimension * sizeof(float)));
   return std::clamp(slots, kSlotBatch, FreeSlots::kGroupSlots);
@@ -92,8 +95,8 @@ Status ValidateOptions(const IndexOptions& options) {
 
 }  // namespace
 
-// A snapshot of an HnswIndex. Slots that were live when it was taken stay in the graph until it is
-// destroyed.
+// A snapshot of an HnswIndex. Vectors that were live when the snapshot was taken stay in the graph
+// until the snapshot is destroyed.
 class HnswIndex::SnapshotImpl final : public VectorIndex::Snapshot {
  public:
   SnapshotImpl(std::shared_ptr<SnapshotRegistry> snapshots, uint64_t sequence, LiveSlots live_slots)
@@ -149,7 +152,7 @@ HnswIndex::HnswIndex(const IndexOptions& options)
                      [this] { return core_.MakeRepairScorer(); },
                      [this] { return OldestSnapshot(); }, [this] { return MakeSnapshotPinCheck(); },
                      core_.slot_count, core_.indexed_vector_count, core_.dead_count,
-                     core_.obstructed_count}),
+                     core_.obstructed_search_count}),
       free_(
           [this](uint64_t first, uint64_t count) {
             const EpochManager::Guard guard = core_.epochs.Enter();
@@ -172,7 +175,9 @@ Status HnswIndex::Reserve(uint64_t slots) {
 template <typename Read>
 auto HnswIndex::WithReadErrorCheck(const Read& read) const -> decltype(read()) {
   if (core_.external == nullptr) return read();
-  ExternalVectors::TakeError().IgnoreError();  // Clear any error from background work.
+  // The vectors are on disk, and a failed read is recorded in a thread-local error. Discard any
+  // error that earlier background work left on this thread.
+  ExternalVectors::TakeError().IgnoreError();
   auto result = read();
   VECTRON_RETURN_IF_ERROR(ExternalVectors::TakeError());
   return result;
@@ -234,8 +239,8 @@ void HnswIndex::Delete(Slot slot) {
   core_.dead_count.fetch_add(1, std::memory_order_relaxed);
   core_.live.Clear(slot);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
-  // This races with LinkOne, which sets kIndexed. Whichever runs second sees the other's bit, so
-  // the count is decremented exactly once.
+  // LinkOne may set kIndexed while this thread sets kDead. Only the thread that sets its bit first
+  // decrements unindexed_vector_count, because the other thread sees that bit.
   if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kIndexed)) {
     core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
   }
@@ -276,9 +281,9 @@ void HnswIndex::LinkOne(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch
     // Deleted vectors do not need to be added to the graph.
   } else if (state & Graph::kIndexed) {
     // The node is already in the graph but has lost many links. Find new neighbors for it.
-    builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
+    builder_.Link(core_.MakeBuildScorer(), claimed.slot, scratch);
   } else {
-    builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
+    builder_.Link(core_.MakeBuildScorer(), claimed.slot, scratch);
     core_.indexed_vector_count.fetch_add(1, std::memory_order_relaxed);
     if (!(core_.graph.AddState(claimed.slot, Graph::kIndexed) & Graph::kDead)) {
       core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
@@ -361,7 +366,7 @@ StatusOr<std::vector<std::vector<Hit>>> HnswIndex::SearchBatch(std::span<const f
   }
   if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   for (size_t first = 0; first < queries.size(); first += dimension) {
-    const std::string name = fmt::format("query {}", first / dimension);
+    const std::string name = fmt::format("query at index {}", first / dimension);
     VECTRON_RETURN_IF_ERROR(core_.space.Validate(queries.subspan(first, dimension), name.c_str()));
   }
   ThreadScratch<SearchScratch> scratch;
@@ -419,7 +424,8 @@ std::unique_ptr<VectorIndex::Snapshot> HnswIndex::TakeSnapshot() {
   const uint64_t slot_count = core_.SlotCount();
   LiveSlots live_slots{slot_count, core_.live_count.load(std::memory_order_relaxed),
                        core_.live.Copy(slot_count)};
-  // Earlier deletions have a smaller sequence number; later ones have this number or a greater one.
+  // Delete tags each deletion with sequence_. After this increment, a deletion precedes the new
+  // snapshot exactly if its sequence number is less than the snapshot's.
   ++sequence_;
   return std::make_unique<SnapshotImpl>(snapshots_, sequence_, std::move(live_slots));
 }

@@ -63,7 +63,8 @@ class HnswIndex final : public VectorIndex {
   StatusOr<std::vector<Hit>> SearchOne(std::span<const float> query, const SearchOptions& options,
                                        SlotFilter& filter, SearchScratch* scratch) const;
   float DistanceTo(std::span<const float> query, const std::byte* row) const;
-  // Returns the result of read(), or an error if it failed to read a vector from the VectorSource.
+  // Calls read() and returns its result. Returns an error instead if, during the call, a vector
+  // could not be read from the VectorSource (the external storage of the unquantized vectors).
   template <typename Read>
   auto WithReadErrorCheck(const Read& read) const -> decltype(read());
   void RebuildEntryPoints();
@@ -71,17 +72,18 @@ class HnswIndex final : public VectorIndex {
   Status OutOfMemoryError() const;
   Status Reserve(uint64_t slots);
   void LinkOne(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch* scratch);
+  // Returns the sequence number of the oldest open snapshot, or Consolidator::kNoSnapshot.
   uint64_t OldestSnapshot() const;
   // Returns a function that tests whether a slot deleted at `sequence` is live in an open snapshot.
   std::function<bool(Slot slot, uint64_t sequence)> MakeSnapshotPinCheck() const;
 
   IndexCore core_;
-  SlotBitmap removing_;
+  SlotBitmap removing_;  // Deleted slots that consolidator_ is removing from the graph.
   GraphBuilder builder_;
   Consolidator consolidator_;
 
-  // Whether the loaded checkpoint holds full vectors although the index has a VectorSource.
-  // Constant after Restore.
+  // Whether the loaded checkpoint contains the unquantized vectors, which are redundant because
+  // this index reads them from a VectorSource. Constant after Restore.
   bool has_oversized_checkpoint_ = false;
   uint64_t sequence_ = 1;  // Orders deletions and snapshots. Apply thread only.
 

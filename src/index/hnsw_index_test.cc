@@ -166,8 +166,8 @@ TEST_P(IndexConfigTest, SurvivesExtremeComponents) {
   }
 }
 
-// Scores must be exact both while the codes are lossless, when the search can skip rescoring, and
-// after a non-integer vector has made them lossy.
+// The 8-bit codes are lossless while all components are bytes, so the search can skip rescoring.
+// Adding a non-integer vector makes the codes lossy. Scores must be exact in both states.
 TEST(Index, IntegerVectorScoresStayExactWhenMixedWithFloats) {
   const Vectors vectors = ByteVectors(1100, 300, 1);
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
@@ -235,8 +235,8 @@ TEST(Index, FindsTrueNeighborsInSiftsmall) {
 }
 
 TEST(Index, HandlesDimensionsWithDifferentScales) {
-  // One dimension in four is up to 1,000 times larger than the others, but the small dimensions
-  // still affect which neighbors are nearest.
+  // The scales of the dimensions differ by a factor of up to 1,000, but the dimensions with small
+  // values still affect which neighbors are nearest.
   for (const Metric metric : kMetrics) {
     const std::vector<float> scales = {10.0f, 0.3f, 1.0f, 0.01f};
     const auto index = MakeIndex(OptionsOf(64, metric));
@@ -283,8 +283,9 @@ TEST(Index, CreateReportsWhichOptionIsInvalid) {
               HasSubstr("quantization"));
 }
 
-// If the code of a zero vector were treated as a unit vector, it would get a similarity of 0.5. The
-// true neighbors here have a lower similarity than that, so the zero vectors would displace them.
+// On codes, the cosine distance is computed as half the squared L2 distance, which is correct only
+// for unit vectors. Without special handling, a zero vector would be at distance 0.5 from every
+// query instead of 1. The true neighbors here are farther than 0.5, so it would displace them.
 TEST(Index, ZeroVectorsScoreZeroAndDisplaceNoNeighbors) {
   constexpr size_t kDimension = 64;
   Random random(5);
@@ -363,7 +364,7 @@ TEST(Index, RejectsPutUntilSlotsAreFreed) {
   EXPECT_EQ(SearchOrDie(*index, vector, {})[0], (Hit{*slot, 0.0f, 7}));
 }
 
-TEST(Index, RaisesEfToK) {
+TEST(Index, EfBelowKIsRaisedToK) {
   const auto index = MakeIndex(OptionsOf(16));
   PutAll(*index, ClusteredVectors(2000, 16, 1));
   IndexAll(*index);
@@ -535,6 +536,7 @@ TEST(Index, QuantizerTrainingWaitsUntilItsCodesFitTheMemoryLimit) {
   const Vectors vectors = ClusteredVectors(1100, 8, 1);
   PutAll(*index, vectors);
   IndexAll(*index);
+  // cold_bytes is the size of the full-precision vectors if searches use codes instead, or else 0.
   EXPECT_EQ(index->Stats().cold_bytes, 0u) << "there must be no codes";
   EXPECT_GT(testing::RecallAt10(*index, ClusteredVectors(10, 8, 2), 100), 0.9);
   used_bytes = 0;

@@ -16,18 +16,21 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
           .substitute = [this](Slot slot, float* vector) { SubstituteVector(slot, vector); }});
 }
 
+// Fills `vector` with the best available substitute when the vector of `slot` cannot be read from
+// the VectorSource.
 void IndexCore::SubstituteVector(Slot slot, float* vector) const {
   constexpr uint64_t kTriesMax = 64;
-  // Searches reach duplicates through the head of their chain, so even a deleted head needs its
-  // exact vector. Read it from one of the live duplicates.
+  // Identical vectors form a linked list, and searches reach them through the head of that list.
+  // The head therefore needs its exact vector even after it is deleted. Read the vector from one of
+  // the head's live duplicates.
   Slot duplicate = graph.NextDuplicate(slot);
   for (uint64_t i = 0; i < kTriesMax && duplicate != kNoSlot; ++i) {
     if (live.Test(duplicate) && external->TryRead(duplicate, vector)) return;
     duplicate = graph.NextDuplicate(duplicate);
   }
   if (const CodeSet* set = codes.current()) return set->quantizer->Decode(set->Row(slot), vector);
-  // There are no codes to decode yet. The result may be used to train the quantizer, so substitute
-  // another live vector, and use zeros only if none can be read.
+  // There are no quantized codes to decode yet. The substitute may be used to train the quantizer,
+  // and zeros would distort the training. Use another live vector if one can be read.
   const uint64_t count = SlotCount();
   for (uint64_t i = 1; i < std::min(count, kTriesMax); ++i) {
     const auto other =

@@ -17,12 +17,13 @@
 namespace vectron::index {
 
 // The state of an HNSW index, shared by searches, updates and checkpointing. Each member documents
-// its own thread safety.
+// its own thread safety. A slot is a vector's internal id. The "apply thread" is the one thread
+// that calls Put and Delete.
 //
-// Put publishes a vector in three steps, each with release ordering: it writes the vector and its
-// code, sets the live bit, and appends the slot to the unindexed queue. Delete clears the live bit.
-// A slot is reused only after all links to it are removed and all earlier epoch guards are
-// released.
+// Put publishes a vector in three steps, each with release ordering. It writes the vector and its
+// quantized code, sets the slot's bit in `live`, and queues the slot in `unindexed` for insertion
+// into the graph. Delete clears the bit in `live`. A slot is reused only after all graph edges to
+// it are removed and all readers that could have seen it have released their epoch guards.
 struct IndexCore {
   IndexCore(const IndexOptions& index_options, const Kernels& kernels)
       : options(index_options),
@@ -35,27 +36,28 @@ struct IndexCore {
               graph, epochs, slot_count, options.memory),
         unindexed(epochs) {}
 
-  // Returns a scorer for searching. A search checks the quantization error and can fall back to
-  // floats.
+  // Returns a scorer for searching. A search checks the quantization error, and falls back from
+  // codes to floats if the error is too large.
   Scorer MakeScorer() const {
     return MakeScorerIf(
         [](const CodeSet& set) { return set.fallback_tracker.ShouldTryCodes(0.5); });
   }
-  // Returns a scorer for graph construction, which can also fall back to floats. Neighbors must not
-  // be selected with codes that cannot distinguish them.
-  Scorer MakeLinkScorer() const {
+  // Returns a scorer for graph construction, which also falls back to floats if the codes are too
+  // coarse to rank a node's candidate neighbors.
+  Scorer MakeBuildScorer() const {
     return MakeScorerIf([this](const CodeSet& set) {
       return set.fallback_tracker.ShouldTryCodes(BuildFallbackRateMax(set));
     });
   }
-  // Returns a scorer for repairing neighbor lists. A repair cannot fall back to floats midway.
+  // Returns a scorer for repairing neighbor lists. A repair cannot fall back to floats midway, so
+  // it uses codes only if other operations rarely have to fall back.
   Scorer MakeRepairScorer() const {
     return MakeScorerIf([this](const CodeSet& set) {
       return set.fallback_tracker.fallback_rate() <= BuildFallbackRateMax(set);
     });
   }
-  // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` returns true
-  // for them. Otherwise the scorer uses floats.
+  // Returns a scorer that uses codes if they exist, no vector was clipped to the quantizer's range,
+  // and `predicate` returns true for the codes. Otherwise the scorer uses floats.
   template <typename Predicate>
   Scorer MakeScorerIf(Predicate&& predicate) const {
     const CodeSet* set = codes.current();
@@ -66,8 +68,9 @@ struct IndexCore {
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
   // Maximum fallback rate (the fraction of operations that had to fall back from codes to floats)
-  // at which codes are still used to modify the graph. It is higher if the floats are on disk or,
-  // as with low-bit codes, probably paged out, because building the graph from floats is then slow.
+  // at which codes are still used to modify the graph. The maximum is higher where reading floats
+  // is slow: if they are stored on disk, or if the index uses RaBitQ codes, in which case the
+  // floats are probably paged out.
   double BuildFallbackRateMax(const CodeSet& set) const {
     return external != nullptr || set.rabitq != nullptr ? 0.25 : 0.02;
   }
@@ -77,7 +80,8 @@ struct IndexCore {
   std::atomic<uint64_t> slot_count{0};  // Slots ever used. Only the apply thread increases it.
   SlotBitmap live;                      // Written by the apply thread.
   TypedSlabArray<uint64_t> labels;      // Same access rules as `vectors`.
-  // Backs `vectors`. Null unless the index has a VectorSource.
+  // Gives `vectors` access to floats that are stored outside the index, in a VectorSource. Null if
+  // the index stores the floats itself.
   const std::unique_ptr<ExternalVectors> external;
   VectorStore vectors;  // Written by the apply thread.
   VectorSpace space;
@@ -91,9 +95,9 @@ struct IndexCore {
   std::atomic<uint64_t> indexed_vector_count{0};    // Nodes in the graph, including deleted ones.
   // Deleted vectors whose slots are not free yet. Incremented before the live bit is cleared.
   std::atomic<uint64_t> dead_count{0};
-  // Number of searches that found mostly deleted nodes. They trigger consolidation even if few
-  // nodes are deleted overall.
-  mutable std::atomic<uint64_t> obstructed_count{0};
+  // Number of searches that found mostly deleted nodes. A high count starts the removal of deleted
+  // nodes from the graph, even if only a small fraction of all nodes is deleted.
+  mutable std::atomic<uint64_t> obstructed_search_count{0};
 
  private:
   std::unique_ptr<ExternalVectors> MakeExternalVectors() const;

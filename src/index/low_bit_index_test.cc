@@ -23,7 +23,7 @@ IndexOptions LowBitOptions(Quantization quantization, Metric metric) {
   options.metric = metric;
   options.quantization = quantization;
   options.ef_construction = 64;
-  options.scanned_components_max = 0;
+  options.scanned_components_max = 0;  // Use the graph even if the index is small enough to scan.
   return options;
 }
 
@@ -71,6 +71,7 @@ class LowBitIndex : public ::testing::TestWithParam<std::pair<Quantization, Metr
 TEST_P(LowBitIndex, EveryFilterPlanHasHighRecallAndExactDistances) {
   SearchOptions options;
   EXPECT_GE(Recall(*index_, options), 0.95);
+  // Few operations should have to be repeated on the full-precision vectors.
   EXPECT_LT(index_->Stats().fallback_rate, 0.25);
   options.filter = [](Slot slot) { return slot % 3 == 0; };
   for (const FilterPlan plan : {FilterPlan::kScan, FilterPlan::kTwoHop, FilterPlan::kInline}) {
@@ -91,7 +92,7 @@ TEST_P(LowBitIndex, SearchOptionsControlRescoring) {
     options.filter_plan = plan;
     options.rescore = false;
     EXPECT_EQ(RescoredCount(options), 0u);
-    EXPECT_LT(Recall(*index_, options), 0.1) << "the distances are estimates";
+    EXPECT_LT(Recall(*index_, options), 0.1) << "estimated distances should rarely be exact";
     EXPECT_EQ(testing::SearchOrDie(*index_, vectors_[5], options)[0].slot,
               testing::SearchOrDie(*index_, vectors_[5], {})[0].slot);
     options.ignore_codes = true;
@@ -151,6 +152,7 @@ TEST(LowBitRecall, IsHighOnAdversarialData) {
   struct Case {
     const char* name;
     Metric metric;
+    // Maps one component. `shared` is the same for all rows with equal `row % kGroupCount`.
     std::function<float(size_t row, float value, float shared)> transform;
   };
   const Case cases[] = {
@@ -200,6 +202,7 @@ TEST(LowBitMemory, OneBitIndexOfLargeEmbeddingsFitsIn450BytesPerVector) {
   testing::PutAll(*index, testing::ClusteredVectors(kCount, options.dimension, 2));
   testing::IndexAll(*index);
   const IndexStats stats = index->Stats();
+  // `cold_bytes` is the size of the full-precision vectors, which the limit excludes.
   EXPECT_LE((stats.memory_bytes - stats.cold_bytes) / kCount, 450u);
 }
 

@@ -1,4 +1,5 @@
-// Tests vectors and queries with magnitudes from 1e-30 to 1e15 against double-precision distances.
+// Tests search on vectors and queries with magnitudes from 1e-30 to 1e15. The results are compared
+// with distances computed in double precision.
 
 #include <gtest/gtest.h>
 

@@ -19,8 +19,8 @@ QuantizationNoise::QuantizationNoise(const float* exact, const float* approximat
   if (count == 0) return;
   for (size_t i = 0; i < count; ++i) bias_ += exact[i] - static_cast<double>(approximate[i]);
   bias_ /= static_cast<double>(count);
-  // Use the mean absolute deviation, which is less sensitive to outliers than the variance. This
-  // factor converts it to the standard deviation of a normal distribution.
+  // Estimate the standard deviation from the mean absolute deviation (MAD), which is less sensitive
+  // to outliers. For a normal distribution, standard deviation = sqrt(pi / 2) * MAD.
   constexpr double kMadToStddev = 1.2533;
   double sum = 0;
   for (size_t i = 0; i < count; ++i) sum += std::abs(exact[i] - Debias(approximate[i]));
@@ -33,8 +33,9 @@ double QuantizationNoise::ExpectedRecallLoss(const float* nearest, size_t count,
   const double exact_bound = Debias(bound);
   double lost = 0;
   for (size_t i = 0; i < count; ++i) {
-    // If the noise is no larger than float rounding, the ranking is exact. A vector at the bound
-    // then merely ties with the pruned ones, which is not a loss.
+    // The search dropped the candidates whose approximate distance exceeded `bound`. If the noise
+    // is no larger than the float rounding error, approximate distances are effectively exact. So
+    // no dropped candidate was closer than this result, and no recall was lost.
     if (deviation_ <= kFloatRelativeError * std::abs(nearest[i])) continue;
     lost += NormalTailProbability((exact_bound - nearest[i]) / deviation_);
   }

@@ -22,9 +22,10 @@ class QuantizationNoise {
   double deviation() const { return deviation_; }
   // Returns the expected exact distance of a vector with the approximate distance `approximate`.
   double Debias(double approximate) const { return approximate + bias_; }
-  // Estimates the recall that a search lost to noise. `nearest` holds the exact distances of its
-  // best results, and `bound` is the approximate distance beyond which it dropped candidates.
-  // Returns the mean probability that noise pushes a vector at one of those distances past `bound`.
+  // Estimates how much recall a search lost because of quantization noise. `nearest` holds the
+  // exact distances of the search's best results. The search dropped all candidates whose
+  // approximate distance exceeded `bound`. For each distance in `nearest`, computes the probability
+  // that a vector at that exact distance would have been dropped, and returns the mean.
   double ExpectedRecallLoss(const float* nearest, size_t count, double bound) const;
 
  private:
@@ -32,8 +33,9 @@ class QuantizationNoise {
   double deviation_ = 0;
 };
 
-// Tracks the moving average of how often an operation on quantized codes had to be repeated on
-// floats. Retraining the quantizer starts a new tracker. Thread-safe; a race can only lose a single
+// Tracks the fallback rate: a moving average of how often an operation (a search or a neighbor
+// selection) was too inaccurate on quantized codes and had to be repeated on the float vectors.
+// Retraining the quantizer creates a new tracker. Thread-safe, but concurrent updates may lose a
 // sample.
 class FallbackTracker {
  public:

@@ -60,8 +60,12 @@ TEST(Quantizer, DecodesToWithinAStep) {
   for (const Metric metric : kMetrics) {
     const Sq8Quantizer quantizer = TrainOn(metric, vectors);
     EXPECT_FALSE(quantizer.integral());
-    // Steps for l2 and cosine are square roots of integer weights, so they are at least 1/11 of the
-    // widest step. Steps for manhattan are integer multiples of a much smaller unit.
+    // A dimension's quantization step can exceed range / 255, and the tolerance allows for that:
+    // - For l2 and cosine, each squared step is rounded to an integer multiple (1 to 127) of a unit
+    //   that all dimensions share. Every step is thus at least 1/sqrt(127), or about 1/11, of the
+    //   largest step.
+    // - For manhattan, each step is rounded to an integer multiple (1 to 32,767) of a shared unit,
+    //   which changes it only slightly.
     const float widest = *std::max_element(quantizer.range().begin(), quantizer.range().end());
     std::vector<uint8_t> code(quantizer.padded_bytes());
     std::vector<float> decoded(40);
@@ -145,7 +149,8 @@ TEST(Quantizer, HandlesConstantDimension) {
   EXPECT_EQ(CodeDistance(constant, std::vector<float>(8, 0.5f), std::vector<float>(8, 0.5f)), 0.0f);
 }
 
-// Checks values both above and below the constant.
+// All training vectors are equal. A vector with a larger or a smaller value in one dimension must
+// have a nonzero distance from them.
 TEST(Quantizer, DetectsDeviationFromConstantDimension) {
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     for (const float value : {0.5f, 1.0f, -1.0f, 1e-20f, 12345.678f, -1e30f}) {
@@ -162,8 +167,9 @@ TEST(Quantizer, DetectsDeviationFromConstantDimension) {
   }
 }
 
-// Dimension 1 has a narrow range. Dimension 0 varies widely, which makes the step of dimension 1
-// much wider than its range requires.
+// Dimension 0 has a wide range and dimension 1 a narrow one. For l2, no quantization step is below
+// about 1/11 of the largest, so the codes of dimension 1 cover much more than its trained range.
+// They must extend both below and above that range.
 TEST(Quantizer, DetectsValuesOnBothSidesOfNarrowRange) {
   Vectors vectors(300, std::vector<float>(8));
   for (size_t i = 0; i < vectors.size(); ++i) {

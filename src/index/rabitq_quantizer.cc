@@ -12,12 +12,14 @@
 namespace vectron::index {
 namespace {
 
-// Relative error of the stored factors and of exact float distances, with a margin.
+// A generous bound on the relative rounding error of the floats stored in each code (Factors), and
+// of distances computed from unquantized floats.
 constexpr double kFactorError = 1e-6;
 constexpr float kQueryLevelMax = 127;
 
 // The step of the uniform quantizer with the least squared error for a standard normal variable
-// (Max, "Quantizing for Minimum Distortion", 1960). With one bit, only the sign matters.
+// (J. Max, "Quantizing for Minimum Distortion", 1960), for 4 and 2 bits. A 1-bit code stores only
+// the sign, so the step does not affect it.
 float GridStep(uint32_t bits) { return bits == 4 ? 0.3352f : 0.9957f; }
 
 float Saturate(double x) { return static_cast<float>(std::clamp<double>(x, -FLT_MAX, FLT_MAX)); }
@@ -79,8 +81,9 @@ std::vector<float> TrimmedMean(size_t dimension, size_t count, const Quantizer::
 
 // Estimates the cosine between two residuals from the cosine between their grid points (quantized
 // directions). Quantization divides small cosines by `gains`, the product of the two codes'
-// Factors::gain, and leaves a cosine of 1 unchanged. The cubic used here is correct in both cases.
-// For one-bit codes it is within 0.025 of the exact result, sin(cosine * pi / 2).
+// Factors::gain, and leaves a cosine of 1 unchanged. To undo this, the function uses a cubic
+// polynomial that has slope `gains` at 0 and maps 1 to 1. For one-bit codes, the result is within
+// 0.025 of the exact value, sin(cosine * pi / 2).
 double UndoShrinkage(double cosine, double gains) {
   const double slope = std::min(gains, 1.5);  // A steeper cubic is not monotonic.
   return cosine * (slope - (slope - 1) * cosine * cosine);
@@ -99,7 +102,8 @@ RabitqQuantizer RabitqQuantizer::Train(Metric metric, size_t dimension, uint32_t
     sample(i, row.data());
     radii[i] = centered.ResidualRadius(centered.SplitVector(row.data(), residual.data()));
   }
-  // Vectors from the same distribution exceed this radius too rarely to trigger retraining.
+  // The quantizer is retrained if many later vectors lie outside this radius. The margin makes that
+  // unlikely as long as they are distributed like the sample.
   const float radius = Saturate(1.1 * Quantile(std::move(radii), 0.998));
   return RabitqQuantizer(metric, bits, centered.centroid_, radius > 0 ? radius : 1, kernels);
 }
@@ -227,7 +231,8 @@ int8_t* RabitqQuantizer::ResetQuery(const Split& split, PreparedQuery* prepared)
   return static_cast<int8_t*>(std::memset(prepared->values.Resize(bytes), 0, bytes));
 }
 
-// The query is rounded to 8 bits, which adds little to the error of even a 4-bit code.
+// Rounds each component of the query to 8 bits. The rounding error is small compared with the
+// quantization error of the stored codes, even at 4 bits per component.
 void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const {
   Split split;
   const float* direction = RotatedResidual(query, &split);
@@ -242,7 +247,8 @@ void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const
   int32_t sum = 0;
   for (uint32_t shift = 0; shift < 8; shift += bits_, plane += plane_bytes_, direction += bytes) {
     for (size_t i = 0; i < bytes; ++i) {
-      // The conversion truncates, so it rounds to nearest only while the value is positive.
+      // Rounds to the nearest integer. The cast truncates toward zero, so 128 is added first to
+      // make the value positive.
       const int level = static_cast<int>(direction[i] * inverse_step + 128.5f) - 128;
       plane[i] = static_cast<int8_t>(level);
       sum += level;
@@ -301,7 +307,8 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
       } else {
         distance =
             base - CosineWeight(query, row) * UndoShrinkage(cosine, query.code_gain * row.gain);
-        // The graph recognizes duplicates by a distance of 0.
+        // Round a tiny distance to 0, because the HNSW graph detects duplicate vectors by a
+        // distance of exactly 0.
         if (!is_dot() && distance < kFactorError * (metric() == Metric::kL2 ? base : 1)) {
           distance = 0;
         }

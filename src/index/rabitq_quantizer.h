@@ -14,19 +14,24 @@ namespace vectron::index {
 // Vectors in Euclidean Space for Approximate Nearest Neighbor Search", SIGMOD 2025).
 //
 // A vector is split into a part that is stored exactly and a residual. For l2, the residual is the
-// difference from the centroid. For cosine and dot, it is the part orthogonal to the centroid, so
-// that errors are proportional to the norms of both vectors. The residual's direction is rotated
-// and rounded to a grid. Inner products with it have an unbiased estimator whose error is nearly
-// normal, with a known variance of order 1 / dimension, whatever the data.
+// difference from the centroid. For cosine and dot, it is the part orthogonal to the centroid. Such
+// a residual is never longer than its vector, so the error of an inner product scales with the
+// norms of the query and the stored vector, even if those are small.
+//
+// The residual is normalized, randomly rotated and rounded to a grid. The grid point gives an
+// unbiased estimate of inner products with the normalized residual. For any data, the estimate's
+// error is nearly normally distributed, with a known variance of order 1 / dimension.
 //
 // The second paper searches for the best grid step of each vector. This class instead uses the step
-// that is best for normally distributed components, which the rotation produces.
+// that is best for normally distributed components, because rotated components are nearly normal.
 //
-// No vector is ever clipped, and a poor centroid only increases the variance, which the error
-// bounds reflect. Manhattan distance is not rotation-invariant and is not supported.
+// Unlike scalar quantization, RaBitQ does not clip vectors to a trained range. A poor centroid only
+// increases the variance of the estimates, and ZScore accounts for that variance. Manhattan
+// distance is not rotation-invariant and is not supported.
 class RabitqQuantizer final : public Quantizer {
  public:
-  // Finds the centroid of `count` >= 1 rows, which must be normalized for cosine.
+  // Computes centroid() and radius() from `count` >= 1 sample vectors. If the metric is cosine, the
+  // vectors must be normalized.
   static RabitqQuantizer Train(Metric metric, size_t dimension, uint32_t bits, size_t count,
                                const SampleRow& sample, const Kernels& kernels);
   // Restores a quantizer from saved centroid() and radius() values. They must be finite, and the
@@ -34,13 +39,14 @@ class RabitqQuantizer final : public Quantizer {
   RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float> centroid, float radius,
                   const Kernels& kernels);
 
-  // Returns dimension(), meaning that all components are out of range, if the norm of the residual
-  // exceeds radius(). Otherwise returns 0.
+  // Quantizer::Encode returns the number of components outside the trained range, which is used to
+  // decide when to retrain. This class returns dimension() if the residual is outside radius(), and
+  // 0 otherwise. The code is valid in both cases.
   size_t Encode(const float* vector, uint8_t* code) const override;
   void Decode(const uint8_t* code, float* vector) const override;
   void Prepare(const float* query, PreparedQuery* prepared) const override;
-  // Distances between two codes are symmetric, and exact if the two vectors are equal. Otherwise
-  // they are slightly biased and have no error bound.
+  // Prepares `code` for use as a query. Distances between two codes are symmetric. They are exact
+  // for equal vectors. For different vectors, they are slightly biased and have no error bound.
   void PrepareCode(const uint8_t* code, PreparedQuery* prepared) const override;
   void Distances(const PreparedQuery& prepared, const std::byte* const* rows, size_t count,
                  float* distances) const override;
@@ -93,8 +99,8 @@ class RabitqQuantizer final : public Quantizer {
   int8_t* ResetQuery(const Split& split, PreparedQuery* prepared) const;
 
   uint32_t bits_;
-  size_t packed_bytes_;
-  size_t plane_bytes_;  // See Kernels::dot_packed.
+  size_t packed_bytes_;  // The size of a code without its Factors.
+  size_t plane_bytes_;   // packed_bytes_ rounded up to the unit that Kernels::dot_packed reads.
   const Kernels* kernels_;
   std::vector<float> centroid_;
   std::vector<double> axis_;  // The direction of the centroid. Unused for l2.

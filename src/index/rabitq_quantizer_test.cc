@@ -21,16 +21,16 @@ double InnerProduct(const std::vector<float>& a, const std::vector<float>& b) {
   return std::inner_product(a.begin(), a.end(), b.begin(), 0.0);
 }
 
-std::vector<uint8_t> LowBitCode(const RabitqQuantizer& quantizer,
-                                const std::vector<float>& vector) {
+std::vector<uint8_t> EncodeVector(const RabitqQuantizer& quantizer,
+                                  const std::vector<float>& vector) {
   std::vector<uint8_t> code(quantizer.padded_bytes());
   quantizer.Encode(vector.data(), code.data());
   EXPECT_TRUE(quantizer.IsValid(code.data()));
   return code;
 }
 
-float EstimateTo(const Quantizer& quantizer, const PreparedQuery& from,
-                 const std::vector<uint8_t>& code) {
+float EstimateDistance(const Quantizer& quantizer, const PreparedQuery& from,
+                       const std::vector<uint8_t>& code) {
   const auto* row = reinterpret_cast<const std::byte*>(code.data());
   float estimate = 0;
   quantizer.Distances(from, &row, 1, &estimate);
@@ -56,7 +56,8 @@ TEST(RandomRotation, PreservesInnerProductsAndSpreadsBasisVectorsOverAllComponen
       rotation.Apply(axis.data());
       double sum = 0;
       for (const float x : axis) sum += std::abs(x);
-      // The mean absolute value of a standard normal variable is 0.8.
+      // After scaling by sqrt(dimension), the components should resemble standard normal variables,
+      // whose mean absolute value is 0.8.
       EXPECT_NEAR(sum / std::sqrt(dimension), 0.8, 0.08) << dimension << " " << d;
     }
   }
@@ -120,8 +121,10 @@ TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
         for (size_t d = 0; d < kDimension; ++d) query[d] += correlation * vector[d];
         PreparedQuery prepared;
         quantizer.Prepare(query.data(), &prepared);
-        const double error = (EstimateTo(quantizer, prepared, LowBitCode(quantizer, vector)) +
-                              InnerProduct(vector, query)) /
+        const float estimate =
+            EstimateDistance(quantizer, prepared, EncodeVector(quantizer, vector));
+        // For Metric::kDot, the true distance is the negated inner product.
+        const double error = (estimate + InnerProduct(vector, query)) /
                              std::sqrt(InnerProduct(vector, vector) * InnerProduct(query, query));
         sum += error;
         over_bound_count += std::abs(error) > bound;
@@ -132,7 +135,7 @@ TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
   }
 }
 
-TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
+TEST(RabitqQuantizer, ErrorsHaveThePredictedVarianceForEveryMetricAndMagnitude) {
   constexpr size_t kDimension = 200;
   for (const Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
     for (const auto& [bits, scale] : {std::pair(1u, 1e15f), {2u, 1e-15f}, {4u, 1.0f}}) {
@@ -150,18 +153,18 @@ TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
       double squares = 0;
       PreparedQuery prepared;
       for (size_t i = 1; i < vectors.size(); ++i) {
-        const std::vector<uint8_t> code = LowBitCode(quantizer, vectors[i]);
+        const std::vector<uint8_t> code = EncodeVector(quantizer, vectors[i]);
         quantizer.Prepare(vectors[i - 1].data(), &prepared);
         const double z_score = quantizer.ZScore(
             prepared, code.data(), testing::TrueDistance(metric, vectors[i - 1], vectors[i]),
-            EstimateTo(quantizer, prepared, code));
+            EstimateDistance(quantizer, prepared, code));
         squares += z_score * z_score;
         std::vector<float> decoded(kDimension);
         quantizer.Decode(code.data(), decoded.data());
         ASSERT_LT(testing::TrueDistance(Metric::kCosine, decoded, vectors[i]), 0.3 / bits);
         quantizer.PrepareCode(code.data(), &prepared);
         if (metric != Metric::kDot) {
-          ASSERT_EQ(EstimateTo(quantizer, prepared, code), 0);
+          ASSERT_EQ(EstimateDistance(quantizer, prepared, code), 0);
         }
       }
       EXPECT_NEAR(std::sqrt(squares / static_cast<double>(vectors.size())), 1, 0.2);
@@ -169,10 +172,11 @@ TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
   }
 }
 
+// A code ends with a few floats, the correction factors that the distance estimator uses.
 TEST(RabitqQuantizer, RejectsACodeWithACorruptFactor) {
   const RabitqQuantizer quantizer(Metric::kL2, 1, std::vector<float>(100), 1, BestKernels());
   for (size_t offset = sizeof(float); offset <= kLowBitFactorBytes; offset += sizeof(float)) {
-    std::vector<uint8_t> code = LowBitCode(quantizer, std::vector<float>(100, 1));
+    std::vector<uint8_t> code = EncodeVector(quantizer, std::vector<float>(100, 1));
     std::fill_n(&code[code.size() - offset], sizeof(float), 0xff);  // NaN
     EXPECT_FALSE(quantizer.IsValid(code.data())) << offset;
   }

@@ -39,6 +39,8 @@ void WalshHadamard(float* values, size_t size) {
   }
 }
 
+// Each round applies the Walsh-Hadamard transform to `block` consecutive components: the first ones
+// in even rounds, and the last ones in odd rounds.
 size_t BlockStart(size_t round, size_t dimension, size_t block) {
   return round % 2 == 0 ? 0 : dimension - block;
 }
@@ -48,15 +50,17 @@ size_t BlockStart(size_t round, size_t dimension, size_t block) {
 RandomRotation::RandomRotation(size_t dimension)
     : dimension_(dimension), block_(std::bit_floor(dimension)) {
   VECTRON_CHECK(dimension > 0 && dimension % 4 == 0);
-  const double kac_growth = block_ == dimension_ ? 1 : 2;
+  // If the dimension is not a power of two, each round ends by mixing the two halves of the vector
+  // (one step of Kac's walk), which doubles the squared norm.
+  const double mixing_gain = block_ == dimension_ ? 1 : 2;
   Random random(dimension);
   factors_.reserve(kRotationRounds * dimension_);
   for (size_t round = 0; round < kRotationRounds; ++round) {
     const size_t start = BlockStart(round, dimension_, block_);
     for (size_t d = 0; d < dimension_; ++d) {
       const bool in_block = d >= start && d < start + block_;
-      const double growth = kac_growth * static_cast<double>(in_block ? block_ : 1);
-      factors_.push_back(static_cast<float>((random.Below(2) == 0 ? 1 : -1) / std::sqrt(growth)));
+      const double gain = mixing_gain * static_cast<double>(in_block ? block_ : 1);
+      factors_.push_back(static_cast<float>((random.Below(2) == 0 ? 1 : -1) / std::sqrt(gain)));
     }
   }
 }
@@ -70,7 +74,8 @@ void RandomRotation::Apply(float* vector) const {
   }
 }
 
-// Every step is a symmetric matrix, so the transpose applies the same steps in reverse order.
+// The inverse of a rotation is its transpose. Every step of Apply is a symmetric matrix, so the
+// transpose consists of the same steps in reverse order.
 void RandomRotation::Invert(float* vector) const {
   for (size_t round = kRotationRounds; round-- > 0;) {
     if (block_ != dimension_) Butterflies(vector, vector + dimension_ / 2, dimension_ / 2);

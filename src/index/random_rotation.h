@@ -8,13 +8,15 @@ namespace vectron::index {
 // A fixed pseudorandom orthogonal transform that takes O(d log d) time and O(d) memory. It spreads
 // any vector evenly over all components, which then look like independent normal variables.
 //
-// Each of its rounds flips random signs and applies the Walsh-Hadamard transform (Ailon and
-// Chazelle, "The Fast Johnson-Lindenstrauss Transform", 2009). That transform needs a power-of-two
-// length. For other dimensions, the rounds apply it alternately to the longest power-of-two prefix
-// and suffix of the vector, and each round ends with one step of Kac's walk, which mixes the two
-// halves of the vector.
+// The rotation runs in several rounds. Each round flips random signs and applies the Walsh-Hadamard
+// transform (Ailon and Chazelle, "The Fast Johnson-Lindenstrauss Transform", 2009), which needs a
+// power-of-two length. If the dimension is not a power of two, even rounds transform the longest
+// power-of-two prefix of the vector, and odd rounds transform the suffix of that length. Each round
+// then mixes the two halves of the vector by replacing them with their sum and their difference.
 //
-// The transform depends only on the dimension. Checkpoints rely on that, so it must not change.
+// The rotation depends only on the dimension, so checkpoints do not store it. Changing the
+// algorithm or its seed would therefore invalidate existing checkpoints.
+//
 // Immutable, and therefore thread-safe.
 class RandomRotation {
  public:

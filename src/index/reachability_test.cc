@@ -119,8 +119,9 @@ TEST_P(EveryDataset, RecallGrowsWithEfAndReachesOne) {
   double best_recall = 0;
   for (uint32_t ef = data.k;; ef *= 2) {
     recall = RecallOf(*index, data, ef);
-    // A search whose last hits have equal distances is repeated with a larger k, which raises its
-    // recall. A search with a larger ef that has no such tie can therefore be slightly worse.
+    // Allow recall to drop by 1% as ef grows. When the last hits of a search have equal distances,
+    // the index repeats the search with a larger k, which raises recall. A small ef may trigger
+    // this retry while a larger ef does not.
     EXPECT_GE(recall + best_recall / 100, best_recall) << ef;
     best_recall = std::max(recall, best_recall);
     if (ef >= kCount) break;
@@ -128,8 +129,8 @@ TEST_P(EveryDataset, RecallGrowsWithEfAndReachesOne) {
   EXPECT_EQ(recall, 1.0);
 }
 
-// When far more than ef vectors have the same quantized code, distances computed from the codes
-// cannot rank them.
+// In these datasets, the number of vectors that share one quantized code far exceeds ef. The search
+// must find the nearest of them, although distances computed from the codes cannot rank them.
 TEST(Reachability, FindsVectorsThatShareACode) {
   for (const std::string_view kind : {"places", "versions"}) {
     const SyntheticDataset data = *testing::GenerateDataset(kind, 6000, 1, 2);
@@ -147,8 +148,8 @@ TEST(Reachability, FindsVectorsThatShareACode) {
   }
 }
 
-// Each cluster is several times larger than ef_construction, so its nodes' nearest neighbors are
-// all within the cluster.
+// Each cluster has several times ef_construction nodes, so all of a node's candidate neighbors are
+// in its own cluster. A search must still be able to get from one cluster to another.
 TEST(Reachability, FindsAllMembersOfDistantClusters) {
   constexpr size_t kGroupCount = 100;
   const Vectors centers = testing::ClusteredVectors(kGroupCount, 16, 1, kGroupCount);
@@ -162,7 +163,8 @@ TEST(Reachability, FindsAllMembersOfDistantClusters) {
   EXPECT_LE(CountMissed(*index, vectors, 64), vectors.size() / 200);
 }
 
-// The first vectors in an empty region have no nearby nodes that link to them.
+// The first vectors inserted into an empty region of the space have no nearby nodes that could link
+// to them. They must still be reachable.
 TEST(Reachability, NewDistantClustersStayConnected) {
   constexpr size_t kOld = 12'000;
   constexpr size_t kGroupCount = 60;
@@ -203,8 +205,9 @@ TEST(Reachability, FindsOutliersAfterDeletionsAndReload) {
     auto index = MakeIndex(OptionsOf(data));
     const std::vector<Slot> slots = testing::PutAll(*index, vectors);
     IndexAll(*index);
-    // The deleted range includes the first node of each cluster and the spanning-tree parents of
-    // many other nodes.
+    // The graph stays connected through a spanning tree. The first kDeleted vectors, which are
+    // deleted below, include the first node of each cluster and many other nodes' parents in that
+    // tree.
     constexpr size_t kDeleted = 4'000;
     Vectors outliers;
     for (const uint32_t row : data.outliers) {
@@ -247,7 +250,8 @@ TEST(Reachability, FindsEquidistantVectors) {
   EXPECT_EQ(CountMissed(*index, vectors, kCount), 0u);
 }
 
-// Far more nodes link to the same few hubs than fit in a neighbor list.
+// In these datasets, many nodes link to the same few hub nodes. With the smallest m, a hub's
+// neighbor list is far too short to link back to all of them.
 TEST(Reachability, StaysConnectedWithMinimumM) {
   for (const std::string_view kind : {"one-hot", "groups", "recommender"}) {
     const SyntheticDataset data = *testing::GenerateDataset(kind, 1500, 1, 3);
@@ -263,8 +267,8 @@ TEST(Reachability, StaysConnectedWithMinimumM) {
   }
 }
 
-// A search returns all copies of a vector, regardless of their number and of which ones were
-// deleted.
+// A search returns all live copies of a vector, no matter how many copies there are or which other
+// copies were deleted.
 TEST(Duplicates, SearchReturnsAllCopies) {
   for (const Metric metric : kMetrics) {
     constexpr size_t kGroupCount = 150;
@@ -280,7 +284,8 @@ TEST(Duplicates, SearchReturnsAllCopies) {
     const auto expect_found = [&](const char* when) {
       EXPECT_EQ(CountUnreachable(*index), 0u) << when;
       for (size_t group = 0; group < kGroupCount; ++group) {
-        // With the dot metric, the best hits may belong to other groups.
+        // A group is the copies of one vector. Compare the hits with an exact search rather than
+        // with the group, because with the dot metric the best hits may belong to other groups.
         const auto count = static_cast<uint32_t>(members[group].size());
         if (count == 0) continue;
         const auto exact = SearchOrDie(*index, vectors[group], {.k = count, .exact = true});

@@ -1,4 +1,6 @@
-// Tests that 8-bit quantization matches the recall of floats on adversarial data.
+// Tests that searching 8-bit quantized codes gives the same recall as searching float vectors, on
+// adversarial data. An operation for which the codes are too imprecise is repeated on the floats.
+// The "fallback rate" is the fraction of operations that are repeated.
 
 #include <gtest/gtest.h>
 
@@ -36,7 +38,7 @@ void Scale(std::vector<float>& vector, double factor) {
   for (float& x : vector) x = static_cast<float>(x * factor);
 }
 
-Vectors Join(Vectors first, const Vectors& second) {
+Vectors Concat(Vectors first, const Vectors& second) {
   first.insert(first.end(), second.begin(), second.end());
   return first;
 }
@@ -54,8 +56,8 @@ struct Case {
   std::string name;
   Metric metric;
   std::function<Data()> make;
-  // New vectors are inserted into the graph after every this many puts, as on a server without an
-  // indexing backlog. If 0, they are inserted only at the end.
+  // Pending vectors are inserted into the graph after every `index_every` calls to Put, as on a
+  // server whose indexing keeps up with writes. If 0, they are inserted only at the end.
   size_t index_every = 0;
 };
 
@@ -109,19 +111,19 @@ const Case kCases[] = {
     {"LognormalNormsIndexedIncrementally", Metric::kDot, LognormalNorms, 100},
     {"SmallThenLargeVariance", Metric::kL2,
      [] {
-       return Data{Join(Gaussian(1200, kDimension, 1, .01), Gaussian(kCount, kDimension, 3)),
+       return Data{Concat(Gaussian(1200, kDimension, 1, .01), Gaussian(kCount, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
      },
      1100},
     {"IdenticalThenOthers", Metric::kL2,
      [] {
-       return Data{Join(IdenticalVectors(1500, kDimension, 1), Gaussian(1500, kDimension, 3)),
+       return Data{Concat(IdenticalVectors(1500, kDimension, 1), Gaussian(1500, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
      },
      1100},
     {"IdenticalThenFewOthers", Metric::kL2,
      [] {
-       return Data{Join(IdenticalVectors(2500, kDimension, 100), Gaussian(100, kDimension, 3)),
+       return Data{Concat(IdenticalVectors(2500, kDimension, 100), Gaussian(100, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
      },
      1100},
@@ -129,7 +131,7 @@ const Case kCases[] = {
     {"QueriesNearTinyVectors", Metric::kL2,
      [] {
        return Data{
-           Join(Gaussian(1200, kDimension, 1, 1e-3), Gaussian(kCount, kDimension, 3, 100, 500)),
+           Concat(Gaussian(1200, kDimension, 1, 1e-3), Gaussian(kCount, kDimension, 3, 100, 500)),
            Gaussian(50, kDimension, 2, 1e-3)};
      }},
     {"PlainManhattan", Metric::kManhattan,
@@ -140,7 +142,7 @@ const Case kCases[] = {
     {"CommonOffsetManhattan", Metric::kManhattan, [] { return CommonOffset(.01); }},
     {"SmallThenLargeVarianceManhattan", Metric::kManhattan,
      [] {
-       return Data{Join(Gaussian(1200, kDimension, 1, .01), Gaussian(kCount, kDimension, 3)),
+       return Data{Concat(Gaussian(1200, kDimension, 1, .01), Gaussian(kCount, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
      },
      1100},
@@ -151,20 +153,21 @@ const Case kCases[] = {
      }},
 };
 
-TEST(QuantizationNoise, EstimatesFractionPushedOutOfBeam) {
-  // Exact distances have a bias of 10 and alternating noise of +1 and -1.
-  std::vector<float> coded;
+TEST(QuantizationNoise, EstimatesBiasNoiseAndRecallLoss) {
+  // Each exact distance is the approximate distance plus a bias of 10 and noise of +1 or -1.
+  std::vector<float> approximate;
   std::vector<float> exact;
   for (int i = 0; i < 40; ++i) {
-    coded.push_back(static_cast<float>(2 * i));
+    approximate.push_back(static_cast<float>(2 * i));
     exact.push_back(static_cast<float>(2 * i + 10 + (i % 2 == 0 ? 1 : -1)));
   }
-  const QuantizationNoise noise(exact.data(), coded.data(), coded.size());
+  const QuantizationNoise noise(exact.data(), approximate.data(), approximate.size());
   EXPECT_NEAR(noise.Debias(6), 16, 1e-6);
   EXPECT_NEAR(noise.deviation(), 1.25, 0.01);
   EXPECT_EQ(noise.ExpectedRecallLoss(exact.data(), 10, std::numeric_limits<float>::infinity()), 0);
   EXPECT_LT(noise.ExpectedRecallLoss(exact.data(), 10, 78), 1e-6);
-  // A vector exactly at the pruning bound is missed with probability 0.5.
+  // The search drops candidates beyond the approximate distance 6, which corresponds to the exact
+  // distance 16. A vector at that distance is therefore missed with probability 0.5.
   const float at_bound = 16;
   EXPECT_NEAR(noise.ExpectedRecallLoss(&at_bound, 1, 6), 0.5, 1e-6);
 }
@@ -294,7 +297,7 @@ TEST(Recall, RetrainsWhenDataDrifts) {
   for (const Metric metric : kMetrics) {
     Data data;
     for (size_t step = 0; step < kSteps; ++step) {
-      data.vectors = Join(std::move(data.vectors), Drifted(500, 10 + step, step));
+      data.vectors = Concat(std::move(data.vectors), Drifted(500, 10 + step, step));
     }
     // Query the final position of the data.
     data.queries = Drifted(50, 2, kSteps - 1);
@@ -311,7 +314,8 @@ TEST(Recall, RetrainsWhenDataDrifts) {
   }
 }
 
-// New vectors may occupy a tiny part of the trained ranges, or exceed them in only one dimension.
+// Replaces all vectors with ones that the trained quantizer encodes poorly. In the first case, they
+// occupy a tiny part of its value ranges. In the second, they are out of range in one dimension.
 TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
   constexpr size_t kCount = 2000;
   const auto narrow = [](size_t count, uint64_t seed) {
@@ -331,7 +335,7 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
     const auto index = MakeIndex({.dimension = static_cast<uint32_t>(after[0].size())});
     std::vector<Slot> slots = PutAll(*index, before);
     IndexAll(*index);
-    // The second round inserts the same distribution again.
+    // The second round writes the same vectors again.
     for (int round = 0; round < 2; ++round) {
       for (size_t i = 0; i < after.size(); ++i) {
         testing::Replace(*index, &slots[i], after[i], i);
@@ -350,9 +354,10 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
 }
 
 // The quantizer is first trained on integer values, which it stores losslessly. The later vectors
-// have one non-integer component in 128, fewer than the 1% of out-of-range components that triggers
-// retraining. Retraining is still needed, because that component distinguishes these vectors.
-TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
+// have one non-integer component out of 128. That is too few for the usual retraining trigger,
+// which requires 1% of all components to be out of range. The quantizer must be retrained anyway,
+// because that one component is what distinguishes these vectors.
+TEST(Recall, RetrainsWhenIntegerDataIsFollowedByFractions) {
   Random random(3);
   const auto sparse = [&](size_t count, bool integer_values) {
     Vectors vectors(count, std::vector<float>(128));
@@ -377,7 +382,7 @@ TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
 TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     const Case test_case{"", Metric::kL2, {}, 0};
-    const Data data{Join(IdenticalVectors(1000, 32, 1), Gaussian(3000, 32, 1)),
+    const Data data{Concat(IdenticalVectors(1000, 32, 1), Gaussian(3000, 32, 1)),
                     Gaussian(50, 32, 2)};
     const auto index = Build(test_case, data, quantization);
     IndexAll(*index);
@@ -387,8 +392,8 @@ TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
   }
 }
 
-// The few links to a distant cluster are the longest ones, so full neighbor lists would prune them
-// first.
+// Few links lead to a distant cluster. They are the longest links, so they are the first to be
+// pruned when a neighbor list overflows.
 TEST(Recall, FindsDistantCluster) {
   constexpr size_t kCount = 20'000;
   constexpr size_t kClusterStride = 333;
@@ -405,7 +410,8 @@ TEST(Recall, FindsDistantCluster) {
   const auto index = MakeIndex(options);
   PutAll(*index, vectors);
   IndexAll(*index);
-  // Recall is 0.67 if neighbor lists are always full.
+  // This relies on pruning leaving part of each neighbor list empty, so that new links are not
+  // pruned immediately (see kSlackDivisor in graph/graph_builder.cc).
   EXPECT_GE(RecallAt10(*index, distant_cluster, 128), 0.75);
 }
 

@@ -20,7 +20,8 @@ class SearchTrace {
   const char* plan() const { return plan_; }
   // Returns the number of vectors or codes that queries were compared with.
   uint64_t compared_count() const { return compared_count_; }
-  // Returns the number of full vectors that were read after a comparison with their codes.
+  // Returns the number of candidates that were found by their quantized codes and then rescored
+  // with their full vectors.
   uint64_t rescored_count() const { return rescored_count_; }
 
   static void SetPlan(const char* plan) {

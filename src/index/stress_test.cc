@@ -14,8 +14,11 @@
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
 
-// Runs all operations concurrently. Besides checking their assertions, these tests let
-// ThreadSanitizer find data races.
+// These tests run the operations of VectorIndex concurrently. They also serve to find data races
+// under ThreadSanitizer.
+//
+// A slot is the internal id of a vector. Consolidation repairs the graph around deleted vectors and
+// frees their slots for reuse.
 
 namespace vectron::index {
 namespace {
@@ -172,9 +175,8 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   EXPECT_GE(RecallAt10(*index, queries, 200), 0.95);
 }
 
-// The first vectors of an index are not representative. Quantization ranges (the minimum and
-// maximum of each dimension) that are trained on those vectors must not cause later vectors to be
-// missed.
+// The quantizer's ranges (the minimum and maximum of each dimension) are first trained on only a
+// few vectors. Searches must still find later vectors that fall outside those ranges.
 TEST(Stress, FindsFirstVectorsWhileTheyAreBeingIndexed) {
   constexpr uint32_t kDimension = 8;
   for (uint64_t seed = 1; seed <= 20; ++seed) {
@@ -234,8 +236,8 @@ TEST(Stress, SnapshotPinsLiveSlots) {
 TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   constexpr uint32_t kDimension = 4;
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});
-  // The vectors fill several of the slot groups whose memory FreeSlots releases as a unit. Most
-  // vectors are deleted before they are inserted into the graph.
+  // FreeSlots releases memory in groups of kGroupSlots slots, so use enough vectors to fill several
+  // groups. Most vectors are deleted before they are inserted into the graph.
   const Vectors vectors = ClusteredVectors(2 * FreeSlots::kGroupSlots + 100, kDimension, 1);
   const Vectors stable_vectors(vectors.begin(), vectors.begin() + 100);
   const std::vector<Slot> stable_slots = testing::PutAll(*index, stable_vectors);
@@ -272,8 +274,8 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   }
 }
 
-// One point is repeatedly replaced by the same vector in a new slot. Every kind of search must
-// always find it.
+// Repeatedly inserts the same vector into a new slot and deletes the previous copy. Approximate,
+// exact and filtered searches must always find the vector.
 TEST(Stress, ReplacedPointIsNeverMissed) {
   constexpr uint32_t kDimension = 8;
   IndexOptions options;

@@ -34,7 +34,8 @@ UnindexedQueue::Cursor UnindexedQueue::Head() const {
 }
 
 UnindexedQueue::Cursor UnindexedQueue::End() const {
-  // This load order guarantees that the chunk is at or before the one containing the position.
+  // Load the chunk before the position. A concurrent Append can then only make the cursor's chunk
+  // lag behind its position, which Read corrects by following the `next` pointers.
   const Chunk* chunk = end_chunk_.load(std::memory_order_acquire);
   return {chunk, end_.load(std::memory_order_acquire)};
 }
@@ -81,9 +82,8 @@ void UnindexedQueue::Complete(const ClaimedEntry& claimed) {
     ++head;
   }
   head_.store(head, std::memory_order_release);
-  // `chunk` contains the head or the entry just before it, and the claim cursor and the end are in
-  // `chunk` or a later chunk. Only readers that already hold a pointer can still access earlier
-  // chunks.
+  // Retire the chunks before `chunk`. All of their entries are complete, and neither `claim_chunk_`
+  // nor `end_chunk_` points to them. `epochs_` frees them after the current readers have finished.
   head_chunk_.store(chunk, std::memory_order_release);
   while (first != chunk) {
     Chunk* next = first->next.load(std::memory_order_acquire);

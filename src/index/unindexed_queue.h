@@ -11,14 +11,15 @@
 
 namespace vectron::index {
 
-// A FIFO queue of the slots that are not in the graph yet. Positions increase from 0 and are never
-// reused. Entries before the head are complete: their vectors were either inserted into the graph
-// or deleted before that could happen. Searches scan the entries from the head to the end.
+// A FIFO queue of the vectors that are not in the HNSW graph yet. Each entry is a slot, the number
+// of a vector within the index. Queue positions increase from 0 and are never reused. Entries
+// before the head are complete: their vectors were either inserted into the graph or deleted before
+// that could happen. Searches scan the entries from the head to the end.
 //
 // Thread safety: only the thread that calls VectorIndex::Put (the apply thread) calls Append. Any
-// graph builder thread may call Claim and Complete. Any thread may call Head, End and Read, but
-// must hold one epoch guard from before Head or End until after Read, because consumed chunks are
-// freed by epoch-based reclamation.
+// graph builder thread may call Claim and Complete. Any thread may call Head, End and Read. It must
+// hold the same epoch guard for as long as it uses a Cursor, because the queue is stored in chunks,
+// and chunks before the head are freed by epoch-based reclamation.
 class UnindexedQueue {
  public:
   struct Cursor;
@@ -82,8 +83,8 @@ class UnindexedQueue {
 
   EpochManager& epochs_;
 
-  // Invariant: head <= claimed <= end. `head_chunk_` is at or before the chunk that contains
-  // `head_`, so readers must load it first.
+  // Invariant: head <= claimed <= end. A reader must load `head_chunk_` before `head_`. The chunk
+  // that it gets is then at or before the chunk that contains the head position.
   std::atomic<Chunk*> head_chunk_;
   std::atomic<uint64_t> head_{0};
   std::atomic<uint64_t> end_{0};

@@ -23,8 +23,8 @@ namespace vectron::index {
 // seen it has finished.
 using Slot = uint32_t;
 inline constexpr Slot kNoSlot = ~Slot{0};
-// Maximum number of slots. Candidate pools and links use the highest bit as a flag, and kNoSlot is
-// reserved.
+// Maximum number of slots. Search candidates and graph links use the highest bit of a Slot as a
+// flag, and kNoSlot is reserved.
 inline constexpr uint64_t kSlotsMax = (uint64_t{1} << 31) - 1;
 
 // Default for IndexOptions::scanned_components_max. Equivalent to 40,960 vectors of dimension 128
@@ -39,8 +39,8 @@ struct IndexOptions {
   uint32_t ef_construction = 200;
   uint64_t seed = 1;               // Seeds the assignment of node levels.
   uint64_t slots_max = kSlotsMax;  // Put fails beyond this many slots.
-  // Used to measure the costs of filter plans and to rate-limit checkpoints. Must outlive the
-  // index.
+  // Used to time the strategies of filtered searches (see FilterPlan) and to rate-limit checkpoint
+  // writes. Must outlive the index.
   const Clock* clock = &SystemClock();
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
@@ -48,9 +48,10 @@ struct IndexOptions {
   // If not null, the index and its checkpoints hold only the graph and the codes, and full vectors
   // are read from this source. A search then fails if one of these reads fails.
   std::shared_ptr<const VectorSource> vector_source;
-  // A collection with at most this many vector components in total (plus 128 per vector for
-  // overhead) is searched exhaustively, because exact results are cheap at that size. See
-  // SearchOptions::shard_count. Set to 0 to disable this rule in tests and benchmarks of the graph.
+  // A collection is searched exhaustively if vector count * (dimension + 128) is at most this
+  // value, because exact results are cheap at that size. The 128 accounts for the fixed cost of
+  // scanning a vector. The limit is divided among the shards (see SearchOptions::shard_count). Set
+  // it to 0 to disable this rule in tests and benchmarks of the graph.
   uint64_t scanned_components_max = kScannedComponentsMax;
 };
 
@@ -114,14 +115,14 @@ struct SearchOptions {
   std::function<bool(Slot)> filter;
   // Approximate number of live slots that pass the filter. Estimated by sampling if absent.
   std::optional<uint64_t> filter_count;
-  // Whether `filter_count` is exact. A search can then stop once it has found that many matches,
-  // which avoids testing every slot if the matches are few and clustered. A count that is off by a
-  // few percent causes matches to be missed.
+  // Whether `filter_count` is exact. If so, a search can stop once it has found that many matches,
+  // which avoids testing every slot when the matches are few and clustered. Do not set this for an
+  // estimate: if the count is too low, the search misses matches.
   bool filter_count_is_exact = false;
   FilterPlan filter_plan = FilterPlan::kAuto;  // Override only in tests and benchmarks.
-  // Breaks ties between hits with equal scores, including ties at the k-th result. A graph search
-  // over thousands of tied vectors may miss some, as it may miss any neighbor. If empty, ties are
-  // broken by slot.
+  // Compares two labels to break ties between hits with equal scores, including ties at the k-th
+  // result. If this function is empty, ties are broken by slot. A graph search is approximate, so
+  // it may not consider every tied vector if there are thousands of them.
   std::function<bool(uint64_t, uint64_t)> label_less;
   // A pagination cursor, like Lucene's searchAfter. Only hits after the cursor are returned: those
   // with a worse score, and those with an equal score for which is_label_after(label) is true (none
@@ -151,8 +152,9 @@ struct IndexStats {
   // The part of memory_bytes that a graph search on codes does not touch (the full-precision
   // vectors).
   uint64_t cold_bytes = 0;
-  // Fraction of recent operations for which the quantized codes were too inaccurate, so that they
-  // were repeated on the full-precision vectors. Above 0.5, most operations skip the codes.
+  // Fraction of recent operations that had to be repeated on the full-precision vectors because the
+  // quantized codes were too inaccurate. While it is above 0.5, most operations use the
+  // full-precision vectors from the start.
   double fallback_rate = 0;
   // Whether the index has a VectorSource but was loaded from a checkpoint that also contains the
   // full vectors. Such a checkpoint is larger than necessary.
@@ -181,7 +183,7 @@ class VectorIndex {
   // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
   // INCOMPATIBLE_FORMAT if it has another version, and INVALID_ARGUMENT if its dimension, metric,
   // quantization, m or seed differs from `options`, or if it lacks the vectors and there is no
-  // VectorSource. With a source, call FinishLoad next.
+  // VectorSource. If `options` has a VectorSource, call FinishLoad next.
   static StatusOr<std::unique_ptr<VectorIndex>> Load(const IndexOptions& options,
                                                      const std::string& path);
 
@@ -194,14 +196,14 @@ class VectorIndex {
 
   virtual const IndexOptions& options() const = 0;
 
-  // Stores `vector` in a free slot. It must have `dimension` finite components.
+  // Stores `vector`, which must have `dimension` finite components, in a free slot.
   // `label` is an opaque value that is returned in hits and saved in checkpoints. Returns
   // INVALID_ARGUMENT for an invalid vector, or OVERLOADED if out of slots or memory.
   virtual StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) = 0;
 
   // Returns the label of `slot`, which must be live. Apply thread only.
   virtual uint64_t Label(Slot slot) const = 0;
-  // Like Label, but returns the Fingerprint of the vector. Requires a VectorSource.
+  // Like Label, but returns the hash of the vector (see Fingerprint). Requires a VectorSource.
   virtual uint64_t FingerprintOf(Slot slot) const = 0;
 
   // Marks `slot`, which must be live, as deleted. Searches that start afterwards do not return it.
@@ -222,13 +224,13 @@ class VectorIndex {
                                             const SearchOptions& options) const = 0;
 
   // Runs Search for each of one or more queries stored contiguously in `queries`, sharing the setup
-  // work. A validation error identifies the query.
+  // work. If a query is invalid, the error says which one.
   virtual StatusOr<std::vector<std::vector<Hit>>> SearchBatch(
       std::span<const float> queries, const SearchOptions& options) const = 0;
 
   // Range search: returns up to options.k nearest live vectors with Hit::distance <= `radius`.
-  // Repeats Search with a growing k until it finds a vector outside the radius, so it has the same
-  // accuracy and errors. Also returns INVALID_ARGUMENT if `radius` is NaN.
+  // Repeats Search with a growing k until a result lies outside the radius, so it has the same
+  // recall and error codes as Search. Also returns INVALID_ARGUMENT if `radius` is NaN.
   StatusOr<std::vector<Hit>> SearchWithin(std::span<const float> query, float radius,
                                           const SearchOptions& options) const;
 
@@ -260,9 +262,9 @@ class VectorIndex {
   // that no later checkpoint contains it. Until then, each call makes Consolidate run even if the
   // number of deleted vectors is below its threshold. Thread-safe.
   virtual bool PurgeDeleted(const Snapshot& snapshot) = 0;
-  // Returns the labels of the live vectors in mostly empty groups of slots, which keep the memory
-  // of those groups from being released. The caller can compact the index by putting each of these
-  // vectors again and deleting its old slot. Thread-safe.
+  // Returns the labels of the live vectors in slot ranges that are mostly empty. These vectors
+  // prevent the memory of their ranges from being released. The caller can compact the index by
+  // putting each of these vectors again and deleting its old slot. Thread-safe.
   virtual std::vector<uint64_t> FragmentedLabels() = 0;
 
   virtual IndexStats Stats() const = 0;

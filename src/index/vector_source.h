@@ -8,19 +8,23 @@
 
 namespace vectron::index {
 
-// Returns a hash of the vector's bits, which is never 0. It is stored in checkpoints.
+// Returns a nonzero hash of the vector's bytes. The hash is stored in index checkpoints, so the
+// hash function must not change.
 uint64_t Fingerprint(std::span<const float> vector);
 
-// Provides the full vectors of an index that does not store them itself (ADR 70). Thread-safe.
+// Provides the original, unquantized vectors to an index that does not store them itself (ADR 70).
+// Thread-safe.
 //
 // A vector must already be readable when it is passed to VectorIndex::Put. It must stay readable
-// until it has been deleted and all searches that were running at that time have finished.
+// until it has been deleted from the index and all searches that started before the deletion have
+// finished.
 class VectorSource {
  public:
   virtual ~VectorSource() = default;
 
-  // Fills `vector` with the vector that has this fingerprint, or returns false if it no longer
-  // exists. `label` is the label that was passed to Put, or nullopt if the vector has been deleted.
+  // Reads the vector with this fingerprint into `vector`. Returns false if the source no longer has
+  // it. `label` is the id that was passed to VectorIndex::Put with the vector. `label` is nullopt
+  // if the vector has been deleted from the index; a running search may still read such a vector.
   virtual StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                               std::span<float> vector) const = 0;
 };

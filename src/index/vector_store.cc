@@ -14,14 +14,15 @@ namespace {
 // a chunk size of 16, gcc 12 unrolls the loop instead of vectorizing it.
 constexpr size_t kChunkSize = 32;
 
-// Adding 2^23 moves an integer below 2^23 into the low mantissa bits. The result is arbitrary for
-// values that are not integers in 0..255.
+// Converts x, an integer in 0..255, to int32_t. The result is arbitrary for any other x. Adding
+// 2^23 to such an x yields a float whose low mantissa bits equal x.
 int32_t ToByte(float x) {
   constexpr float k2To23 = 8'388'608.0f;
   return std::bit_cast<int32_t>(x + k2To23) & 255;
 }
 
-// Returns 0 if x survives a round trip through a byte bit-exactly. Negative zero does not.
+// Returns the bits of x that change when it is converted to a byte and back. The result is 0 only
+// if a byte represents x exactly. It is nonzero for -0.0, which loses its sign.
 uint32_t LostBits(float x) {
   return std::bit_cast<uint32_t>(static_cast<float>(ToByte(x))) ^ std::bit_cast<uint32_t>(x);
 }
@@ -46,11 +47,11 @@ bool FitsInBytes(const float* vector, size_t dimension) {
   return true;
 }
 
-void Narrow(const float* vector, size_t dimension, uint8_t* bytes) {
+void FloatsToBytes(const float* vector, size_t dimension, uint8_t* bytes) {
   for (size_t d = 0; d < dimension; ++d) bytes[d] = static_cast<uint8_t>(ToByte(vector[d]));
 }
 
-void Widen(const uint8_t* bytes, size_t dimension, float* vector) {
+void BytesToFloats(const uint8_t* bytes, size_t dimension, float* vector) {
   size_t d = 0;
   for (; d + kChunkSize <= dimension; d += kChunkSize) {
     for (size_t i = 0; i < kChunkSize; ++i) vector[d + i] = static_cast<float>(bytes[d + i]);
@@ -86,7 +87,8 @@ Status VectorStore::Reserve(uint64_t count) {
   return OkStatus();
 }
 
-// Once the store is large, enables huge pages for the slabs that were mapped while it was small.
+// Once the store is large, enables huge pages for its existing slabs (the blocks of memory that
+// hold the vectors). AddSlab enables them for later slabs.
 void VectorStore::EnableHugePagesIfLarge() {
   if (uses_huge_pages_ || memory_bytes() <= kSmallArrayBytesMax) return;
   uses_huge_pages_ = true;
@@ -132,7 +134,8 @@ bool VectorStore::KeepAsFloats(uint64_t first, uint64_t count) {
   for (uint64_t slab = first >> shift_; slab << shift_ < first + count; ++slab) {
     if (!IsBytes(Row(static_cast<Slot>(slab << shift_)))) continue;
     if (!ConvertToFloats(slab)) return false;
-    // Free the byte slabs now, or they would all stay mapped alongside the float slabs.
+    // Free the slab that was just replaced. Otherwise the byte and float copies of all converted
+    // slabs would be in memory at the same time.
     epochs_.Collect();
   }
   return true;
@@ -142,7 +145,7 @@ void VectorStore::Restore(Slot slot, const float* vector) {
   if (external_ != nullptr) return external_->Write(slot, vector);
   std::byte* row = At(slot);
   if (IsBytes(row)) {
-    Narrow(vector, dimension_, reinterpret_cast<uint8_t*>(row - kByteRowTag));
+    FloatsToBytes(vector, dimension_, reinterpret_cast<uint8_t*>(row - kByteRowTag));
   } else {
     std::memcpy(row, vector, float_stride_);
   }
@@ -151,14 +154,14 @@ void VectorStore::Restore(Slot slot, const float* vector) {
 void VectorStore::RestoreBytes(Slot slot, const uint8_t* bytes) {
   if (external_ != nullptr) {
     std::vector<float> vector(dimension_);
-    Widen(bytes, dimension_, vector.data());
+    BytesToFloats(bytes, dimension_, vector.data());
     return external_->Write(slot, vector.data());
   }
   std::byte* row = At(slot);
   if (IsBytes(row)) {
     std::memcpy(row - kByteRowTag, bytes, dimension_);
   } else {
-    Widen(bytes, dimension_, reinterpret_cast<float*>(row));
+    BytesToFloats(bytes, dimension_, reinterpret_cast<float*>(row));
   }
 }
 

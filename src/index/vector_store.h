@@ -16,18 +16,18 @@ namespace vectron::index {
 
 // Returns whether all components are integers in 0..255, so that bytes represent them bit-exactly.
 bool FitsInBytes(const float* vector, size_t dimension);
-// Convert between floats and bytes. The vector must satisfy FitsInBytes.
-void Narrow(const float* vector, size_t dimension, uint8_t* bytes);
-void Widen(const uint8_t* bytes, size_t dimension, float* vector);
+// `vector` must satisfy FitsInBytes.
+void FloatsToBytes(const float* vector, size_t dimension, uint8_t* bytes);
+void BytesToFloats(const uint8_t* bytes, size_t dimension, float* vector);
 
 // Stores the original (unquantized) vectors by slot, a vector's position in the index. The vectors
 // are held in slabs (large blocks of memory). The directory, an array that never moves, points to
 // each slab.
 //
 // In some data sets, such as image descriptors and pixels, all components are integers in 0..255.
-// A slab can therefore initially store one byte per component, which takes a quarter of the memory
-// (half at dimension 1). When a vector with any other value is written, its slab is converted to
-// floats, and the byte slab is freed after its last reader finishes.
+// If `prefer_bytes` is set, a slab therefore starts out with one byte per component, which takes
+// about a quarter of the memory of floats. When a vector that does not fit in bytes is written, its
+// slab is converted to floats, and the byte slab is freed after its last reader finishes.
 //
 // A row is a tagged pointer to one vector in a slab. The low bit is set if the vector is stored as
 // bytes (a byte row), and clear if it is stored as floats.
@@ -35,13 +35,14 @@ void Widen(const uint8_t* bytes, size_t dimension, float* vector);
 // If the vectors are on disk (ExternalVectors), there are no slabs. A row then encodes the slot
 // number and has the low bit set, and Vector() reads the vector from ExternalVectors.
 //
-// Thread safety: only the apply thread calls Reserve and Write. Any thread that has seen a slot
-// become visible may call Row, and must hold an epoch guard while it uses the row.
+// Thread safety: only one thread, the one that applies Raft entries, calls Reserve and Write. Once
+// the index has published a slot to readers, any thread may call Row for it. That thread must hold
+// an EpochManager::Guard while it uses the row, so that the slab is not freed.
 class VectorStore {
  public:
   // Byte rows must be converted to floats for every distance computation, so set `prefer_bytes`
-  // only if graph searches use quantized codes instead of these vectors. `external` may be null,
-  // and must otherwise outlive this object.
+  // only if graph searches use quantized codes instead of these vectors. If `external` is not
+  // null, it must outlive this object.
   VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs,
               ExternalVectors* external = nullptr);
   VectorStore(const VectorStore&) = delete;
@@ -54,8 +55,9 @@ class VectorStore {
   // floats.
   [[nodiscard]] bool Write(Slot slot, const float* vector);
 
-  // Checkpoint loading, after all slots are reserved and before the first search:
-  // 1. Call KeepAsFloats for slots that may need floats. It returns false if out of memory.
+  // To load a checkpoint, reserve all slots and then, before the first search:
+  // 1. Call KeepAsFloats for each range of slots whose vectors may not fit in bytes. It converts
+  //    their slabs to floats, and returns false if out of memory.
   // 2. Call Restore or RestoreBytes for each slot, from any number of threads.
   // 3. Call FinishRestore.
   [[nodiscard]] bool KeepAsFloats(uint64_t first, uint64_t count);
@@ -68,14 +70,14 @@ class VectorStore {
     // NOLINTNEXTLINE(performance-no-int-to-ptr): never dereferenced.
     return reinterpret_cast<const std::byte*>(uintptr_t{slot} * 2 + kByteRowTag);
   }
-  // Returns the row as floats. Unless IsFloats(row), they are written to `scratch`, which must hold
-  // dimension() floats.
+  // Returns the row as floats. A byte row or an on-disk row is first copied to `scratch`, which
+  // must have space for dimension() floats.
   const float* Vector(const std::byte* row, float* scratch) const {
     if (IsFloats(row)) return reinterpret_cast<const float*>(row);
     if (external_ != nullptr) {
       external_->Read(static_cast<Slot>(reinterpret_cast<uintptr_t>(row) / 2), scratch);
     } else {
-      Widen(reinterpret_cast<const uint8_t*>(row - kByteRowTag), dimension_, scratch);
+      BytesToFloats(reinterpret_cast<const uint8_t*>(row - kByteRowTag), dimension_, scratch);
     }
     return scratch;
   }
@@ -102,8 +104,8 @@ class VectorStore {
   // Prefetches rows before their distances are computed.
   void PrefetchRows(const std::byte* const* rows, size_t count) const;
 
-  // Releases the memory of slots [first, first + count); see SlabArray::Discard. Requires an epoch
-  // guard.
+  // Releases the memory of the unused slots [first, first + count) to the OS, and returns the
+  // number of bytes released. The caller must hold an EpochManager::Guard.
   uint64_t Discard(uint64_t first, uint64_t count);
 
   // Returns the memory used by the reserved slots, rounded up to pages. Thread-safe.

@@ -48,10 +48,11 @@ void FillWithBytes(uint64_t count, VectorStore* store) {
   }
 }
 
-void ExpectBytes(const VectorStore& store, uint64_t count, bool kept_as_bytes) {
+// Expects the vectors that FillWithBytes wrote, stored either as bytes or as floats.
+void ExpectContents(const VectorStore& store, uint64_t count, bool stored_as_bytes) {
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(i);
-    EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), kept_as_bytes) << i;
+    EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), stored_as_bytes) << i;
     EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), ByteValuedVector(i))) << i;
   }
 }
@@ -78,7 +79,7 @@ TEST(VectorStore, StoresByteValuesAsBytes) {
   VectorStore store(kDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   FillWithBytes(kSlots, &store);
-  ExpectBytes(store, kSlots, true);
+  ExpectContents(store, kSlots, /*stored_as_bytes=*/true);
   EXPECT_LE(store.memory_bytes(), kSlots * (kDimension + 1) + 3 * kPageBytes);
 }
 
@@ -103,14 +104,15 @@ TEST(VectorStore, ConvertsToFloatsOnFirstNonByteVector) {
   non_byte[5] = -0.0f;
   ASSERT_TRUE(store.Write(kNonByteSlot, non_byte.data()));
   ASSERT_TRUE(store.Write(kNonByteSlot + 1, ByteValuedVector(kNonByteSlot + 1).data()));
-  ExpectBytes(store, kNonByteSlot, false);
+  ExpectContents(store, kNonByteSlot, /*stored_as_bytes=*/false);
   EXPECT_TRUE(SameBits(ReadStoredVector(store, kNonByteSlot), non_byte));
   EXPECT_TRUE(
       SameBits(ReadStoredVector(store, kNonByteSlot + 1), ByteValuedVector(kNonByteSlot + 1)));
   EXPECT_GT(store.memory_bytes(), 3 * bytes_before);
 }
 
-// A row of 65,535 floats takes 256 KiB, so a slab holds 64 rows.
+// The store allocates memory in 16 MiB slabs. A vector of 65,535 floats takes 256 KiB, so a slab
+// holds 64 vectors.
 TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
   constexpr size_t kLargeDimension = kDimensionMax;
   constexpr uint64_t kSlots = 130;
@@ -131,7 +133,7 @@ TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
   }
 }
 
-TEST(VectorStore, RowStaysReadableWhileGuardIsHeld) {
+TEST(VectorStore, ByteRowStaysReadableAfterConversionWhileEpochGuardIsHeld) {
   EpochManager epochs;
   VectorStore store(kDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(2).ok());
@@ -186,7 +188,6 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
   EXPECT_EQ(mismatch_count.load(), 0u);
 }
 
-// Distances do not depend on the storage format of the rows.
 TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
   constexpr size_t kCount = 2000;
   constexpr uint32_t kLargeDimension = 96;
@@ -224,7 +225,8 @@ TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
   }
 }
 
-// Checkpoint blocks and slabs each choose bytes or floats, and their choices can differ.
+// A checkpoint file stores vectors in blocks, each as bytes or as floats. A block's format can
+// differ from that of the in-memory slab that holds the same vectors.
 TEST(VectorStore, RestoresFromCheckpoint) {
   constexpr size_t kCount = 5000;
   constexpr uint32_t kLargeDimension = 4096;  // 1,024 slots per slab, 256 per block.

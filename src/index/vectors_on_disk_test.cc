@@ -19,7 +19,8 @@ using testing::Vectors;
 constexpr uint32_t kDiskDimension = 128;
 constexpr size_t kDiskCount = 3000;  // More vectors than fit in the index's cache.
 
-// A fake source. Like the real store, it cannot read a vector once it is deleted.
+// Stands in for the on-disk store from which the index reads full-precision vectors. Like the real
+// store, it cannot return a deleted vector.
 struct FakeVectorSource final : VectorSource {
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                       std::span<float> vector) const override {
@@ -44,7 +45,7 @@ class VectorsOnDisk : public ::testing::Test {
             .m = 8,
             .ef_construction = 40,
             .vector_source = source_,
-            .scanned_components_max = 0};
+            .scanned_components_max = 0};  // Search the graph even though the index is small.
   }
   static IndexOptions InMemoryOptions(IndexOptions options) {
     options.vector_source = nullptr;
@@ -148,6 +149,8 @@ TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
   EXPECT_EQ(ExternalVectors::TakeError(), OkStatus());
 }
 
+// 8-bit codes represent byte-valued vectors without loss. This test adds one vector with a
+// fractional component, whose exact distance requires the full-precision vector.
 TEST_F(VectorsOnDisk, DistancesStayExactAfterReloadIfOneVectorIsNotByteValued) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   Vectors vectors = testing::ByteVectors(kDiskCount, kDiskDimension, 1);
@@ -158,7 +161,8 @@ TEST_F(VectorsOnDisk, DistancesStayExactAfterReloadIfOneVectorIsNotByteValued) {
   ExpectExactDistances(*Reload(*index, OnDiskOptions()), {vectors[0]});
 }
 
-// The deleted nodes are still in the graph when the quantizer is first trained or retrained.
+// A deleted node stays in the HNSW graph, but its vector can no longer be read. This test trains
+// and retrains the quantizer while the graph contains such nodes.
 TEST_F(VectorsOnDisk, DeletedNodesWithoutVectorsDoNotHurtRecall) {
   const Vectors vectors = ClusteredVectors(6000, kDiskDimension, 1);
   const Vectors queries(vectors.begin(), vectors.begin() + 100);
@@ -190,7 +194,7 @@ TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
   EXPECT_EQ(hits.front().distance, 0);
 }
 
-TEST_F(VectorsOnDisk, DuplicatesOfDeletedVectorsAreFoundAfterTraining) {
+TEST_F(VectorsOnDisk, DuplicatesOfDeletedVectorsAreFoundAfterQuantizerTraining) {
   auto index = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(1500, kDiskDimension, 1);
   const auto first = vectors.begin();
@@ -204,7 +208,7 @@ TEST_F(VectorsOnDisk, DuplicatesOfDeletedVectorsAreFoundAfterTraining) {
   }
 }
 
-TEST_F(VectorsOnDisk, ReadErrorDuringTrainingLeavesNoWrongCode) {
+TEST_F(VectorsOnDisk, VectorIsFoundAfterReadErrorDuringQuantizerTraining) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   for (size_t i = 0; i < vectors.size(); ++i) {

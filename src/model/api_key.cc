@@ -15,7 +15,7 @@ namespace vectron {
 namespace {
 
 // Returns whether `name` has 1 to `bytes_max` characters, each a letter, a digit or one of
-// `punctuation`. Callers choose characters that need no escaping in JSON.
+// `punctuation`. Callers pass only punctuation that needs no escaping in JSON.
 bool IsPlainName(std::string_view name, size_t bytes_max, std::string_view punctuation) {
   return !name.empty() && name.size() <= bytes_max &&
          std::all_of(name.begin(), name.end(), [punctuation](char c) {

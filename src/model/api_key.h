@@ -16,9 +16,10 @@ namespace vectron {
 // persisted.
 enum class Access : uint8_t {
   kNone = 0,
-  kRead = 1,    // Search, get, scroll and count points, and describe collections.
-  kWrite = 2,   // Change points and id sets.
-  kManage = 3,  // Create, change and drop collections. If global, also administer the cluster.
+  kRead = 1,   // Search, get, scroll and count points, and describe collections.
+  kWrite = 2,  // Change points and stored sets of point ids.
+  // Create, change and drop collections. In Permissions::global, also administer the cluster.
+  kManage = 3,
 };
 
 // Returns "none", "read", "write" or "manage".
@@ -35,14 +36,15 @@ struct TenantBinding {
 
 struct Permissions {
   Access global = Access::kNone;  // Applies to every collection.
-  // Keyed by collection name, never by alias. The higher of this and `global` applies.
+  // Keyed by collection name, never by alias. The access level for a collection is the higher of
+  // its entry here and `global`.
   std::map<std::string, Access> collections = {};
   std::optional<TenantBinding> tenant = std::nullopt;  // Incompatible with kManage.
 
   bool operator==(const Permissions&) const = default;
 };
 
-// A named API key, as stored in the catalog. The secret itself is never stored.
+// A named API key, as stored in the cluster's metadata. The secret itself is never stored.
 struct ApiKey {
   std::string name;
   std::string secret_hash;    // HashApiKeySecret of the secret.
@@ -59,7 +61,8 @@ inline constexpr size_t kApiKeysMax = 4096;  // Per cluster.
 inline constexpr size_t kApiKeyNameBytesMax = 64;
 inline constexpr size_t kApiKeyCollectionsMax = 64;
 inline constexpr size_t kApiKeyHashBytes = 32;
-inline constexpr size_t kTenantBytesMax = 256;  // For the field and for a string value.
+// Limits TenantBinding::field, and TenantBinding::value if that is a string.
+inline constexpr size_t kTenantBytesMax = 256;
 
 // Returns "vk_" and 256 bits from OpenSSL's secure generator, in hexadecimal.
 std::string GenerateApiKeySecret();
@@ -69,8 +72,8 @@ std::string GenerateApiKeySecret();
 std::string HashApiKeySecret(std::string_view secret);
 
 // Returns INVALID_ARGUMENT unless the name consists of letters, digits, '_', '-' and '.', the key
-// grants at least read access, and all fields are within their limits. Deterministic: it ignores
-// the clock.
+// grants at least read access, and all fields are within their limits. Does not check whether the
+// key has expired, so the result does not depend on the current time.
 Status ValidateApiKey(const ApiKey& key);
 
 }  // namespace vectron

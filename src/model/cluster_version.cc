@@ -27,9 +27,8 @@ Status CheckSupports(std::string_view node, const VersionRange& versions, Cluste
       reason,
       fmt::format("incompatible versions: the cluster is at version {}, but {} supports {}; {}",
                   version, node, versions.ToString(),
-                  version > versions.max
-                      ? "run a newer release, or remove --cluster-version-max"
-                      : "first upgrade the cluster to a release that supports both versions"));
+                  version > versions.max ? "run a newer release, or remove --cluster-version-max"
+                                         : "first upgrade the cluster to an intermediate release"));
 }
 
 Status CheckOverlap(std::string_view node, const VersionRange& versions, std::string_view other,

@@ -8,9 +8,10 @@
 
 // Cluster versions let nodes of different releases work together during a rolling upgrade (ADR 58).
 //
-// Each node supports a range of versions. The catalog holds the cluster version, which is the
-// highest version that all nodes support and never decreases. Nodes read it from the cluster map,
-// and use only the features that it enables. CONTRIBUTING.md explains how to gate a new feature.
+// Each node supports a range of versions. The cluster version is the highest version that all nodes
+// support, and it never decreases. It is stored in the catalog (the cluster's replicated metadata)
+// and distributed to all nodes. A node uses only the features that the cluster version enables.
+// CONTRIBUTING.md explains how to gate a new feature.
 
 namespace vectron {
 
@@ -40,12 +41,13 @@ inline constexpr Feature kApiKeys{2, "managing API keys"};
 inline constexpr Feature kRateLimits{2, "rate limits in strict mode"};
 inline constexpr Feature kDataLimits{2, "limiting the size of the data in strict mode"};
 inline constexpr Feature kZeroCosineVectors{2, "storing a zero vector with the cosine metric"};
-inline constexpr Feature kPayloadOnlyCollections{2, "a collection without vectors"};
+inline constexpr Feature kPayloadOnlyCollections{2, "a collection without vector fields"};
 inline constexpr Feature kDatatypes{2, "a datatype other than float32"};
-inline constexpr Feature kTuningHints{2, "storing tuning hints"};
+inline constexpr Feature kTuningHints{2, "storing Qdrant tuning settings that have no effect"};
 inline constexpr Feature kBackups{2, "online backup"};
-inline constexpr Feature kVectorChanges{2, "changing the vectors of a collection"};
-inline constexpr Feature kFilterV4{2, "ignoring out-of-range locations in a write's condition"};
+inline constexpr Feature kVectorFieldChanges{2, "changing a collection's vector fields"};
+// Version 4 of the filter semantics (FilterVersion), which is numbered separately.
+inline constexpr Feature kFilterV4{2, "ignoring invalid geo coordinates in a conditional write"};
 
 // Version 3
 inline constexpr Feature kLowBitCodes{3, "quantization with fewer than 8 bits"};
@@ -58,8 +60,8 @@ constexpr bool IsEnabled(const Feature& feature, ClusterVersion version) {
   return version >= feature.since;
 }
 
-// Use this to reject a request. Returns UNSUPPORTED, with the details "cluster_version" and
-// "required_cluster_version", unless `version` enables the feature.
+// Use this to reject a request. Returns UNSUPPORTED unless `version` enables the feature. The
+// error's details contain the keys "cluster_version" and "required_cluster_version".
 Status RequireFeature(const Feature& feature, ClusterVersion version);
 
 // The cluster versions that a node supports, inclusive. The default describes a node that has not
@@ -80,9 +82,9 @@ struct VersionRange {
 
 inline constexpr VersionRange kSupportedVersions{kClusterVersionMin, kClusterVersionMax};
 
-// Checks that a node's supported `versions` contain the cluster version, `version`. Otherwise
-// returns an error with `reason` that names `node` and suggests a fix. Always succeeds if `version`
-// is 0 (unknown).
+// Checks that a node's supported `versions` contain the cluster version, `version`. If they do not,
+// returns an error with the code `reason` and a message that names `node` and suggests a fix.
+// Always succeeds if `version` is 0 (unknown).
 Status CheckSupports(std::string_view node, const VersionRange& versions, ClusterVersion version,
                      Reason reason = Reason::kIncompatibleFormat);
 

@@ -6,7 +6,7 @@
 namespace vectron {
 namespace {
 
-TEST(ClusterVersionTest, FeatureIsRejectedUntilItsVersion) {
+TEST(ClusterVersionTest, FeatureIsRejectedBelowItsRequiredVersion) {
   constexpr Feature kExample{3, "the example"};
   const Status status = RequireFeature(kExample, 2);
   EXPECT_EQ(ReasonOf(status), Reason::kUnsupported);
@@ -17,7 +17,7 @@ TEST(ClusterVersionTest, FeatureIsRejectedUntilItsVersion) {
   EXPECT_TRUE(RequireFeature(kExample, 4).ok());
 }
 
-TEST(ClusterVersionTest, NodesNeedOneCommonVersion) {
+TEST(ClusterVersionTest, VersionRangesOfTwoNodesMustOverlap) {
   const VersionRange local_versions{3, 5};
   for (const VersionRange other : {VersionRange{1, 3}, {5, 9}, {4, 4}, {1, 9}}) {
     EXPECT_TRUE(CheckOverlap("a", local_versions, "b", other).ok()) << other.ToString();
@@ -27,7 +27,8 @@ TEST(ClusterVersionTest, NodesNeedOneCommonVersion) {
   }
 }
 
-TEST(ClusterVersionTest, NodeMustSupportClusterVersionUnlessUnknown) {
+TEST(ClusterVersionTest, NodeMustSupportTheClusterVersion) {
+  // 0 means that the cluster version is unknown, which every node accepts.
   for (const ClusterVersion version : {0u, 2u, 3u}) {
     EXPECT_TRUE(CheckSupports("a", {2, 3}, version).ok()) << version;
   }

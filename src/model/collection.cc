@@ -11,10 +11,10 @@
 namespace vectron {
 namespace {
 
-// Returns the byte offset of the first character in UTF-8 `text` that would break or reorder a
-// displayed line, or text.size() if there is none. These are control characters (U+0000 to U+001F,
-// U+007F to U+009F), line separators and text direction marks (U+061C, U+200E, U+200F, U+2028 to
-// U+202E, U+2066 to U+2069).
+// Returns the byte offset of the first unprintable character in UTF-8 `text`, or text.size() if
+// there is none. The unprintable characters are control characters (U+0000 to U+001F, U+007F to
+// U+009F), line separators and text direction marks (U+061C, U+200E, U+200F, U+2028 to U+202E,
+// U+2066 to U+2069). They would garble a line of output that contains the text.
 size_t FindUnprintable(std::string_view text) {
   const auto byte = [&](size_t i) {
     return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u;
@@ -71,7 +71,7 @@ Status ValidateSparseConfig(const VectorConfig& config) {
   if (config.name.empty()) return InvalidArgument("a sparse vector needs a name");
   if (config.dimension != 0 || config.metric != Metric::kDot || config.on_disk) {
     return InvalidArgument(fmt::format(
-        "sparse vector '{}' must have no dimension, use the dot metric, and not set on_disk",
+        "sparse vector field '{}' must use the dot metric and must not set a dimension or on_disk",
         config.name));
   }
   return OkStatus();
@@ -149,8 +149,8 @@ uint32_t BitsPerDimension(Quantization value) {
 }
 
 Quantization EffectiveQuantization(Quantization requested, Metric metric, uint32_t dimension) {
-  const bool suits_low_bits = metric != Metric::kManhattan && dimension > 64;
-  return IsLowBit(requested) && !suits_low_bits ? Quantization::kSq8 : requested;
+  const bool can_use_rabitq = metric != Metric::kManhattan && dimension > 64;
+  return IsLowBit(requested) && !can_use_rabitq ? Quantization::kSq8 : requested;
 }
 
 StatusOr<Metric> MetricFromName(std::string_view name) {

@@ -84,14 +84,15 @@ struct VectorConfig {
   Quantization quantization = Quantization::kSq8;
   HnswConfig hnsw;
   VectorKind kind = VectorKind::kDense;
-  // Sparse vectors only. Weights each query value by the inverse document frequency of its index.
+  // Sparse vectors only. Weights each component of the query by its inverse document frequency.
   bool idf_weighting = false;
-  // Dense vectors only. Keeps only quantized codes in memory, and reads the full vectors from the
-  // store when needed (ADR 70). Not supported for kMulti.
+  // Only for kDense. Keeps just the quantized codes in memory, and reads the original vectors from
+  // disk when needed (ADR 70).
   bool on_disk = false;
   Datatype datatype = Datatype::kFloat32;
-  // The cluster map version that added this field to an existing collection, or 0. Set by the
-  // catalog. It distinguishes the field from a removed field that had the same name.
+  // The cluster map version at which this field was added, or 0 if it was created with the
+  // collection. It distinguishes the field from a removed field that had the same name. Set by the
+  // placement driver.
   uint64_t added_version = 0;
 
   bool is_sparse() const { return kind == VectorKind::kSparse; }
@@ -102,8 +103,8 @@ struct VectorConfig {
 // Returns true if `a` and `b` have the same name and hold the same kind of values, so that they
 // differ at most in settings that can be changed.
 bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
-// Returns `current` with the settings of `desired` that determine how its index is built. Only
-// dense vector fields have such settings.
+// Returns a copy of `current` whose index build settings are taken from `desired`. Only dense
+// vector fields have such settings.
 VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired);
 // Returns the vector field with this name, or null.
 const VectorConfig* FindVectorField(const std::vector<VectorConfig>& vectors,
@@ -136,7 +137,8 @@ std::string MakeStagingName(uint64_t random);
 bool IsStagingName(std::string_view name);
 // Like ValidateCollectionName, but also rejects staging names.
 Status ValidateNewCollectionName(std::string_view name);
-// Id set names follow the same rules as collection names.
+// An id set is a stored set of point ids that filters can reference. Its name follows the same
+// rules as a collection name.
 Status ValidateIdSetName(std::string_view name);
 
 // Checks the number of vector fields and their names, dimensions, metrics and HNSW parameters.

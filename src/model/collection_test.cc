@@ -13,8 +13,9 @@ TEST(CollectionTest, AcceptsSpecialCharactersInNames) {
   for (const char* name :
        {"a.b_C-9", ".hidden", "...", "my docs", "a+b", "100%", "a:b?c#d&e=f", "\"<'*|~`{}[]>\"",
         "k\xc3\xa4se", "ka\xcc\x88se", "\xe6\x9d\xb1\xe4\xba\xac", "\xf0\x9f\x98\x80",
-        // An emoji joined by U+200D, then U+00A0, U+2027, U+202F, U+2065 and U+206A, which are
-        // adjacent to the rejected ranges.
+        // The first name below is an emoji sequence with a zero-width joiner (U+200D). The others
+        // are U+00A0, U+2027, U+202F, U+2065 and U+206A, which lie just outside the ranges of
+        // control and bidirectional formatting characters that names must not contain.
         "\xf0\x9f\x91\xa9\xe2\x80\x8d\xf0\x9f\x94\xac", "\xc2\xa0", "\xe2\x80\xa7", "\xe2\x80\xaf",
         "\xe2\x81\xa5", "\xe2\x81\xaa"}) {
     EXPECT_TRUE(ValidateCollectionName(name).ok()) << name;
@@ -53,7 +54,7 @@ TEST(CollectionTest, VectorNamesFollowCollectionNameRules) {
             "vector name must not contain '/', which is a URL path separator");
 }
 
-TEST(CollectionTest, ErrorIdentifiesOutOfRangeField) {
+TEST(CollectionTest, ErrorIdentifiesInvalidSetting) {
   EXPECT_TRUE(ValidateCollectionConfig(ValidConfig()).ok());
   CollectionConfig config = ValidConfig();
   config.vectors[0].dimension = kDimensionMax + 1;

@@ -106,9 +106,9 @@ struct Select {
   bool payload = false;
   bool vectors = false;
   std::vector<std::string> vector_names;  // Used if `vectors` is set. Empty selects all.
-  // Used if `payload` is set: the payload paths to return (see SelectPaths) or to omit. Only one
-  // list is set. The shard may return more than was selected, so the REST and gRPC handlers must
-  // still apply the client's exact selection.
+  // Used if `payload` is set: the payload paths to return (see SelectPaths) or to omit. At most one
+  // of the two lists is non-empty. The shard may return more than was selected, so the REST and
+  // gRPC handlers must still apply the client's exact selection.
   std::vector<PayloadPath> payload_include = {};
   std::vector<PayloadPath> payload_exclude = {};
 
@@ -134,10 +134,11 @@ struct ExampleScoring {
     kBestScore = 1,
     kSumScores = 2,  // The sum of s over the positives minus the sum over the negatives.
     // Each (positive, negative) pair contributes +1 if the point is nearer to the positive, and -1
-    // otherwise. Ranks by that sum first, and then by the similarity to the query vector.
+    // if it is nearer to the negative. Points are ranked by the sum over all pairs first, and then
+    // by their similarity to the query vector.
     kDiscover = 3,
-    // The sum over all pairs of x / (1 - x), where x = min(0, s(positive) - s(negative)). All
-    // points on the positive side of every pair have the same score.
+    // The sum over all pairs of x / (1 - x), where x = min(0, s(positive) - s(negative)). A point
+    // that is nearer to the positive in every pair gets the highest score, 0.
     kContext = 4,
     kWeightedSum = 5,  // The sum of weight * s over the positives. There are no negatives.
   };
@@ -240,7 +241,8 @@ struct ScrollQuery {
   // which yields a random sample.
   std::optional<OrderBy> order_by = {};
   std::optional<uint64_t> sample_seed = {};
-  // If not empty, returns only the ids of the stored id set with this name, instead of points.
+  // If not empty, the name of a stored id set. The scroll then lists the ids in that set instead of
+  // the shard's points.
   std::string id_set = {};
   bool explain = false;  // Requests a SearchExplanation in the response.
 };
@@ -251,14 +253,14 @@ struct ScrollPage {
   std::optional<SearchExplanation> explanation = {};
 };
 
-// Aggregations count points per payload field value (a facet), or per index (dimension) of a sparse
-// vector field.
+// Counts the points that have each value of a payload field (a facet).
 struct FieldAggregation {
   PayloadPath path;     // A field of strings, integers or booleans.
   uint32_t limit = 10;  // Number of most frequent values to return. 0 returns all.
   // Count all spellings of a UUID under its canonical form. Set by the gateway.
   bool merges_uuids = false;
 };
+// For each dimension in `indices`, counts the points whose sparse vector contains that dimension.
 struct SparseIndexAggregation {
   std::string vector_name;
   std::vector<uint32_t> indices;  // In ascending order.
@@ -274,7 +276,8 @@ struct AggregationQuery {
 // uint64_t is used only for integers above INT64_MAX.
 using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
 struct AggregationResult {
-  // Number of points that match the filter and, for a SparseIndexAggregation, have the vector.
+  // Number of points that match the filter. A SparseIndexAggregation counts only the points that
+  // have a vector in the field `vector_name`.
   uint64_t point_count = 0;
   // For a FieldAggregation, sorted by descending count and then by value. For a
   // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an

@@ -5,12 +5,13 @@
 
 #include "base/error.h"
 
-// A fence is a minimum cluster map version that a shard enforces, like a fencing token. It keeps
-// requests from acting on outdated collection metadata (docs/adr/0048).
+// Gateways look up collections in a cached copy of the cluster map (the cluster's versioned
+// metadata). A fence is the minimum map version that a shard accepts, like a fencing token. It
+// keeps requests from acting on outdated collection metadata (docs/adr/0048-metadata-fences.md).
 
 namespace vectron {
 
-// Sent with a request to record how the gateway resolved its collection name.
+// Sent with a request to record how the gateway resolved the collection name in the request.
 struct CatalogStamp {
   // Version of the cached cluster map in which the name was looked up. 0 means that the gateway
   // confirmed during this request that the collection's metadata is current, so no fence applies.
@@ -41,7 +42,7 @@ struct Fence {
 // What a metadata change invalidates. The values are persisted.
 enum class FenceScope : uint8_t {
   kNone = 0,
-  kAliases = 1,   // The collection loses an alias.
+  kAliases = 1,   // An alias no longer points to the collection.
   kAll = 2,       // The collection is dropped.
   kSettings = 3,  // The collection's settings or payload indexes change.
   kAliasesAndSettings = 4,

@@ -8,10 +8,12 @@ namespace vectron {
 // The upper bound for payload_depth_max, needed because nested values are read recursively.
 inline constexpr size_t kPayloadDepthMax = 256;
 
-// Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry:
-// per point written, per payload key or path step deleted, and per new term of a sparse vector.
+// Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry.
+// Per point written.
 inline constexpr size_t kWritePointBytes = 512;
+// Per payload key to delete. A nested key such as "a.b" counts once for each path component.
 inline constexpr size_t kDeletedKeyBytes = 512;
+// Per term (dimension of a sparse vector) that the index does not contain yet.
 inline constexpr size_t kSparseTermBytes = 192;
 
 // Per-request limits, checked by the gateway and again by the worker. An error identifies the
@@ -20,11 +22,11 @@ struct Limits {
   size_t batch_queries_max = 1'024;    // Queries or write operations per request.
   size_t payload_bytes_max = 1 << 20;  // Per point.
   size_t payload_depth_max = 64;       // Nesting of objects and arrays; at most kPayloadDepthMax.
-  // The size of a request on any interface. Also bounds the total size of the resulting payloads of
-  // all points that one request modifies.
+  // The size of a REST or gRPC request. If a request modifies payloads, their total size after the
+  // change must also be within this limit.
   size_t request_bytes_max = 64 << 20;
   size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
-  size_t connections_max = 4'096;        // Per interface.
+  size_t connections_max = 4'096;        // For REST and gRPC separately.
 
   // Work and memory budgets (base/budget.h). A work unit is roughly one nanosecond of CPU time. A
   // write blocks all later writes to its shard while it is applied, so writes get a much smaller

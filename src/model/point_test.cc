@@ -8,7 +8,7 @@
 namespace vectron {
 namespace {
 
-TEST(PointIdTest, KeyOrderIsIdOrder) {
+TEST(PointIdTest, EncodedKeysSortInTheSameOrderAsIds) {
   const std::vector<PointId> ids = {
       PointId(uint64_t{0}),          PointId(uint64_t{255}),
       PointId(uint64_t{256}),        PointId(std::numeric_limits<uint64_t>::max()),

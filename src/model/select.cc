@@ -7,11 +7,12 @@
 namespace vectron {
 namespace {
 
-// If the union of two selections has more paths than this, it selects the whole payload instead.
+// If the union of two selections has more paths than this, UnionOf selects the whole payload.
 // Projection builds a trie of the paths for each record, which is slow with many paths.
 constexpr size_t kUnionPathsMax = 256;
 
-// Returns the paths in `exclude` that lie in top-level fields that `select` does not read.
+// Returns the paths in `exclude` that can be omitted without losing anything that `select` needs. A
+// path qualifies if its top-level field does not occur in select.payload_include.
 std::vector<PayloadPath> ExclusionsUnusedBy(const Select& select,
                                             std::vector<PayloadPath> exclude) {
   const std::vector<PayloadPath>& include = select.payload_include;

@@ -6,11 +6,12 @@
 
 #include "model/data_ops.h"
 
-// Payload projection in the shard, so that unrequested fields use no memory in later stages.
+// A Select lists the payload fields and vectors that a read returns. Shards remove the other
+// payload fields before responding, so that those fields use no memory in the rest of the request.
 
 namespace vectron {
 
-// Selects the payload values at `paths`; no payload if there are no paths.
+// Returns a selection of the payload values at `paths`. If `paths` is empty, it selects no payload.
 Select SelectPaths(std::vector<PayloadPath> paths);
 
 // Returns a selection that includes at least everything that `a` or `b` selects. Its vector names

@@ -18,7 +18,9 @@ TEST(SelectTest, ProjectionDropsUnselectedFields) {
   EXPECT_EQ(*ProjectPayload(kSelectPayload, SelectPaths({})), "");
 }
 
-TEST(SelectTest, UnionPreservesClientSelection) {
+// Applying a selection must give the same result on the full payload as on a payload that was first
+// projected to the union of that selection and any other.
+TEST(SelectTest, UnionKeepsEverythingThatASelectionNeeds) {
   std::vector<PayloadPath> paths;
   std::vector<Select> others = {{}, {.payload = true}};
   for (const char* text : {"a", "a[]", "a[1]", "a[1].x", "a[].y", "a[2][1]", "b.x", "c.d", "e"}) {

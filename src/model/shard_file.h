@@ -20,8 +20,8 @@ struct ShardFile {
 // Whether `name` has 1 to 200 characters of [A-Za-z0-9._-] and does not start with a dot.
 bool IsPortableFileName(std::string_view name);
 
-// Returns INVALID_ARGUMENT unless `path` consists of one to three portable file names. Such a path
-// cannot leave the directory that it is appended to.
+// Returns INVALID_ARGUMENT unless `path` consists of one to three components, separated by '/',
+// that each satisfy IsPortableFileName. This prevents path traversal.
 Status ValidateShardFilePath(std::string_view path);
 
 }  // namespace vectron

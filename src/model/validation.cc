@@ -20,8 +20,8 @@ namespace {
 // overflows: |a - b|^2 <= (|a| + |b|)^2 <= 4 max(|a|^2, |b|^2).
 constexpr float kSquaredNormMax = std::numeric_limits<float>::max() / 4;
 
-// Explicit four-lane SIMD, because the compiler may not reorder a scalar loop of float additions.
-// This sums a batch of 1,000 x 128 values in microseconds.
+// Four floats in one SIMD register. SquaredNorm is vectorized by hand, because the compiler is not
+// allowed to reorder float additions.
 using Lanes = float __attribute__((vector_size(16)));
 
 Lanes LoadLanes(const float* values) {
@@ -192,8 +192,8 @@ Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
   return LimitExceeded(fmt::format("the number of {}", what), count, count_max);
 }
 
-// A committed write cannot be aborted, so its per-point cost is checked against the memory and work
-// budgets before it is proposed to Raft.
+// A committed write cannot be aborted, so its cost is estimated from the number of points and
+// checked against the request's memory and work (CPU) budgets before it is proposed to Raft.
 Status ValidateWriteSize(size_t point_count, const Limits& limits) {
   const uint64_t points_max_by_memory = limits.request_memory_bytes_max / kWritePointBytes;
   const uint64_t points_max_by_work = limits.write_work_max / work::kRecord;
@@ -248,7 +248,7 @@ Status ValidatePayloadUpdate(const std::vector<PointId>& ids, std::string_view p
 }
 
 Status Validate(const CollectionConfig&, const SetPayload& op, const Limits& limits) {
-  // Each step of the path adds one level of nesting.
+  // The payload is inserted at the path `op.at`. Each step of that path adds one level of nesting.
   Limits inner = limits;
   if (op.at.steps.size() >= limits.payload_depth_max) {
     return LimitExceeded("the depth of the payload", op.at.steps.size() + 1,
@@ -265,8 +265,9 @@ Status Validate(const CollectionConfig&, const OverwritePayload& op, const Limit
 Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(op.ids, limits));
   VECTRON_RETURN_IF_ERROR(RequireNonEmpty("payload keys", op.keys.size() + op.paths.size()));
-  // Limit the number of keys here, because applying a write has no memory budget and deletions are
-  // accepted even when memory is nearly full.
+  // Each key uses memory while the write is applied, so limit their number here. No later check
+  // does: deletions are accepted even when memory is nearly full, and applying a committed write is
+  // not subject to a memory budget.
   size_t key_count = op.keys.size();
   for (const PayloadPath& path : op.paths) key_count += path.steps.size();
   const size_t key_count_max = limits.request_memory_bytes_max / kDeletedKeyBytes;

@@ -6,10 +6,11 @@
 
 namespace vectron {
 
-// Request validation. The gateway runs it before sending a request, and the worker runs it again
-// before proposing or searching. Errors are INVALID_ARGUMENT or LIMIT_EXCEEDED, and identify the
-// point ("point 17 (id 42): ...") and the field or limit. Validation is charged to the work
-// budget of the current request (base/budget.h).
+// Request validation. The gateway validates a request before forwarding it to a worker. The worker
+// validates it again before proposing it to Raft or running the search. Errors are INVALID_ARGUMENT
+// or LIMIT_EXCEEDED. They name the field or limit, and identify the point by its position in the
+// request and its id: "point 17 (id 42): ...". Validation counts against the current request's
+// limit on CPU work (base/budget.h).
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits);
 Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query);

@@ -25,7 +25,7 @@ Point MakePoint(uint64_t id, std::vector<float> values) {
 
 std::string MessageOf(const Status& status) { return std::string(status.message()); }
 
-// Validates an upsert of 43 points, the last of which has the vector `values` and `payload`.
+// Validates an upsert of 43 points, the last of which has the given vector and payload.
 Status ValidateUpsertEndingWith(const CollectionConfig& config, std::vector<float> values,
                                 std::string payload = "") {
   UpsertPoints op;
@@ -119,7 +119,7 @@ TEST(ValidationTest, ChecksVectorNames) {
             "point 0 (id 5): vector 'image' is given twice");
 }
 
-TEST(ValidationTest, DeletedKeysMustFitTheMemoryBudget) {
+TEST(ValidationTest, PayloadKeysToDeleteMustFitTheMemoryBudget) {
   const Limits limits{.request_memory_bytes_max = 4 * kDeletedKeyBytes};
   const CollectionConfig config = SingleVectorConfig(Metric::kL2, 1);
   DeletePayloadKeys op{{PointId(uint64_t{1})}, {"a"}, {*PayloadPath::Parse("b[].c")}};
@@ -241,7 +241,8 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
   EXPECT_EQ(ReasonOf(ValidateWrite(config, OverwritePayload{many, large}, Limits{})),
             Reason::kLimitExceeded);
   const std::vector<std::string> keys(1'001, "a");
-  // Validation does not limit keys times points. The shard does, with the write's work budget.
+  // Validation does not limit the number of keys multiplied by the number of points. The shard
+  // limits that product when it applies the write, by charging the write's CPU work budget.
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{many, keys}, Limits{}).ok());
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{{ids[0]}, keys}, Limits{}).ok());
 }

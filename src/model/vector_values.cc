@@ -10,13 +10,14 @@ namespace {
 float RoundValue(Datatype datatype, float value) {
   if (datatype == Datatype::kUint8) return value < 1 ? 0 : std::trunc(std::min(value, 255.0f));
   if (datatype == Datatype::kFloat32 || value == 0) return value;
+  // Round to the nearest float16 value.
   constexpr int kFractionBits = 10;
   constexpr int kExponentMin = -14;  // Subnormal values share this exponent.
   const float unit = std::ldexp(1.0f, std::max(std::ilogb(value), kExponentMin) - kFractionBits);
   return std::nearbyint(value / unit) * unit;
 }
 
-// Calls visit(vector config, values) for each dense vector and each row of a multivector.
+// Calls visit(vector_config, row) for each row. A dense vector has one row; a multivector has many.
 template <typename Vectors, typename Visit>
 void ForEachDenseRow(const CollectionConfig& config, Vectors& vectors, Visit visit) {
   for (const VectorConfig& vector_config : config.vectors) {

@@ -18,16 +18,16 @@ inline constexpr float kFloat16Overflow = 65'520;
 // to even. uint8 drops the fraction and saturates at 0 and 255.
 void RoundValues(Datatype datatype, std::span<float> values);
 
-// Rounds each vector of the valid write `op` to its datatype.
+// Rounds each vector in `op` to the datatype of its vector field. `op` must have passed validation.
 void RoundVectors(const CollectionConfig& config, WriteOp* op);
 
-// Returns whether the valid write `op` stores a vector that is all zeros after rounding in a vector
-// field with the cosine metric.
+// Returns whether `op` writes a zero vector to a vector field that uses the cosine metric. A vector
+// that rounds to all zeros also counts. `op` must have passed validation.
 bool HasZeroCosineVector(const CollectionConfig& config, const WriteOp& op);
 
-// Scales each of `vectors` whose field uses the cosine metric to unit length, and rounds it to the
-// field's datatype. Zero vectors, uint8 vectors and vectors that already have unit length are left
-// unchanged.
+// For each vector whose field uses the cosine metric, scales the vector to unit length and rounds
+// it to the field's datatype. Zero vectors, uint8 vectors and vectors that already have unit length
+// are left unchanged.
 void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVector>* vectors);
 
 // Returns the points whose vectors `op` stores, if any.

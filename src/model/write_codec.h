@@ -10,14 +10,15 @@
 #include "model/data_ops.h"
 #include "vectron/internal/shard.pb.h"
 
-// The protobuf encoding of writes, shared by shard logs and by calls between nodes. The decoders
-// accept untrusted input and return INVALID_ARGUMENT if it is malformed. They do not replace
-// ValidateWrite.
+// The protobuf encoding of writes, used in the Raft logs of shards and in RPCs between nodes. The
+// decoders are safe for untrusted input and return INVALID_ARGUMENT if it is malformed. They check
+// only the encoding, so an untrusted write must also be checked with ValidateWrite.
 
 namespace vectron {
 
-// Sets the `op` of `out`. The write must be valid. Its encoding omits NamedVector::vector_count,
-// which follows from the dimension, and puts a point's default vector before its named vectors.
+// Encodes `op`, which must be valid, into `out`. Two details do not survive a round trip:
+// - NamedVector::vector_count is omitted, because it can be computed from the field's dimension.
+// - A point's default (unnamed) vector is moved before its named vectors.
 void EncodeWriteOp(const WriteOp& op, internal::ShardCommand* out);
 StatusOr<WriteOp> DecodeWriteOp(const internal::ShardCommand& command);
 
@@ -33,7 +34,7 @@ void EncodePointId(const PointId& id, Message* out) {
 
 static_assert(std::endian::native == std::endian::little, "vectors are sent in native byte order");
 
-// Copies an array of floats or indices to a `bytes` field.
+// Copies an array of floats or sparse vector indices to a protobuf `bytes` field.
 template <typename T>
 void EncodeArray(const std::vector<T>& numbers, std::string* out) {
   if (numbers.empty()) return;

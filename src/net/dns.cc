@@ -11,8 +11,9 @@ bool IsIpAddress(const std::string& host) {
   return !error;
 }
 
-// Asio runs all asynchronous lookups of an io_context on one thread, where a slow name would delay
-// the others. This lookup is synchronous, and Resolver gives each host its own thread.
+// This lookup is synchronous, because Asio runs all asynchronous lookups of an io_context on one
+// thread, where one slow lookup would delay the others. net::Resolver calls this function on a
+// separate thread for each host.
 StatusOr<std::vector<std::string>> LookUpHost(const std::string& host) {
   boost::asio::io_context io;
   boost::system::error_code error;

@@ -84,7 +84,7 @@ void EventLoop::ForEachConnection(absl::FunctionRef<void(Connection&)> visit) {
   });
 }
 
-void EventLoop::WaitForConnections(TimePoint deadline) {
+void EventLoop::WaitForConnectionsToClose(TimePoint deadline) {
   MutexLock lock(mutex_);
   while (!connections_.empty() && SystemClock().Now() < deadline) {
     state_changed_.WaitFor(mutex_, deadline - SystemClock().Now());

@@ -61,21 +61,21 @@ class EventLoop {
   EventLoop(const EventLoop&) = delete;
   EventLoop& operator=(const EventLoop&) = delete;
 
-  // Runs `task` on the loop thread, in posting order. The task must not block. Tasks that are
-  // posted together share one wake-up. If the loop has stopped, drops the task and returns false.
+  // Runs `task` on the loop thread, in posting order. The task must not block. A burst of posts
+  // wakes the thread only once. If the loop has stopped, drops the task and returns false.
   bool Post(Task task);
   bool PostAfter(Duration delay, Task task);
   // Like Post, but runs `task` immediately if called on the loop thread.
   bool Dispatch(Task task);
   bool IsLoopThread() const;
 
-  // These methods block, so they must not be called on the loop thread.
+  // The next four methods block, so they must not be called on the loop thread.
 
   // Like Post, but returns after the task has run.
   void RunAndWait(absl::FunctionRef<void()> task);
   void ForEachConnection(absl::FunctionRef<void(Connection&)> visit);
   // Returns when all connections have closed, or at `deadline`.
-  void WaitForConnections(TimePoint deadline);
+  void WaitForConnectionsToClose(TimePoint deadline);
   // Closes all connections, runs posted tasks, drops delayed tasks, and joins the thread.
   // Idempotent.
   void Stop();

@@ -50,7 +50,7 @@ TEST(EventLoopTest, CanContinueAfterException) {
   EXPECT_TRUE(ran);
 }
 
-TEST(TimerTest, FiresAtTheLastDeadlineThatWasSet) {
+TEST(TimerTest, SetReplacesThePreviousDeadline) {
   const auto loop = *EventLoop::Start({.name = "test"});
   for (const Duration first : {Duration(milliseconds(1)), Duration(hours(1))}) {
     std::optional<Timer> timer;

@@ -9,9 +9,9 @@
 namespace vectron::net {
 
 StatusOr<std::string> Inflate(std::string_view compressed, size_t bytes_max) {
-  constexpr int kDetectFormat = 32;
+  constexpr int kDetectFormat = 32;  // Makes zlib accept both gzip and zlib headers.
   if (compressed.size() > UINT_MAX) {
-    return MakeError(Reason::kRequestTooLarge, "the compressed data has 4 GiB or more");
+    return MakeError(Reason::kRequestTooLarge, "the compressed data is 4 GiB or larger");
   }
   z_stream stream{};
   if (inflateInit2(&stream, MAX_WBITS + kDetectFormat) != Z_OK) {

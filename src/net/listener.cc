@@ -26,7 +26,8 @@ using ErrorCode = boost::system::error_code;
 // Backoff after running out of file descriptors or memory. Retrying immediately would spin.
 constexpr std::chrono::milliseconds kAcceptRetryDelay{100};
 constexpr std::chrono::seconds kWarnPeriod{10};
-// With port 0, the port picked for the host's first address may be in use on its other addresses.
+// With port 0, the kernel picks a free port for the host's first IP address. That port may be in
+// use on the host's other addresses, so the listener tries up to this many ports.
 constexpr int kPortAttempts = 10;
 
 // If `*port` is 0, sets it to the port that was bound.
@@ -115,6 +116,7 @@ class Listener::State : public std::enable_shared_from_this<State> {
     }
     std::atomic<size_t>* const count = admission.ok() ? &admitted_count_ : &refused_count_;
     count->fetch_add(1);
+    // The stream holds this guard, which decrements the count when the stream releases it.
     std::shared_ptr<void> connection_slot(
         nullptr, [self = shared_from_this(), count](void*) { count->fetch_sub(1); });
     const auto timeout_ms = static_cast<unsigned>(options_.tcp_user_timeout.count());

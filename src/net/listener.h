@@ -15,8 +15,8 @@ namespace vectron::net {
 struct ListenerOptions {
   std::string listen;  // HOST:PORT or [V6]:PORT. Port 0 picks a free port.
   size_t connections_max = 4'096;
-  // How many connections over the limit stay open so that their clients can read the error. Any
-  // others are closed immediately.
+  // Connections beyond `connections_max` are refused. Up to this many of them stay open so that the
+  // server can send them a TOO_MANY_CONNECTIONS error. The rest are closed immediately.
   size_t refused_connections_max = 64;
   // How long sent data may remain unacknowledged before the connection is dropped
   // (TCP_USER_TIMEOUT). 0 means the system default.

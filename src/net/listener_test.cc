@@ -53,7 +53,7 @@ TEST_F(ListenerTest, EnforcesConnectionLimitAndAdmitsAgainAfterClose) {
   char byte = 0;
   EXPECT_EQ(recv(clients.back().get(), &byte, 1, 0), 0) << "the fifth is closed immediately";
   EXPECT_EQ(admitted_, 3);
-  EXPECT_EQ(refused_, 1);
+  EXPECT_EQ(refused_, 1) << "only the fourth is kept open and passed on with an error";
   EXPECT_EQ(over_limit, 2);
 
   loop_->RunAndWait([&] { streams_.front().reset(); });
@@ -100,7 +100,7 @@ TEST_F(ListenerTest, BacksOffWhenOutOfFileDescriptors) {
   rlimit original_limit{};
   ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &original_limit), 0);
   OwnedFd waiting(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  // Use up every descriptor below the limit.
+  // Fill the gaps in the descriptor table, then lower the limit so that no descriptor is free.
   std::vector<OwnedFd> filler_fds;
   do {
     filler_fds.emplace_back(dup(waiting.get()));

@@ -132,7 +132,7 @@ void Stream::Connect(const std::string& ip, uint16_t port, Done done) {
 void Stream::Handshake(const TlsContext* tls, const char* protocol, const std::string& server_name,
                        Done done) {
   if (tls == nullptr) return done(OkStatus());
-  SSL* const ssl = tls->NewSession(protocol, server_name);
+  SSL* const ssl = tls->NewSsl(protocol, server_name);
   if (ssl == nullptr) return done(MakeError(Reason::kUnavailable, "cannot create a TLS session"));
   state_->tls.emplace(state_->socket, ssl);
   if (!server_name.empty())
@@ -186,8 +186,9 @@ void Stream::ShutdownSend() {
   SSL_set_shutdown(ssl, before | SSL_SENT_SHUTDOWN);
 }
 
-// Closing a socket with unread data sends a TCP reset, which can make the peer lose data that was
-// sent before the reset.
+// A TLS stream needs ShutdownSend to send close_notify. A plaintext stream needs it only if it has
+// unread data: closing such a socket sends a TCP reset, which can make the peer discard data that
+// it has received but not yet read.
 bool Stream::NeedsShutdown() const {
   ErrorCode ignored;
   return state_->tls.has_value() || state_->socket.available(ignored) > 0;

@@ -38,11 +38,11 @@ class Stream {
 
   void Connect(const std::string& ip, uint16_t port, Done done);
   // Runs the TLS handshake, or succeeds immediately if `tls` is null. `protocol` is the ALPN name,
-  // a string literal. A client passes the host name or IP address that the server's certificate
-  // must have, and a server passes an empty `server_name`. The caller enforces the timeout.
+  // and must be a string literal. On a client, `server_name` is the host name or IP address that
+  // the server's certificate must have. On a server, it is empty. The caller enforces the timeout.
   //
   // A server gets INVALID_ARGUMENT if the client sends plaintext. The stream then stays usable as a
-  // plaintext stream, so that the server can report that error. It must not serve requests on it.
+  // plaintext stream, but only for reporting that error. The server must not serve requests on it.
   void Handshake(const TlsContext* tls, const char* protocol, const std::string& server_name,
                  Done done);
 

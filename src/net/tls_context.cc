@@ -13,7 +13,8 @@
 namespace vectron::net {
 namespace {
 
-// Returns the ex_data index under which an SSL object stores the server's ALPN name.
+// Returns the ex_data index under which an SSL object stores the ALPN protocol name that the server
+// supports.
 int AlpnExDataIndex() {
   static const int ex_data_index = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, nullptr);
   return ex_data_index;
@@ -109,7 +110,7 @@ Status TlsContext::Reload(const TlsCredentials& credentials) {
   return OkStatus();
 }
 
-SSL* TlsContext::NewSession(const char* protocol, const std::string& server_name) const {
+SSL* TlsContext::NewSsl(const char* protocol, const std::string& server_name) const {
   MutexLock lock(mutex_);
   SSL* const ssl = SSL_new(current_->native_handle());
   if (ssl == nullptr) return nullptr;

@@ -21,11 +21,11 @@ struct TlsCredentials {
   // The CA certificates that may sign the other side's certificate. If empty, the system trust
   // store is used.
   std::string trusted_roots;
-  // If true, a server rejects clients that have no certificate signed by one of `trusted_roots`,
-  // which must not be empty.
+  // If true, a server rejects clients that have no certificate signed by one of `trusted_roots`.
+  // Requires a non-empty `trusted_roots`.
   bool requires_client_certificate = false;
-  // If set, the other side's certificate must list exactly this DNS name, whether it is the server
-  // or the client. A client verifies this name instead of the host name that it connects to.
+  // If set, the other side's certificate must list exactly this DNS name. Both servers and clients
+  // check it. A client verifies this name instead of the host name that it connects to.
   std::string peer_name;
 
   bool operator==(const TlsCredentials&) const = default;
@@ -44,9 +44,10 @@ class TlsContext {
   // nothing on error.
   Status Reload(const TlsCredentials& credentials);
 
-  // Used by Stream, which takes ownership of the result. `protocol` is an ALPN name and must be a
-  // string literal. An empty `server_name` creates the server side. Returns null on failure.
-  ssl_st* NewSession(const char* protocol, const std::string& server_name) const;
+  // Creates the OpenSSL object for one connection, or returns null on failure. The caller owns it.
+  // `protocol` is an ALPN name and must be a string literal. A client passes the host that it
+  // connects to as `server_name`. A server passes an empty string.
+  ssl_st* NewSsl(const char* protocol, const std::string& server_name) const;
 
  private:
   TlsContext() = default;

@@ -41,8 +41,9 @@ StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<s
 // Returns the period in which all certificates of `chain` are valid.
 StatusOr<Validity> ValidityOf(std::string_view chain);
 
-// Checks that a peer with the same credentials would accept this side's certificate at time `now`,
-// both as a server and as a client. Returns the validity of the root that signed it.
+// Verifies the certificate in `credentials` as a peer would: against the trusted roots and the peer
+// name in the same `credentials`, at time `now`. The certificate must be valid for both server and
+// client use. Returns the validity period of the root CA certificate of its chain.
 StatusOr<Validity> VerifyOwnCertificate(const TlsCredentials& credentials, int64_t now);
 
 }  // namespace vectron::net

@@ -87,8 +87,9 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
   const cluster::CollectionSettings current{found->second.config, found->second.attributes};
   if (current == change.to) {
-    // This is a retry of a change that was already applied. It changes nothing, but, like the first
-    // attempt, it must wait until the shards reject requests that use the old settings (fencing).
+    // This is a retry of a change that was already applied. Return a no-op command, not an empty
+    // plan, so that the retry also waits until the shards reject requests that use the old settings
+    // (fencing).
     return AdminPlan{ChangeSettings{current, current}, {}};
   }
   if (current == change.from) return AdminPlan{change, {}};
@@ -223,7 +224,8 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
   size_t live = 0;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
-    // A new placement leader presumes that a node is alive before it has received a heartbeat.
+    // A newly elected leader of the placement group assumes at first that a node is alive. Only a
+    // heartbeat from the node confirms this.
     if (node.alive && !node.confirmed_alive) {
       return MakeError(
           Reason::kUnavailable,
@@ -251,8 +253,8 @@ std::string DataLossWarning(const Group& group, const Replica& survivor) {
       "{} would be recovered from 1 of {} replicas: the one on node {}, which has {} points. This "
       "may lose data: writes that this replica has not received are lost even if they were "
       "acknowledged, and the replicas on nodes {} are deleted when those nodes return. If enough "
-      "of them can be restarted with their data directories, do that instead. Otherwise, repeat "
-      "the command with --accept-data-loss",
+      "nodes for a quorum can be restarted with their data directories, do that instead. "
+      "Otherwise, repeat the command with --accept-data-loss",
       NameOf(group), group.replicas.size(), survivor.info.node.value(),
       survivor.report->stats.point_count, others);
 }
@@ -283,6 +285,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const 
     return InvalidArgument(
         fmt::format("the placement group already has the maximum of {} members", size - 1));
   }
+  // A desired size of 0 selects kPlacementSizeDefault.
   return AdminPlan{ChangePlacementGroup{{group.group, group.conf_version, {change.node}, {}},
                                         size <= kPlacementSizeDefault ? 0 : size},
                    {}};

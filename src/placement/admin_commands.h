@@ -14,10 +14,10 @@ namespace vectron::placement {
 
 // The actions that carry out an admin command.
 struct AdminPlan {
-  // The command to propose; unset if the cluster is already in the requested state.
+  // The metadata change to propose to Raft. Unset if the metadata needs no change.
   std::optional<decltype(Command::body)> command;
-  // Exempts the shard from rebalancing after a manual move or leadership transfer. Takes effect
-  // once the command, if any, has been applied.
+  // Set if the operator moves a shard's replica or transfers its leadership. Exempts that shard
+  // from automatic rebalancing. If `command` is set, the pin takes effect after it is applied.
   std::optional<Pin> pin;
 };
 
@@ -26,8 +26,8 @@ struct AdminPlan {
 // data or a quorum, and UNAVAILABLE if it may succeed later.
 StatusOr<AdminPlan> PlanAdminCommand(const cluster::ClusterChange& change, const ClusterView& view);
 
-// Returns an error if immediately and permanently removing `node` would leave a group without a
-// quorum.
+// Returns an error if immediately and permanently removing `node` would leave a Raft group without
+// a quorum.
 Status CheckSafeToRemove(const ClusterView& view, NodeId node);
 
 }  // namespace vectron::placement

@@ -12,8 +12,9 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::SimulatedCluster;
 
-// Node 1 runs the placement driver and is not a worker. Nodes 2 to 5 are workers. Collection `a`
-// has one shard with replicas on nodes 2, 3 and 4; `b` has one replica, on node 5.
+// Node 1 is a member of the placement group (the placement driver's Raft group) and is not a
+// worker. Nodes 2 to 5 are workers. Collection `a` has one shard, with replicas on nodes 2, 3 and
+// 4. Collection `b` has one shard, with a single replica on node 5.
 class AdminCommandsTest : public ::testing::Test {
  protected:
   AdminCommandsTest() : cluster_(SimulatedCluster::Options{}) {
@@ -123,7 +124,7 @@ TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
   EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "moved to the least loaded worker";
 }
 
-TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
+TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndTheAcceptDataLossFlag) {
   EXPECT_EQ(ErrorOf(cluster::RecoverShard{ShardId(99), true}), "shard 99 does not exist");
   EXPECT_EQ(ErrorOf(cluster::RecoverShard{a_, true}),
             "shard 16 of collection 'a' has a leader: there is nothing to recover");
@@ -141,7 +142,7 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
   RunOk(cluster::RecoverShard{a_, true});
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_NE(ErrorOf(cluster::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
-  // The old nodes return and delete their stale replicas, and the shard regains three replicas.
+  // Nodes 2 and 3 restart and delete their stale replicas, and the shard regains three replicas.
   cluster_.Start(NodeId(2));
   cluster_.Start(NodeId(3));
   EXPECT_TRUE(cluster_.Settle());

@@ -20,6 +20,7 @@ TEST(ApiKeysTest, ClusterMapContainsKeyUntilItIsRevoked) {
   const ApiKey key = ReadOnlyKey("app");
   const uint64_t created_version = testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version;
   EXPECT_EQ(MakeClusterMap(catalog)->api_keys.at(key.secret_hash), key);
+  // Creating the same key again changes nothing.
   EXPECT_EQ(testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version, created_version);
   EXPECT_GT(testing::ApplyOk({1, RevokeApiKey{"app"}}, &catalog).map_version, created_version);
   EXPECT_TRUE(MakeClusterMap(catalog)->api_keys.empty());
@@ -50,7 +51,7 @@ TEST(ApiKeysTest, LimitsTheNumberOfKeys) {
             Reason::kLimitExceeded);
 }
 
-TEST(ApiKeysTest, LogAndCheckpointKeepEveryField) {
+TEST(ApiKeysTest, CommandAndCheckpointEncodingsPreserveEveryField) {
   const Permissions permissions{
       Access::kRead, {{"a", Access::kWrite}}, TenantBinding{"team", int64_t{0}}};
   ApiKey key{"app", HashApiKeySecret("app"), 5, 6, permissions, 7};

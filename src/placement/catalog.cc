@@ -11,6 +11,9 @@
 #include "model/map_version.h"
 #include "placement/fencing.h"
 
+// The catalog is the placement driver's replicated state. In this file, a "group" is a Raft group,
+// and the "placement group" is the placement driver's own Raft group.
+
 namespace vectron::placement {
 namespace {
 
@@ -75,9 +78,10 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
   for (uint32_t i = 0; i < count; ++i) {
     catalog->placement.replicas.push_back({ReplicaId(i + 1), command.initial_members[i].node});
   }
-  // With a single initial member, `next_replica` is not advanced, for compatibility with clusters
-  // created before the catalog tracked the placement group's members. The id cannot be reused in
-  // that group, because the member stays until another one has been added with a higher id.
+  // If the placement group has one member, `next_replica` stays at 1. This keeps compatibility with
+  // clusters created before the catalog tracked the placement group's members. The placement group
+  // still never reuses replica id 1: that member cannot leave before another has been added, and
+  // ApplyReplicaChange gives a new replica a higher id than all current members.
   if (count > 1) catalog->next_replica = ReplicaId(count + 1);
   if (count > kPlacementSizeDefault) catalog->placement_size = count;
   RaiseClusterVersion(catalog);
@@ -106,7 +110,8 @@ StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const 
       return InvalidArgument(
           fmt::format("node {} was never part of this cluster", info.node.value()));
     }
-    // A node that registered before store ids existed adopts the reported one.
+    // A store id identifies a data directory. Catalog entries from older versions have none. Such
+    // an entry is accepted, and takes the store id that the node reports.
     if (found->second.store != StoreId()) {
       return InvalidArgument(
           fmt::format("the data directory does not belong to node {}", info.node.value()));
@@ -126,10 +131,11 @@ StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const 
   return existing;
 }
 
-// Whether the `reported` generation (the version counter of a data directory) comes from a stale
-// copy of the directory, given the last generation `seen`. Repeating the last generation is valid,
-// because after a crash the node may not know that it was acknowledged. Skipping generations is
-// also valid: it happens when the placement driver itself was restored from a backup.
+// A generation is the version counter of a node's data directory. Returns whether `reported` comes
+// from a stale copy of the directory. `seen` is the last generation recorded in the catalog.
+// Reporting `seen` again is valid, because a node that crashed may not know that the catalog has
+// recorded it. Skipping generations is also valid: it happens when the placement driver itself was
+// restored from a backup.
 bool IsStaleGeneration(const cluster::StoreGeneration& reported,
                        const cluster::StoreGeneration& seen) {
   if (reported.number == seen.number) return reported.nonce != seen.nonce;
@@ -152,8 +158,9 @@ Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& 
                   node.value(), node.value()));
 }
 
-// Returns the other node that has the command's address, or null if there is none. Fails unless the
-// command's `displaced_node` is that node, which allows the command to take over the address.
+// Returns the node that currently has the address that the registering node wants, or null if no
+// other node has it. Taking over an address is allowed only if `command.displaced_node` names its
+// current owner. Otherwise this returns an error.
 StatusOr<NodeInfo*> FindDisplacedNode(const RegisterNode& command, NodeId self, Catalog* catalog) {
   const std::string& address = command.info.addresses.internal;
   if (address.empty()) return nullptr;
@@ -229,7 +236,8 @@ Status ZeroReplicationFactorError() {
   return InvalidArgument("a collection needs at least one replica");
 }
 
-// Checks that the scheduler's choice, made before the command was committed, is still valid.
+// Checks the workers that the scheduler chose for each shard. It chose them before the command was
+// committed, so some may have left since.
 Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) {
   const size_t shard_count = command.placements.size();
   if (shard_count == 0 || shard_count > kShardCountMax) {
@@ -343,8 +351,8 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
   info.config = command.config;
-  // Reset `added_version`, because a restored configuration has the values of the original
-  // collection.
+  // A configuration that was restored from a backup still has the `added_version` values of the
+  // original collection, so reset them.
   for (VectorConfig& vector : info.config.vectors) vector.added_version = 0;
   info.attributes = command.attributes;
   info.config.shard_count = static_cast<uint32_t>(command.placements.size());
@@ -472,9 +480,10 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
     return MakeError(Reason::kStaleEpoch, "the collection's settings changed concurrently");
   }
   if (AffectsShards(info.config.vectors, command.to.config.vectors)) {
-    VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kVectorChanges, catalog->cluster_version));
-    // Shards receive the change together with a new fence (see RaiseFences in catalog.h), and a
-    // fence cannot be raised while a drop of the collection is pending.
+    VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kVectorFieldChanges, catalog->cluster_version));
+    // Shards receive the change together with a new fence, which is the minimum cluster map version
+    // that they accept in a request. A fence cannot be raised while a drop of the collection is
+    // pending (FenceScope::kAll).
     if (info.pending_change_scope == FenceScope::kAll) {
       return MakeError(Reason::kUnavailable, "the collection is being dropped");
     }
@@ -697,7 +706,7 @@ StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog*
     return InvalidArgument(fmt::format("node {} does not exist", member.node.value()));
   }
   if (command.newer.has_value()) {
-    // A member that joined late may have received none of the log.
+    // The cluster id is empty if this member joined late and has received none of the log.
     if (catalog->cluster_id.empty()) catalog->cluster_id = command.newer->cluster_id;
     CopyMapFields(*command.newer, catalog);
   }
@@ -705,7 +714,8 @@ StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog*
     const auto found = catalog->nodes.find(node);
     if (found != catalog->nodes.end()) RemovePermanently(&found->second, catalog);
   }
-  // Other surviving members must delete their logs, which could still form a quorum.
+  // The other surviving members must delete their logs. Otherwise they could still form a quorum of
+  // the old group.
   for (const ShardReplica& replica : catalog->placement.replicas) {
     if (replica.node != member.node) AddTombstone(kPlacementGroup, replica, catalog);
   }

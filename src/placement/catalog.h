@@ -15,14 +15,15 @@
 
 namespace vectron::placement {
 
-// The default and the maximum size of the placement group. The group grows to the default when
-// enough nodes are available, unless an operator has chosen a size.
+// The default and the maximum size of the placement group, the Raft group that replicates the
+// Catalog. Unless an operator has chosen a size, the group grows to the default size when enough
+// nodes are available.
 inline constexpr uint32_t kPlacementSizeDefault = 3;
 inline constexpr uint32_t kPlacementSizeMax = 7;
 
 // The placement driver's replicated state: the collections and nodes that exist, and the desired
-// placement of every replica. A plain value that only ApplyCommand modifies, so placement members
-// that have applied the same log have equal catalogs. Ids are never reused.
+// placement of every replica. Only ApplyCommand modifies it, so members of the placement group that
+// have applied the same log have equal catalogs. Ids are never reused.
 struct Catalog {
   std::string cluster_id;  // empty until the cluster is initialized
   // The version of the cluster map, which is the part of the catalog that gateways and workers see.
@@ -31,25 +32,25 @@ struct Catalog {
   NodeId next_node{1};
   CollectionId next_collection{1};
   ShardId next_shard = kFirstShardId;
-  ReplicaId next_replica{1};  // shared by all groups
+  ReplicaId next_replica{1};  // one counter for all Raft groups
   std::map<std::string, cluster::CollectionInfo> collections;
-  std::map<NodeId, cluster::NodeInfo> nodes;  // includes removed nodes, which never return
+  std::map<NodeId, cluster::NodeInfo> nodes;  // includes removed nodes, which cannot rejoin
   cluster::PlacementGroup placement;
   // The desired size of the placement group; 0 means kPlacementSizeDefault.
   uint32_t placement_size = 0;
-  std::set<cluster::Tombstone> tombstones;
+  std::set<cluster::Tombstone> tombstones;  // removed replicas that their nodes must still delete
   // The latest generation (version counter) that each node reported for its data directory. Used to
   // detect stale copies of the directory. Not part of the cluster map.
   std::map<NodeId, cluster::StoreGeneration> generations;
-  // The highest version that all non-removed nodes support. It never decreases.
+  // The highest feature version that all non-removed nodes support. It never decreases.
   ClusterVersion cluster_version = 1;
   std::map<std::string, ApiKey> api_keys;  // keyed by name
 
   bool operator==(const Catalog&) const = default;
 };
 
-// The commands in the placement log. The proposing leader puts all nondeterministic input (time,
-// scheduler choices, liveness) into the command.
+// The commands in the placement group's Raft log. The proposing leader puts all nondeterministic
+// input (time, scheduler choices, node liveness) into the command.
 
 struct InitCluster {
   std::string cluster_id;
@@ -62,12 +63,14 @@ struct InitCluster {
 };
 
 struct RegisterNode {
-  cluster::NodeInfo info;  // node id 0: look it up by store id, or allocate one
+  // If `info.node` is 0, the node is looked up by its store id (the id of its data directory). A
+  // node that is not found gets a new node id.
+  cluster::NodeInfo info;
   std::string cluster_id;  // empty if the node does not know it yet
-  // An unreachable node whose internal address the registering node may take over. If
-  // `remove_displaced` is set, which means that no data depends on the unreachable node, that node
-  // is also removed permanently. Otherwise it may return at another address.
+  // An unreachable node whose internal address the registering node may take over.
   NodeId displaced_node;
+  // Whether to also remove `displaced_node` permanently. Set only if its data is no longer needed.
+  // If it is not removed, it may register again with another address.
   bool remove_displaced = false;
   cluster::StoreGeneration generation = {};
 
@@ -112,13 +115,13 @@ struct ReplicaChange {
   uint64_t conf_version = 0;  // the version that the change is based on
   std::vector<NodeId> add;    // each gets a new replica
   std::vector<ReplicaId> remove;
-  std::vector<ReplicaId> keep = {};  // leaving replicas to reinstate as members
+  std::vector<ReplicaId> keep = {};  // replicas whose pending removal is cancelled
 
   bool operator==(const ReplicaChange&) const = default;
 };
 
-// An operator's change to the placement group's membership. Unlike the scheduler's changes, it
-// fails if it no longer applies.
+// An operator's change to the placement group's membership. If the change is outdated, the command
+// fails. (An outdated change in UpdateReplicas is skipped without an error.)
 struct ChangePlacementGroup {
   ReplicaChange change;
   uint32_t size = 0;  // the new value of Catalog::placement_size
@@ -155,7 +158,7 @@ struct RecoverShard {
   bool operator==(const RecoverShard&) const = default;
 };
 
-// When the placement group loses a majority of its members, they may have allocated ids in log
+// If a majority of the placement group is lost, the lost members may have allocated ids in log
 // entries that the surviving members never received. To avoid reusing those ids, recovery skips
 // kRecoveryIdGap collection, shard and replica ids, kRecoveryNodeGap node ids, and
 // kRecoveryVersionGap map versions.
@@ -168,20 +171,25 @@ inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 struct RecoverPlacement {
   cluster::ShardReplica member;
   std::vector<NodeId> lost_nodes;
-  // A cluster map that is newer than the survivor's catalog, converted by CatalogFromMap. It
-  // overwrites the fields that a map contains.
+  // Set if recovery found a cluster map that is newer than the surviving member's catalog. Holds
+  // CatalogFromMap of that map. Only the fields that a map contains are copied into the catalog.
   std::optional<Catalog> newer = {};
 
   bool operator==(const RecoverPlacement&) const = default;
 };
 
 // A collection's fence is the minimum cluster map version that its shards accept in a request.
-// Both maps are keyed by collection name.
+// A metadata change that would invalidate cached cluster maps takes three steps:
+// 1. RaiseFences marks the change as pending and raises the fences of the affected collections.
+// 2. The placement driver waits until the shards of those collections have applied the new fences.
+// 3. The change is committed with Command::enforced_fences set, or abandoned with AbortChanges.
+//
+// FenceScopes and FenceVersions are keyed by collection name.
 using FenceScopes = std::map<std::string, FenceScope>;
 using FenceVersions = std::map<std::string, uint64_t>;
 
-// Flags a pending change on each collection, and raises its fence to the new map version. Its
-// shards then reject requests that were routed with an older map.
+// Marks each collection in `scopes` as having a pending change, and raises its fence to the new map
+// version. The collection's shards then reject requests that were routed with an older map.
 struct RaiseFences {
   FenceScopes scopes;
 
@@ -212,8 +220,8 @@ struct Command {
       body;
   // The fence versions that the shards have applied. If set, the command fails with STALE_EPOCH
   // unless these are the current fence versions of the affected collections. On success, the
-  // pending-change flags of those collections are cleared. A change of settings raises the fence
-  // again when it commits.
+  // pending-change flags of those collections are cleared. A command that changes settings also
+  // raises the fence a second time, so that shards reject maps that show the change as pending.
   std::optional<FenceVersions> enforced_fences = {};
 
   bool operator==(const Command&) const = default;
@@ -230,8 +238,8 @@ struct CommandResult {
 
 // Applies `command` deterministically, without I/O. On error, `catalog` is unchanged. Errors:
 // - COLLECTION_EXISTS, COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
-// - INVALID_ARGUMENT, including for a node of another cluster, a removed store, a stale copy of a
-//   data directory, an address in use by another node, or a node that does not support the
+// - INVALID_ARGUMENT, for example if a registering node belongs to another cluster, was removed,
+//   has a stale copy of its data directory, uses another node's address, or does not support the
 //   cluster version.
 // - STALE_EPOCH if the state that the command was based on has changed. The caller should replan.
 // - INTERNAL if InitCluster has not been applied.

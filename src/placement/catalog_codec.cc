@@ -81,7 +81,8 @@ StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
     VECTRON_ASSIGN_OR_RETURN(catalog.placement, FromProto(in.placement()));
     catalog.placement_size = in.placement().size();
   } else if (!catalog.cluster_id.empty()) {
-    // Legacy format from when every cluster was a single node.
+    // Old versions supported only single-node clusters and did not store the members of the
+    // placement driver's Raft group. Node 1 was the only member.
     catalog.placement.replicas = {{ReplicaId(1), NodeId(1)}};
     catalog.nodes[NodeId(1)].node = NodeId(1);
   }

@@ -11,9 +11,9 @@
 
 namespace vectron::placement {
 
-// Serialization of commands, results and checkpoints (proto/vectron/internal/placement.proto).
-// Decoding validates the invariants that other code relies on and returns a descriptive CORRUPTION
-// error.
+// Serializes the Raft commands, command results and checkpoints of the catalog, which is the
+// placement driver's replicated metadata (proto/vectron/internal/placement.proto). The Decode
+// functions check the invariants that other code relies on, and return CORRUPTION if one is broken.
 
 std::string EncodeCommand(const Command& command);
 StatusOr<Command> DecodeCommand(std::string_view bytes);
@@ -24,7 +24,8 @@ StatusOr<CommandResult> DecodeResult(std::string_view bytes);
 struct CheckpointState {
   LogIndex applied;
   Catalog catalog;
-  std::vector<consensus::SessionChange> sessions;  // from SessionTable::Dump
+  // The client sessions that deduplicate retried commands, as returned by SessionTable::Dump.
+  std::vector<consensus::SessionChange> sessions;
 };
 
 std::string EncodeCheckpoint(const CheckpointState& state);

@@ -165,14 +165,17 @@ void CheckInvariants(const Catalog& catalog) {
   };
   if (catalog.cluster_id.empty()) return;
   check(catalog.placement.replicas);
-  seen.clear();  // a sole initial member's replica id may be reused by a shard
+  // In a cluster that started with one node, a shard replica may have the same id as that node's
+  // replica in the placement driver's Raft group.
+  seen.clear();
   for (const auto& [name, info] : catalog.collections) {
     for (const cluster::ShardInfo& shard : info.shards) check(shard.replicas);
   }
 }
 
-// Applies the same commands to two catalogs, one of them through serialization and periodic
-// restarts, and checks that they stay equal.
+// Applies the same commands to two catalogs and checks that they stay equal. The `stored` catalog
+// gets each command after an encode/decode round trip, and is periodically reloaded from a
+// checkpoint.
 TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
   size_t applied_changes = 0;
   for (uint64_t seed = 1; seed <= 40; ++seed) {
@@ -192,14 +195,16 @@ TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
       if (a.ok()) {
         ASSERT_EQ(*a, *b);
         ASSERT_EQ(*DecodeResult(EncodeResult(*a)), *a);
+        // For UpdateReplicas, the result's `id` field holds the number of changes applied.
         applied_changes += std::holds_alternative<UpdateReplicas>(command.body) ? a->id : 0;
       } else {
         ASSERT_EQ(a.status(), b.status());
         ASSERT_EQ(direct, before);
       }
+      // map_version must change if and only if the catalog changed. Changes to `generations` do not
+      // count, because that field is not published to other nodes in the cluster map.
       Catalog expected_if_map_unchanged = before;
-      expected_if_map_unchanged.generations =
-          direct.generations;  // generations are not part of the map
+      expected_if_map_unchanged.generations = direct.generations;
       ASSERT_EQ(direct.map_version != version, direct != expected_if_map_unchanged)
           << "seed " << seed;
       CheckInvariants(direct);
@@ -215,7 +220,6 @@ TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
   EXPECT_GT(applied_changes, 100u) << "too few replica changes were valid";
 }
 
-// Decoding arbitrary bytes must never crash.
 TEST(CatalogCodecTest, DecodingCorruptBytesNeverCrashes) {
   Catalog catalog = ClusterOf(4);
   ApplyOk({1, CreateCollection{Config("a", 0, 2), {{NodeId(1)}, {NodeId(2), NodeId(3)}}}},

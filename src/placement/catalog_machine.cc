@@ -12,11 +12,12 @@ namespace {
 
 constexpr std::string_view kMagic = "VTRNCATL";
 // Format history:
-// - 2 added payload indexes and allows collection names that format 1 rejected.
-// - 3 added data directory generations and the rollback of membership changes.
-// - 4 added fences.
-// - 5 added the cluster version. A later format may be written only once the cluster version
-//   supports it (model/cluster_version.h).
+// - 2 added payload indexes and allowed collection names that format 1 rejected.
+// - 3 added the rollback of membership changes, and a generation counter per data directory, which
+//   detects outdated copies of the directory.
+// - 4 added each shard's fence: the minimum cluster map version that it accepts in a request.
+// - 5 added the cluster version. A format newer than 5 must not be written until the cluster
+//   version shows that all nodes can read it (see model/cluster_version.h).
 constexpr uint32_t kFormat = 5;
 constexpr uint32_t kFirstFormat = 1;
 constexpr std::string_view kFileName = "/catalog";
@@ -57,7 +58,7 @@ CatalogMachine::CatalogMachine(Options options)
       path_(options_.dir + std::string(kFileName)),
       catalog_(std::make_shared<Catalog>()),
       map_(std::make_shared<cluster::ClusterMap>()),
-      flush_pool_({.name = "catalog-flush", .thread_count = 1, .queue_count_max = 1}) {}
+      flush_pool_({.name = "catalog-flush", .thread_count = 1, .queue_length_max = 1}) {}
 
 CatalogMachine::~CatalogMachine() = default;
 
@@ -81,7 +82,7 @@ cluster::ClusterMapPtr CatalogMachine::Map() const {
 StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
     std::span<const consensus::CommittedEntry> entries) {
   // An undecodable command stops this replica, because skipping a command that other replicas apply
-  // would make it diverge. Decode all commands first, so that the state is unchanged in that case.
+  // would make it diverge. Decode all commands first, so that a decoding error changes no state.
   std::vector<Command> commands(entries.size());
   for (size_t i = 0; i < entries.size(); ++i) {
     if (entries[i].command.empty()) continue;
@@ -104,7 +105,8 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
       applied_index_ = entries[i].index;
     }
     if (next.map_version != catalog_->map_version) map_ = new_map = MakeClusterMap(next);
-    // Replaced even if the map version is unchanged, because not all of the catalog is in the map.
+    // Replace the catalog even if the map version is unchanged, because the cluster map contains
+    // only part of the catalog.
     catalog_ = std::make_shared<const Catalog>(std::move(next));
     entries_since_checkpoint = applied_index_.value() - durable_index_.load();
   }
@@ -133,7 +135,8 @@ void CatalogMachine::RequestFlush() {
   const bool queued = flush_pool_.TrySubmit([this] {
     flush_queued_ = false;
     const Status status = WriteCheckpoint();
-    // The log retains everything since the last checkpoint, and the next RequestFlush retries.
+    // A failure loses nothing, because the Raft log keeps all entries since the last checkpoint.
+    // The next RequestFlush tries again.
     if (!status.ok()) VECTRON_LOG_WARN("placement: {}", status.ToString());
   });
   if (!queued) flush_queued_ = false;

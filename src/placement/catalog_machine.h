@@ -18,9 +18,12 @@ namespace vectron::placement {
 
 using CatalogPtr = std::shared_ptr<const Catalog>;
 
-// The placement group's Raft state machine. The catalog is small, so it is kept in memory as an
-// immutable value that each change replaces. The log makes it durable, and an atomically replaced
-// checkpoint file allows the log to be truncated.
+// The state machine of the placement group, the Raft group that stores the cluster's metadata (the
+// catalog). The cluster map is the part of the catalog that gateways and workers see.
+//
+// The catalog is small, so it is kept in memory as an immutable value, and each change creates a
+// new value. The Raft log makes the changes durable. The catalog is also written atomically to a
+// checkpoint file from time to time, so that the log can be truncated.
 //
 // Follows the threading contract of StateMachine; Current() and Map() may be called from any
 // thread.
@@ -28,9 +31,9 @@ class CatalogMachine : public consensus::StateMachine {
  public:
   struct Options {
     std::string dir;
-    // A checkpoint is written automatically after this many entries.
+    // A checkpoint is written automatically after this many applied log entries.
     uint64_t checkpoint_entries = 512;
-    // Called on the apply thread after the map changes, with no locks held.
+    // Called on the apply thread after the cluster map changes, with no locks held.
     std::function<void(const cluster::ClusterMapPtr&)> on_map;
   };
 
@@ -46,7 +49,7 @@ class CatalogMachine : public consensus::StateMachine {
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
   Status RestoreSnapshot(const std::string& dir) override;
 
-  // Never null.
+  // Return the current catalog and the current cluster map. Neither is ever null.
   CatalogPtr Current() const;
   cluster::ClusterMapPtr Map() const;
 
@@ -56,7 +59,8 @@ class CatalogMachine : public consensus::StateMachine {
  private:
   explicit CatalogMachine(Options options);
 
-  // Applies one entry to `next`, the batch's working copy of the catalog, and returns its result.
+  // Applies one entry to `next` and returns the entry's result. `next` is a copy of the catalog
+  // that becomes current once Apply has processed all of its entries.
   consensus::ApplyResult ApplyEntry(const consensus::CommittedEntry& entry, const Command& command,
                                     Catalog* next) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Replaces the whole state.

@@ -9,8 +9,9 @@
 #include "placement/catalog_machine.h"
 #include "placement/testing/catalog_fixture.h"
 
-// Runs the catalog in a Raft group under random faults (consensus/testing/random_run.h). Every
-// replica and every response must match a model that applies the committed log.
+// Runs the catalog (the cluster's metadata) in a Raft group under random faults. See
+// consensus/testing/random_run.h. Every replica and every response must match a reference model,
+// which applies the committed log to an in-memory catalog.
 
 namespace vectron::placement {
 namespace {
@@ -19,7 +20,7 @@ using consensus::ApplyResult;
 using consensus::CommittedEntry;
 using vectron::testing::SimMachine;
 
-// Creates directories that are deleted on destruction.
+// Returns unique paths inside a temporary directory, which the destructor deletes.
 class TempDirs {
  public:
   std::string New() { return dir_.Join(std::to_string(++count_)); }
@@ -29,7 +30,7 @@ class TempDirs {
   int count_ = 0;
 };
 
-// A CatalogMachine that a simulated crash resets to its last flush.
+// Wraps the catalog's state machine. A simulated crash resets the state to the last checkpoint.
 class CatalogReplica final : public SimMachine {
  public:
   CatalogReplica(TempDirs* temp_dirs, std::string dir)
@@ -121,7 +122,7 @@ class CatalogUnderTest final : public vectron::testing::SystemUnderTest {
   std::optional<std::string> Compare(const SimMachine& machine) const override {
     const CatalogPtr current = dynamic_cast<const CatalogReplica&>(machine).machine().Current();
     if (*current == catalog_) return std::nullopt;
-    return fmt::format("its catalog at version {} differs from the model's at version {}",
+    return fmt::format("the replica's catalog at version {} differs from the model's at version {}",
                        current->map_version, catalog_.map_version);
   }
 
@@ -134,7 +135,7 @@ class CatalogUnderTest final : public vectron::testing::SystemUnderTest {
   Catalog catalog_;
 };
 
-constexpr uint64_t kParts = 3;
+constexpr uint64_t kParts = 3;  // The seeds are divided among this many test instances.
 constexpr uint64_t kSeeds = 12;
 
 using CatalogSimulationTest = vectron::testing::SimTest;

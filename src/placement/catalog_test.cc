@@ -18,6 +18,9 @@ using testing::Config;
 using testing::InitialMembers;
 using testing::Registration;
 
+// The catalog is the placement driver's replicated state. In these tests, a Command is written as
+// {time_ms, body}. A store id identifies a node's data directory.
+
 Reason FailureReason(const Command& command, Catalog* catalog) {
   const Catalog before = *catalog;
   const auto result = ApplyCommand(command, catalog);
@@ -46,7 +49,7 @@ TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
   EXPECT_EQ(catalog.placement.conf_version, 1u);
   ASSERT_EQ(catalog.placement.replicas.size(), 5u);
   EXPECT_EQ(catalog.placement.replicas[4], (ShardReplica{ReplicaId(5), NodeId(5)}));
-  EXPECT_EQ(catalog.placement_size, 5u) << "otherwise the group would shrink to three";
+  EXPECT_EQ(catalog.placement_size, 5u) << "must override the default size of three";
   EXPECT_GT(catalog.next_replica, ReplicaId(5));
 }
 
@@ -100,7 +103,7 @@ TEST(CatalogTest, RejectsMismatchedNodeStoreOrClusterId) {
   EXPECT_EQ(FailureReason({1, RegisterNode{}}, &catalog), Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
+TEST(CatalogTest, NodeWithoutStoreIdIsBoundToTheFirstOneItReports) {
   Catalog catalog;
   std::vector<cluster::NodeInfo> initial_member(1);
   initial_member[0].node = NodeId(1);
@@ -113,6 +116,8 @@ TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
   EXPECT_EQ(FailureReason({1, first}, &catalog), Reason::kInvalidArgument);
 }
 
+// A data directory has a generation: a number that only increases, plus a random nonce. A node that
+// reports an outdated generation is running on an old copy of its data directory.
 TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   Catalog catalog = ClusterOf(2);
   const auto registration = [](uint64_t number, uint64_t nonce, uint64_t previous_nonce) {
@@ -125,7 +130,7 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   ApplyOk(registration(1, 10, 0), &catalog);  // a retry after a lost response
   ApplyOk(registration(2, 20, 10), &catalog);
   ApplyOk(registration(3, 30, 20), &catalog);
-  EXPECT_EQ(catalog.map_version, map_version) << "generations are not part of the map";
+  EXPECT_EQ(catalog.map_version, map_version) << "generations are not part of the cluster map";
 
   EXPECT_EQ(FailureReason(registration(1, 10, 0), &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(FailureReason(registration(2, 20, 10), &catalog), Reason::kInvalidArgument);
@@ -138,7 +143,7 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
                 .find("older copy of the data directory of node 2"),
             std::string::npos);
 
-  // The placement driver was restored from a backup, but the node was not.
+  // A node may skip generations. This happens if the placement driver is restored from a backup.
   ApplyOk(registration(9, 90, 80), &catalog);
   EXPECT_EQ(FailureReason(registration(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
@@ -148,7 +153,8 @@ TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   ApplyOk({1, Registration(2, "h:1")}, &catalog);
   EXPECT_EQ(FailureMessage({1, Registration(3, "h:1")}, &catalog),
             "address h:1 is in use by live node 2 and cannot be assigned to a new node");
-  // The old node is unreachable and can be removed without losing data.
+  // A new node takes over the address of node 2, which is unreachable. No data depends on node 2,
+  // so it is removed from the cluster.
   RegisterNode replacement = Registration(3, "h:1");
   replacement.displaced_node = NodeId(2);
   replacement.remove_displaced = true;
@@ -157,7 +163,8 @@ TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   EXPECT_NE(FailureMessage({1, Registration(2)}, &catalog)
                 .find("was permanently removed from this cluster"),
             std::string::npos);
-  // Here the old node's data is needed, so it may return at another address.
+  // A new node takes over the address of node 3, whose data is still needed. Node 3 stays in the
+  // cluster and may return at another address.
   RegisterNode new_node = Registration(4, "h:1");
   new_node.displaced_node = NodeId(3);
   EXPECT_EQ(ApplyOk({1, new_node}, &catalog).id, 4u);
@@ -182,7 +189,7 @@ TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
             Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
+TEST(CatalogTest, CreateCollectionCoversTheHashSpaceAndNeverReusesIds) {
   Catalog catalog = ClusterOf(2);
   const CreateCollection create{Config("a"), {{NodeId(1)}, {NodeId(2)}, {NodeId(1)}}};
   const CommandResult first = ApplyOk({1234, create}, &catalog);
@@ -204,7 +211,7 @@ TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
   EXPECT_GT(recreated.shards[0].replicas[0].replica, info.shards[2].replicas[0].replica);
 }
 
-TEST(CatalogTest, CreationErrors) {
+TEST(CatalogTest, CreateCollectionErrors) {
   Catalog catalog = ClusterOf(2);
   const auto create = [](CollectionConfig config, std::vector<std::vector<NodeId>> placements) {
     return Command{1, CreateCollection{std::move(config), std::move(placements)}};
@@ -258,7 +265,7 @@ TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
   EXPECT_TRUE(catalog.collections.at("a").payload_schema.empty());
 }
 
-TEST(CatalogTest, ExistsErrorReportsWhetherSettingsMatch) {
+TEST(CatalogTest, CollectionExistsErrorReportsWhetherSettingsMatch) {
   const auto message = [](const CollectionConfig& config, const CollectionConfig& existing) {
     return std::string(CollectionExists(config, existing).message());
   };
@@ -284,7 +291,7 @@ TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
             Reason::kCollectionNotFound);
 }
 
-TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
+TEST(CatalogTest, ChangeSettingsRejectsConcurrentChangesAndChangesToImmutableSettings) {
   Catalog catalog = ClusterOf(1);
   ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   const cluster::CollectionInfo& info = catalog.collections.at("a");
@@ -317,7 +324,7 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   added.config.vectors.push_back({.name = "new", .dimension = 3});
   catalog.cluster_version = 1;
   EXPECT_EQ(FailureReason({1, ChangeSettings{to, added}}, &catalog), Reason::kUnsupported);
-  catalog.cluster_version = feature::kVectorChanges.since;
+  catalog.cluster_version = feature::kVectorFieldChanges.since;
   const uint64_t added_version = ApplyOk({1, ChangeSettings{to, added}}, &catalog).map_version;
   added.config.vectors.back().added_version = added_version;
   EXPECT_EQ(catalog.collections.at("a").config, added.config);
@@ -417,7 +424,8 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
   const cluster::Tombstone tombstone_entry{GroupOf(shard().id), old.replica, old.node};
   EXPECT_EQ(catalog_.tombstones, std::set{tombstone_entry});
 
-  // The node can host a new replica only after the old one is deleted.
+  // The tombstone tells the old node to delete its replica. Until the node reports the deletion, it
+  // cannot get another replica of this shard.
   EXPECT_EQ(Change(2, {old.node}, {}), 0u);
   UpdateReplicas done;
   done.destroyed = {tombstone_entry};
@@ -435,7 +443,7 @@ TEST_F(ReplicaChangeTest, MoveCanBeRolledBack) {
   EXPECT_EQ(replicas()[2], before[2]);
   CompleteChange(3);
   EXPECT_EQ(replicas(), before);
-  // There is no leaving replica left to reinstate.
+  // A second rollback is ignored, because the replica is no longer in the state kLeaving.
   rollback.changes[0].conf_version = 3;
   rollback.changes[0].remove.clear();
   EXPECT_EQ(ApplyOk({1, rollback}, &catalog_).id, 0u);
@@ -466,7 +474,7 @@ TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
   EXPECT_EQ(Change(1, {NodeId(5)}, {}), 0u);
 }
 
-TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
+TEST_F(ReplicaChangeTest, UnsafeRecoveryKeepsOneReplicaAndGivesItANewId) {
   const std::vector<cluster::ShardReplica> old = replicas();
   const RecoverShard recovery{shard().id, 1, old[1].replica};
   const uint64_t replacement = ApplyOk({1, recovery}, &catalog_).id;
@@ -482,7 +490,8 @@ TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
   EXPECT_EQ(FailureReason({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
   EXPECT_EQ(FailureReason({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
             Reason::kInvalidArgument);
-  // A node that missed the recovery still has the shard under the old replica id.
+  // Dropping the collection creates tombstones for both ids of the surviving replica, because its
+  // node may not have switched to the new id yet.
   ApplyOk({1, DropCollection{"a"}}, &catalog_);
   EXPECT_TRUE(catalog_.tombstones.contains({group, old[1].replica, old[1].node}));
   EXPECT_TRUE(catalog_.tombstones.contains({group, sole.replica, old[1].node}));
@@ -513,7 +522,7 @@ TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   EXPECT_EQ(catalog_.placement.replicas.size(), 2u);
   EXPECT_EQ(catalog_.placement_size, 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->group, kPlacementGroup);
-  // Replica ids are unique within a group, including the id assigned at bootstrap.
+  // A new member gets a higher replica id than all earlier members.
   change = {kPlacementGroup, 3, {NodeId(4)}, {}};
   ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
   EXPECT_GT(catalog_.placement.replicas[2].replica, catalog_.placement.replicas[1].replica);

@@ -26,7 +26,9 @@ class ClusterChangeTest : public testing::PlacementFixture {
     ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   }
 
-  // A node without the placement role, because the fake host supports only single-member groups.
+  // Returns the registration request of a worker. The worker does not run the placement driver,
+  // because the fixture's fake Raft host cannot add a second member to the driver's Raft group.
+  // `store` is the id of the worker's data directory.
   cluster::RegisterRequest Worker(uint64_t store, std::string address = "") {
     cluster::RegisterRequest request;
     request.store = StoreId(store);
@@ -52,8 +54,8 @@ class ClusterChangeTest : public testing::PlacementFixture {
     return status.value_or(cluster::ClusterStatus());
   }
 
-  // Each of `nodes` reports the replicas that the map assigns to it. `leader` leads all of its
-  // shards and reports that they have reached the desired membership.
+  // Each of `nodes` reports the replicas that the cluster map assigns to it. `leader` reports that
+  // it leads every shard that it hosts, and that these shards have reached the desired membership.
   void SendHeartbeats(const std::vector<NodeId>& nodes, NodeId leader) {
     const cluster::ClusterMapPtr map = Map();
     for (const NodeId node : nodes) {
@@ -166,9 +168,9 @@ TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   SendHeartbeats(all, all[0]);
   const ShardId shard = CreateAndWait(Config("a", 1, 3)).shards[0].id;
   SendHeartbeats(all, all[0]);
-  const auto late = Change(cluster::TransferLeadership{shard, all[1]}, milliseconds(300));
-  EXPECT_EQ(ReasonOf(late.status()), Reason::kUnavailable);
-  EXPECT_NE(late.status().message().find("did not become the leader"), absl::string_view::npos);
+  const auto expired = Change(cluster::TransferLeadership{shard, all[1]}, milliseconds(300));
+  EXPECT_EQ(ReasonOf(expired.status()), Reason::kUnavailable);
+  EXPECT_NE(expired.status().message().find("did not become the leader"), absl::string_view::npos);
 
   auto moved = std::async(std::launch::async, [&] {
     return Change(cluster::TransferLeadership{shard, all[1]});

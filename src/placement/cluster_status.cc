@@ -52,7 +52,8 @@ cluster::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
         fmt::format("no quorum: only {} of {} members are alive", live, group.voter_count());
   } else if (!group.leader.has_value() && !group.has_quorum_after_change()) {
     out.blocked_reason =
-        "no quorum in the new membership: restart its nodes, or see `vectron admin recover-shard`";
+        "a membership change is in progress, and the new members have no quorum: restart their "
+        "nodes, or see `vectron admin recover-shard`";
   }
   for (const ClusterView::Replica& replica : group.replicas) {
     out.replicas.push_back(DescribeReplica(group, replica));
@@ -60,7 +61,7 @@ cluster::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
   return out;
 }
 
-// Describes the first replica whose node has a disk or memory problem; empty if there is none.
+// Describes the first of the group's nodes that has a disk or memory problem; empty if none has.
 std::string DescribeResourceAlarm(const ClusterView::Group& group, const ClusterView& view) {
   for (const ClusterView::Replica& replica : group.replicas) {
     if (!view.nodes()[replica.node].has_resource_alarm) continue;

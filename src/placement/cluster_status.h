@@ -10,7 +10,8 @@
 namespace vectron::placement {
 
 // Builds the cluster status shown to operators. `view` must be built from `liveness`, and `plan`
-// from `view`; the plan supplies the reasons why groups are blocked. Has no side effects.
+// from `view`. `plan` is used only to report why a Raft group cannot reach its desired state. Has
+// no side effects.
 cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
                                        const Liveness& liveness, const LagMeter& lags,
                                        TimePoint now);

@@ -35,7 +35,7 @@ size_t ClusterView::Group::live_voter_count() const {
 }
 
 bool ClusterView::Group::has_quorum_after_change() const {
-  int margin = 0;
+  int margin = 0;  // Healthy replicas minus those that need replacement, ignoring leaving ones.
   for (const Replica& replica : replicas) {
     if (!replica.is_leaving()) margin += replica.needs_replacement ? -1 : 1;
   }

@@ -13,11 +13,12 @@
 
 namespace vectron::placement {
 
-// The state of the placement group, as reported to its leader by the Raft host.
+// The Raft status of the placement group, which is the Raft group that stores the cluster's
+// metadata. This node is the group's leader.
 struct PlacementLeadership {
   NodeId node;  // this node
   Term term;
-  uint64_t conf_version = 0;  // version of the membership that the group has reached
+  uint64_t conf_version = 0;  // version of the group's current Raft membership
   LogIndex applied = {};
 };
 
@@ -36,8 +37,8 @@ class ClusterView {
  public:
   struct Node {
     const cluster::NodeInfo* info = nullptr;
-    bool alive = false;
-    bool confirmed_alive = false;  // has contacted this leader, not just presumed alive
+    bool alive = false;            // in contact recently; a new leader presumes this at first
+    bool confirmed_alive = false;  // alive, and has contacted this leader since its election
     bool dead = false;             // unreachable for longer than repair_after, or removed
     bool stable = false;           // continuously alive for a while; see Liveness::IsStable
     // Has a full or stalled disk, or is out of memory. Such a node gets no new replicas or leaders.
@@ -47,13 +48,13 @@ class ClusterView {
     size_t joining_count = 0;  // how many of those are joining
     size_t leader_count = 0;
 
-    // Whether the node has the role for this kind of group and is not draining or removed. It need
-    // not be alive.
+    // Whether the node is neither draining nor removed, and has the required role: `placement` for
+    // a replica of the placement group, or `worker` for a shard replica. It need not be alive.
     bool IsEligible(bool for_placement) const {
       const bool has_role = for_placement ? info->roles.placement : info->roles.worker;
       return has_role && info->state == cluster::NodeState::kUp;
     }
-    // Whether the node may get new replicas of this kind of group.
+    // Whether the node may get a new replica of the placement group, or of a shard.
     bool AcceptsReplicas(bool for_placement) const { return alive && IsEligible(for_placement); }
   };
 
@@ -62,8 +63,8 @@ class ClusterView {
     size_t node = 0;  // index in nodes()
     const cluster::ReplicaReport* report = nullptr;
     const cluster::ReplicaReport* previous_report = nullptr;  // from the preceding heartbeat
-    bool live = false;               // its node is alive and has not reported a failure
-    bool needs_replacement = false;  // its node is dead, or it has failed for too long
+    bool live = false;               // its node is alive, and the replica has not failed
+    bool needs_replacement = false;  // its node is dead, or the replica has been failing too long
 
     // Neither joining nor leaving.
     bool is_member() const { return info.state == cluster::ReplicaState::kMember; }
@@ -91,7 +92,8 @@ class ClusterView {
     // The number of current voters, as far as the catalog shows, and how many of them are live.
     size_t voter_count() const;
     size_t live_voter_count() const;
-    // Whether the replicas that need no replacement form a majority of the target membership.
+    // Considers the replicas that remain after the current membership change, that is, all but the
+    // leaving ones. Returns whether a majority of them do not need replacement.
     bool has_quorum_after_change() const;
   };
 
@@ -101,7 +103,8 @@ class ClusterView {
   const Catalog& catalog() const { return *catalog_; }
   const std::vector<Node>& nodes() const { return nodes_; }     // sorted by id
   const std::vector<Group>& groups() const { return groups_; }  // the placement group is first
-  // The catalog's tombstones whose replicas their nodes have reported as deleted.
+  // The catalog keeps a tombstone for each removed replica. Returns the tombstones for which the
+  // replica's node has reported that it deleted the data.
   const std::vector<cluster::Tombstone>& destroyed() const { return destroyed_; }
   // Returns null if not found.
   const Node* Find(NodeId node) const;

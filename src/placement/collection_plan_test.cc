@@ -39,7 +39,7 @@ class CollectionPlanTest : public ::testing::Test {
 
 TEST_F(CollectionPlanTest, DefaultsToOneShardPerLiveWorker) {
   Kill(3);
-  EXPECT_EQ(Plan(Config("a", 0, 1))->size(), 4u);
+  EXPECT_EQ(Plan(Config("a", /*shard_count=*/0, /*replication_factor=*/1))->size(), 4u);
   EXPECT_EQ(Plan(Config("a", 7, 1))->size(), 7u);
 }
 
@@ -48,12 +48,14 @@ TEST_F(CollectionPlanTest, UsesFewerReplicasWhenWorkersAreMissing) {
   catalog_ = ClusterOf(4);
   EXPECT_EQ((*Plan(Config("a", 1, 7)))[0].size(), 3u)
       << "four replicas tolerate no more failures than three";
-  EXPECT_EQ((*Plan(Config("a", 1, 4)))[0].size(), 4u) << "an explicit even factor is honored";
+  EXPECT_EQ((*Plan(Config("a", 1, 4)))[0].size(), 4u)
+      << "an even replication factor is honored if there are enough workers";
   catalog_ = ClusterOf(2);
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u);
 }
 
-// Collections created during a rolling upgrade must not end up with a single replica.
+// A collection that is created while a worker restarts, for example during a rolling upgrade, must
+// not end up with a single replica per shard.
 TEST_F(CollectionPlanTest, UnreachableWorkersGetReplicasIfAQuorumIsAlive) {
   catalog_ = ClusterOf(3);
   Kill(1);
@@ -110,8 +112,10 @@ TEST_F(CollectionPlanTest, NewReplicasGoToLeastLoadedWorkers) {
   EXPECT_EQ(load[NodeId(3)], 3u);
 }
 
-// In random clusters, each shard's replicas must be on distinct workers, a majority of them alive
-// (all of them, if enough workers are alive), balanced, and spread over the available zones.
+// Checks these invariants in random clusters:
+// - A shard's replicas are on distinct workers and are spread over the available zones.
+// - A majority of a shard's replicas are on live workers. All are, if enough workers are alive.
+// - Without zones, the replica counts of the live workers differ by at most 1.
 TEST_F(CollectionPlanTest, RandomPlacementsSatisfyInvariants) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);

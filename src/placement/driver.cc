@@ -20,13 +20,12 @@ namespace {
 constexpr std::chrono::seconds kInitTimeout{5};
 constexpr std::chrono::milliseconds kReadyRetryDelay{50};
 
-// Used until the cluster is initialized.
-constexpr std::chrono::milliseconds kStartupMaintenancePeriod{10};
+constexpr std::chrono::milliseconds kStartupMaintenancePeriod{10};  // until this member is ready
 constexpr std::chrono::milliseconds kMaintenancePeriod{250};
 constexpr std::chrono::milliseconds kBusyMaintenancePeriod{50};  // during a membership change
-// The wakeup delay batches changes that arrive together. The scheduler also runs periodically,
-// because a node can time out without any event to wake the scheduler.
+// The scheduler runs this long after a change, so that one run handles a burst of changes.
 constexpr std::chrono::milliseconds kWakeupDelay{10};
+// The scheduler also runs periodically, because no event signals that a node's heartbeats stopped.
 constexpr std::chrono::milliseconds kSchedulePeriod{1000};
 constexpr std::chrono::seconds kUpdateTimeout{5};
 // A longer gap between two leadership checks means that the process was suspended.
@@ -43,8 +42,9 @@ constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader receives a heartbeat from every live node within this time.
 constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
 constexpr std::chrono::minutes kLeaderTransferTimeout{1};
-// How long a metadata change waits for a shard that has a leader to commit the change's fence (the
-// minimum cluster map version that the shard accepts in a request).
+// A fence is the minimum cluster map version that a shard accepts in a request. This is how long a
+// metadata change waits for a shard to commit a new fence. For a shard without a leader,
+// PlacementOptions::fence_timeout applies instead.
 constexpr std::chrono::seconds kFenceWaitMax{10};
 // How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kVerifyAddressTimeout{2};
@@ -83,8 +83,8 @@ uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   return workers >= 3 ? 3 : 1;
 }
 
-// Whether most workers that are presumed alive have sent a heartbeat. A worker that has not sent
-// one may have failed together with the previous leader.
+// A new leader initially presumes that workers are alive, although some may have failed together
+// with the previous leader. Returns whether most of those workers have sent it a heartbeat.
 bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
   size_t confirmed_count = 0;
   size_t alive = 0;
@@ -105,7 +105,7 @@ const cluster::NodeInfo* FindAddressHolder(const cluster::RegisterRequest& reque
     if (info.addresses.internal != request.addresses.internal) continue;
     const bool is_self =
         request.store == StoreId() ? info.node == request.node : info.store == request.store;
-    // The node registered before store ids existed.
+    // Nodes registered by older releases have no store id (data directory id) in the catalog.
     const bool is_legacy_self = info.store == StoreId() && info.node == request.node;
     if (!is_self && !is_legacy_self) return &info;
   }
@@ -178,7 +178,7 @@ void Driver::Stop(bool with_checkpoint) {
   if (client_ != nullptr) client_->Stop();
   timers_.Stop();
   watchers_->Close();
-  PendingChanges dropped;  // its destructor fails the calls, outside the lock
+  PendingChanges dropped;  // its destructor fails the pending calls, outside the lock
   {
     MutexLock lock(mutex_);
     std::swap(dropped, pending_);
@@ -335,7 +335,7 @@ bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
     if (replica.state == cluster::ReplicaState::kLeaving) continue;
     desired.push_back({replica.replica, replica.node, false});
   }
-  const bool has_desired_members = HasMembers(group, desired);
+  const bool has_desired_members = HasDesiredMembers(group, desired);
   bool has_changed = false;
   bool is_change_due = false;
   {
@@ -425,10 +425,12 @@ void Driver::CompletePending() {
   {
     MutexLock lock(mutex_);
     if (pending_.size() == 0) return;
-    // Read the catalog under the lock, so that it includes the commit of every waiting change.
+    // Read the catalog while holding the lock. If it were read earlier, `pending_` could contain a
+    // change that was committed after the read.
     completions = pending_.Collect(*machine_->Current(), liveness_, Now());
     if (!leadership_.has_value()) {
-      // Heartbeats now go to the new leader, so redirect the callers there.
+      // Shards confirm their fences in heartbeats, which now go to the new leader. Fail the calls
+      // that wait for a fence, so that they are retried there.
       const auto failed = pending_.FailFences(NotLeader(kPlacementGroup, std::nullopt));
       completions.insert(completions.end(), failed.begin(), failed.end());
     }
@@ -534,8 +536,8 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
   }
   if (!result.ok()) return call->respond(result.status());
   auto respond = [call](StatusOr<cluster::CollectionInfo> info) {
-    // SHUTTING_DOWN would imply that the call had no effect, and the retry would get
-    // COLLECTION_EXISTS.
+    // The collection already exists. SHUTTING_DOWN would tell the caller that the call had no
+    // effect, so the caller would retry and get COLLECTION_EXISTS.
     if (ReasonOf(info.status()) == Reason::kShuttingDown) {
       info = MakeError(Reason::kOutcomeUnknown,
                        "the collection was created, but the placement driver stopped before the "
@@ -561,7 +563,7 @@ void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> 
                            deadline](const StatusOr<CatalogPtr>& catalog) {
     if (!catalog.ok()) return (*respond)(catalog.status());
     if (!(*catalog)->collections.contains(name)) return (*respond)(false);
-    const Status leader = self->CheckLeader();  // only the leader sees fence reports
+    const Status leader = self->CheckLeader();  // shards confirm fences only to the leader
     if (!leader.ok()) return (*respond)(leader);
     self->CommitFenced(vectron::placement::DropCollection{name}, **catalog, FenceMode::kAbort,
                        deadline, [respond](const StatusOr<CommandResult>& result) {
@@ -649,17 +651,18 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call,
   }
   if (!admin_plan->command.has_value())
     return OnAdminCommandApplied(call, admin_plan->pin, catalog.map_version);
-  const bool is_noop_a_conflict =
+  // If one of these commands has no effect (result id 0), the catalog changed after it was planned.
+  const bool retry_if_noop =
       std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
       std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
   const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(call->change) ||
                          std::holds_alternative<cluster::ForceChangeAliases>(call->change);
   const FenceMode mode = is_forced ? FenceMode::kForce : FenceMode::kAbort;
   CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
-               [self = shared_from_this(), call, is_noop_a_conflict,
+               [self = shared_from_this(), call, retry_if_noop,
                 pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
                  const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
-                                       (result.ok() && is_noop_a_conflict && result->id == 0);
+                                       (result.ok() && retry_if_noop && result->id == 0);
                  if (is_stale) {
                    return self->RetryAdminCommand(
                        call, MakeError(Reason::kUnavailable,
@@ -765,8 +768,8 @@ Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& c
                                  holder.addresses.internal, holder.node.value(), timeout.count()));
   }
   command->displaced_node = holder.node;
-  // The node may have been started with the wrong directory by mistake. Do not remove the old node
-  // if its data is still needed.
+  // The registering node may be `holder` itself, restarted with the wrong data directory by
+  // mistake. So do not remove `holder` from the cluster if its data is still needed.
   const bool is_new = command->info.node == NodeId();
   command->remove_displaced = is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok();
   return OkStatus();

@@ -69,7 +69,9 @@ class Driver : public std::enable_shared_from_this<Driver> {
     TimePoint since;
     // Whether the local catalog includes everything that earlier leaders committed.
     bool has_caught_up = false;
-    uint64_t conf_version = 0;   // version of the membership that the group has reached
+    // The version of the placement group's desired membership in the catalog, or 0 while the actual
+    // Raft membership differs from it.
+    uint64_t conf_version = 0;
     TimePoint next_change_time;  // earliest time for the next membership change
   };
 
@@ -80,16 +82,16 @@ class Driver : public std::enable_shared_from_this<Driver> {
 
   // Startup.
   void InitializeCluster();
-  // Retries a linearizable read of the catalog until it succeeds. Maps are published only from then
-  // on.
+  // Retries a linearizable read of the catalog until it succeeds. No cluster map is published to
+  // watchers before that.
   void AwaitReady();
   void OnReady();
 
   // Background tasks: placement group membership and scheduling.
   void ScheduleMaintenance(Duration delay);
   void RunMaintenance();
-  // Fails the map watchers if this member no longer receives updates, so that they switch to
-  // another member.
+  // Fails the pending WatchMap calls if this member no longer receives catalog updates, so that the
+  // callers switch to another member.
   void CheckWatchers(const StatusOr<consensus::GroupStatus>& group);
   // Returns OK if this node is the leader and NOT_LEADER otherwise. Resets the leader state when a
   // new term begins.
@@ -100,14 +102,15 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // Performs a linearizable read, so that the local catalog includes all earlier commits.
   void CatchUp(Term term);
   // Takes one step toward the placement group membership that the catalog specifies. Returns true
-  // once it is reached.
+  // if the group already has that membership.
   bool ReconcileMembers(const consensus::GroupStatus& group);
   void ProposeMembershipChange(consensus::MembershipChange change);
   void RunScheduler();
   void OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
   // Responds to the calls in `pending_` that have completed or timed out.
   void CompletePending();
-  // Clears the `pending_change_scope` values left by failed changes and earlier leaders.
+  // Clears a collection's "change pending" flag (`pending_change_scope`) if the change has failed
+  // or was started by an earlier leader.
   void AbortAbandonedChanges();
   void UpdateMetrics(bool is_leader);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -119,11 +122,13 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void BeginCreation(const std::shared_ptr<CreateCall>& call);
   void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
   void OnCreated(const std::shared_ptr<CreateCall>& call, const StatusOr<CommandResult>& result);
-  // Proposes `body` once the shards enforce the fences that it needs, if any (see FencedChange).
+  // Proposes `body`. If the command needs fences, first waits until the affected shards reject
+  // requests based on an older cluster map (see FencedChange).
   void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
                     Deadline deadline, Callback<CommandResult> done);
   void StartAdminCommand(const std::shared_ptr<AdminCommandCall>& call);
-  // Replans the command after a transient failure, or responds with `error` at the deadline.
+  // Starts the command again after a short delay. If the deadline is too close for that, responds
+  // with `error`.
   void RetryAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Status& error);
   void ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Catalog& catalog);
   void OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call, std::optional<Pin> pin,
@@ -154,14 +159,15 @@ class Driver : public std::enable_shared_from_this<Driver> {
   std::atomic<bool> changing_members_{false};
   std::atomic<bool> abort_in_flight_{false};
   std::atomic<bool> update_in_flight_{false};  // an UpdateReplicas is in flight
-  std::atomic<bool> rerun_scheduler_{false};   // a run was requested during that update
+  std::atomic<bool> rerun_scheduler_{false};   // a scheduler run was requested during that update
 
   Mutex leadership_mutex_;  // serializes CheckLeader; acquired before mutex_
   Mutex mutex_;
   Liveness liveness_ ABSL_GUARDED_BY(mutex_);
-  LagMeter lags_ ABSL_GUARDED_BY(mutex_);
+  LagMeter lags_ ABSL_GUARDED_BY(mutex_);  // replication lag
   PendingChanges pending_ ABSL_GUARDED_BY(mutex_);
   std::optional<Leadership> leadership_ ABSL_GUARDED_BY(mutex_);
+  // Shards that are exempt from rebalancing because an operator recently moved them.
   PinTable pins_ ABSL_GUARDED_BY(mutex_);
   // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);

@@ -4,6 +4,9 @@
 
 #include "placement/fencing.h"
 
+// A collection's fence is the minimum cluster map version that its shards accept in a request.
+// Raising the fence makes the shards reject requests that were routed with older metadata.
+
 namespace vectron::placement {
 namespace {
 
@@ -28,10 +31,12 @@ void FencedChange::Start(const Catalog& catalog) {
   const Status dry_run = ApplyCommand(command_, &changed).status();
   if (!dry_run.ok()) return respond_(dry_run);
   FenceScopes scopes = RequiredFences(catalog, changed);
-  // A settings change raises a second fence when it commits. A no-op command may be a retry of such
-  // a change, so it must also wait until the shards enforce that fence.
-  const bool may_invalidate = !scopes.empty() || changed.map_version == catalog.map_version;
-  reconfigured_collection_ = may_invalidate ? ReconfiguredCollection(command_) : std::string();
+  // A settings change that needs a fence raises it twice: before the change is proposed, and again
+  // when the change commits. OnCommitted waits until the shards enforce the second fence. It also
+  // waits if the command changes nothing, because the command may be a retry of a committed change.
+  const bool is_no_op = changed.map_version == catalog.map_version;
+  reconfigured_collection_ =
+      !scopes.empty() || is_no_op ? ReconfiguredCollection(command_) : std::string();
   if (scopes.empty()) return Commit(FenceVersions());
   if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
   environment_.client->Propose(
@@ -39,7 +44,8 @@ void FencedChange::Start(const Catalog& catalog) {
       [self = shared_from_this(), scopes](const StatusOr<CommandResult>& fence_result) {
         if (fence_result.ok()) return self->AwaitFences(scopes);
         if (!IsOutcomeUnknown(fence_result.status())) return self->respond_(fence_result.status());
-        // Only the fence's outcome is unknown; the command was never proposed.
+        // It is unknown whether RaiseFences committed, but command_ was never proposed, so the
+        // caller gets a definite failure.
         self->respond_(
             MakeError(Reason::kUnavailable, "the placement driver could not prepare the change"));
       });
@@ -70,8 +76,8 @@ void FencedChange::OnCommitted(const CommandResult& result) {
   environment_.await_fences(
       {{reconfigured_collection_, FenceScope::kNone}},
       [self = shared_from_this(), result](const StatusOr<FenceVersions>& fences) {
-        const bool was_dropped = ReasonOf(fences.status()) == Reason::kStaleEpoch;
-        if (fences.ok() || was_dropped) return self->respond_(result);
+        const bool collection_was_dropped = ReasonOf(fences.status()) == Reason::kStaleEpoch;
+        if (fences.ok() || collection_was_dropped) return self->respond_(result);
         self->respond_(
             MakeError(Reason::kOutcomeUnknown,
                       "the change was committed, but not every shard has confirmed it, "

@@ -10,25 +10,34 @@
 
 namespace vectron::placement {
 
-// Commits one catalog command linearizably (docs/adr/0048). A collection's fence is the minimum
-// cluster map version that its shards accept in a request. This class raises the fences that the
-// command needs, waits until the shards enforce them, and then proposes the command. After a change
-// of settings commits, it also waits for a second fence, which rejects requests that still use the
-// old settings. It restarts if a concurrent change intervenes. Abandoning the change at any step is
-// safe, because the leader clears leftover `pending_change_scope` values.
+// Commits one change to the catalog (the cluster's metadata) linearizably (docs/adr/0048). Each
+// request to a shard carries the version of the metadata that it was routed with. A collection's
+// fence is the minimum version that its shards accept. The steps are:
 //
-// One step runs at a time, and the pending callback owns the object.
+// 1. Mark the affected collections as changing, and raise their fences.
+// 2. Wait until their shards enforce the new fences.
+// 3. Propose the command.
+// 4. If the command changes a collection's settings, committing it raises the fence a second time.
+//    Wait until the shards enforce this second fence, and so reject requests with the old settings.
+//
+// If a concurrent change interferes, the steps start over. Abandoning the change at any step is
+// safe, because the placement driver's leader clears any marks left over from step 1.
+//
+// One step runs at a time. The callback of the current step keeps this object alive.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {
  public:
   struct Environment {
     const Clock* clock = nullptr;
     std::shared_ptr<GroupClient> client;
-    // Has the same contract as PendingChanges::AddFences.
+    // Waits until the shards of the given collections enforce their fences. For the errors, see
+    // PendingChanges::AddFences.
     std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
   };
 
-  // `done` receives the command's result, a GroupClient error, FenceFailed, or OUTCOME_UNKNOWN if
-  // the command was committed but a shard did not confirm the second fence.
+  // `done` receives the command's result or one of these errors:
+  // - An error from GroupClient.
+  // - UNAVAILABLE (see FenceFailed), if a shard did not confirm the first fence.
+  // - OUTCOME_UNKNOWN, if the command was committed but a shard did not confirm the second fence.
   FencedChange(Environment environment, Command command, Deadline deadline,
                Callback<CommandResult> done);
 

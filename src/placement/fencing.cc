@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+// A collection's fence is the minimum cluster map version that its shards accept in a request.
+// Raising it before a metadata change makes the shards reject requests based on the old metadata.
+
 namespace vectron::placement {
 namespace {
 
@@ -23,10 +26,11 @@ FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after) {
   FenceScopes scopes;
   for (const auto& [name, info] : before.collections) {
-    if (IsStagingName(name)) continue;  // Clients never access staging collections.
-    const auto successor = after.collections.find(name);
-    const bool is_dropped = successor == after.collections.end() || successor->second.id != info.id;
-    const FenceScope scope = is_dropped ? FenceScope::kAll : ScopeOfChange(info, successor->second);
+    // A staging collection holds a backup that is being restored. Clients never access it.
+    if (IsStagingName(name)) continue;
+    const auto updated = after.collections.find(name);
+    const bool is_dropped = updated == after.collections.end() || updated->second.id != info.id;
+    const FenceScope scope = is_dropped ? FenceScope::kAll : ScopeOfChange(info, updated->second);
     if (scope != FenceScope::kNone) scopes[name] = scope;
   }
   return scopes;
@@ -61,9 +65,10 @@ bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
     const bool has_failed = report != nullptr && !report->failure.empty();
     unwritable_count += has_failed || liveness.HasResourceAlarm(replica.node) ? 1 : 0;
   }
-  // Without a quorum of healthy replicas with free space, the shard may be unable to commit
-  // anything, and dropping the collection must remain possible. In that case the workers enforce
-  // the fence from their copy of the cluster map.
+  // If at least half of the voters have failed or cannot write, the shard may be unable to commit
+  // the fence. It must still be possible to drop the collection. Nodes also enforce the fences in
+  // their own copy of the cluster map, so such a shard counts as fenced once all its nodes have a
+  // map that contains the fence.
   return all_have_map && 2 * unwritable_count >= voter_count;
 }
 

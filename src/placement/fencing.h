@@ -7,8 +7,10 @@
 #include "placement/liveness.h"
 
 // A collection's fence is the minimum cluster map version that its shards accept in a request.
-// These pure functions determine which fences a metadata change needs, and whether the shards
-// enforce them. The protocol is described in docs/adr/0048 and run by FencedChange.
+// Before a collection's metadata changes, its fence is raised, so that its shards reject requests
+// from gateways that have cached the old metadata. These pure functions determine which fences a
+// change needs, and whether the shards enforce them. The protocol is described in docs/adr/0048 and
+// implemented by the FencedChange class.
 
 namespace vectron::placement {
 
@@ -16,13 +18,15 @@ namespace vectron::placement {
 // anyway (kForce).
 enum class FenceMode { kAbort, kForce };
 
-// The collections whose cached metadata becomes stale when the catalog changes from `before` to
-// `after`. New names need no fence, because gateways always ask the placement driver before
-// reporting that a name does not exist.
+// Returns the collections whose cached metadata becomes stale when the catalog changes from
+// `before` to `after`. Each has a scope, which says what becomes stale: its aliases, its settings
+// or everything. Creating a collection or an alias needs no fence, because gateways always ask the
+// placement driver before reporting that a name does not exist.
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after);
 
-// The fence versions of the collections in `scopes`. Fails with STALE_EPOCH unless each of them is
-// marked as changing with at least that scope.
+// Checks that the fences in `scopes` have been raised, and returns their versions. Fails with
+// STALE_EPOCH unless `catalog` records, for each collection, a pending change whose scope includes
+// the one in `scopes`.
 StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& catalog);
 
 // Whether heartbeats show that the shard rejects requests whose map version is below its fence.

@@ -5,6 +5,9 @@
 #include "placement/catalog_codec.h"
 #include "placement/testing/catalog_fixture.h"
 
+// A collection's fence is the minimum cluster map version that its shards accept in a request. It
+// is raised before a change that would make cached metadata stale (see model/fence.h).
+
 namespace vectron::placement {
 namespace {
 
@@ -26,7 +29,8 @@ class FencingTest : public ::testing::Test {
     testing::ApplyOk({1, std::move(body)}, &changed);
     return RequiredFences(catalog_, changed);
   }
-  // Applies the command after a round trip through the log and checkpoint encodings.
+  // Applies the command. The catalog and the command are first encoded and decoded, to check that
+  // serialization preserves the fences.
   Status Commit(Body body, std::optional<FenceVersions> fences = {}) {
     catalog_ = DecodeCheckpoint(EncodeCheckpoint({LogIndex(1), catalog_, {}}))->catalog;
     return ApplyCommand(*DecodeCommand(EncodeCommand({1, std::move(body), std::move(fences)})),
@@ -82,15 +86,18 @@ TEST_F(FencingTest, WorkersEnforceTheFenceWhenMostDisksAreFull) {
   shard.fence = {7, 7};
   for (uint64_t id = 1; id <= 3; ++id) shard.replicas.push_back({ReplicaId(id), NodeId(id)});
   Liveness liveness(std::chrono::seconds(5));
-  const auto report = [&](uint64_t node, uint64_t map_version, bool is_full) {
+  const auto is_enforced_after_heartbeat = [&](uint64_t node, uint64_t map_version, bool is_full) {
     liveness.OnHeartbeat({NodeId(node), map_version, {}, {}, is_full}, TimePoint());
     return EnforcesFence(shard, liveness);
   };
-  EXPECT_FALSE(report(1, 7, true));
-  EXPECT_FALSE(report(2, 7, false));
-  EXPECT_FALSE(report(3, 7, false));  // The other two can commit the fence.
-  EXPECT_TRUE(report(2, 7, true));
-  EXPECT_FALSE(report(3, 6, false));  // This worker would admit outdated requests.
+  EXPECT_FALSE(is_enforced_after_heartbeat(1, 7, true));
+  EXPECT_FALSE(is_enforced_after_heartbeat(2, 7, false));
+  // Nodes 2 and 3 have free space and form a quorum, so the shard must commit the fence to its log.
+  EXPECT_FALSE(is_enforced_after_heartbeat(3, 7, false));
+  // With two full disks, the shard cannot commit. It is enough that every worker has map version 7.
+  EXPECT_TRUE(is_enforced_after_heartbeat(2, 7, true));
+  // Node 3 now reports a map from before the fence, so it would admit outdated requests.
+  EXPECT_FALSE(is_enforced_after_heartbeat(3, 6, false));
 }
 
 TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {

@@ -9,9 +9,10 @@
 namespace vectron::placement {
 namespace {
 
-constexpr std::chrono::milliseconds kProposalRetryDelay{10};
-// How long a member with unreachable peers waits for a leader. The member may be partitioned, so it
-// then fails the call, and the caller can try another member.
+constexpr std::chrono::milliseconds kCallRetryDelay{10};
+// While this node cannot reach some of its peers, it retries a call for at most this long, waiting
+// for a Raft leader. The node may be on the minority side of a partition, so failing early lets the
+// caller try another member of the placement driver's Raft group.
 constexpr std::chrono::milliseconds kLeaderWait{1'500};
 
 Status ShuttingDown() {
@@ -80,7 +81,7 @@ bool GroupClient::IsTransient(const Status& status) const {
 }
 
 bool GroupClient::HasTimeToRetry(TimePoint start, Deadline deadline) const {
-  const TimePoint next = environment_.clock->Now() + kProposalRetryDelay;
+  const TimePoint next = environment_.clock->Now() + kCallRetryDelay;
   if (next >= deadline) return false;
   return next < start + kLeaderWait || environment_.host->UnreachablePeers().empty();
 }
@@ -107,15 +108,14 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
         }
         const bool in_time = self->HasTimeToRetry(call->start, call->deadline);
         if (!self->IsTransient(status) || !in_time) return call->respond(std::move(status));
-        self->environment_.timers->RunAfter(kProposalRetryDelay,
-                                            [self, call] { self->TryRead(call); });
+        self->environment_.timers->RunAfter(kCallRetryDelay, [self, call] { self->TryRead(call); });
       });
 }
 
 void GroupClient::Propose(const Command& command, Deadline deadline, Callback<CommandResult> done) {
   auto call = std::make_shared<ProposeCall>(command, deadline, std::move(done));
   call->start = environment_.clock->Now();
-  // An undecodable entry would stop every replica.
+  // Reject a command that cannot be decoded. Once committed, it would halt every replica.
   const Status decodable = DecodeCommand(call->command).status();
   if (!decodable.ok()) return call->respond(InvalidArgument(std::string(decodable.message())));
   {
@@ -146,7 +146,7 @@ void GroupClient::OnProposed(const std::shared_ptr<ProposeCall>& call,
   if (IsOutcomeUnknown(status)) call->maybe_applied = true;
   const bool in_time = HasTimeToRetry(call->start, call->deadline);
   if (IsTransient(status) && in_time) {
-    environment_.timers->RunAfter(kProposalRetryDelay,
+    environment_.timers->RunAfter(kCallRetryDelay,
                                   [self = shared_from_this(), call] { self->TryPropose(call); });
     return;
   }

@@ -16,8 +16,9 @@
 
 namespace vectron::placement {
 
-// Reads and modifies the catalog through its Raft group, retrying until the deadline while the
-// group has no leader or the outcome is unknown. Each change carries a session id and a sequence
+// Reads and modifies the catalog (the cluster's metadata) through this node's member of the
+// placement driver's Raft group. Retries a call, at most until its deadline, if the group has no
+// leader or the outcome of a proposal is unknown. Each change carries a session id and a sequence
 // number, so it is applied at most once however often it is proposed. Thread-safe. Calls that are
 // in flight on destruction fail with SHUTTING_DOWN.
 class GroupClient : public std::enable_shared_from_this<GroupClient> {
@@ -37,8 +38,10 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
   // UNAVAILABLE at the deadline.
   void Read(Deadline deadline, Callback<CatalogPtr> done);
 
-  // Proposes `command`. Fails with an error of ApplyCommand, with OUTCOME_UNKNOWN, or, if nothing
-  // was applied, with NOT_LEADER (with a hint), OVERLOADED, DISK_FULL or UNAVAILABLE.
+  // Proposes `command`. Errors:
+  // - The error that ApplyCommand returned, if the command was committed but rejected.
+  // - OUTCOME_UNKNOWN, if the command may have been applied.
+  // - NOT_LEADER (with a leader hint), OVERLOADED, DISK_FULL or UNAVAILABLE, if it was not applied.
   void Propose(const Command& command, Deadline deadline, Callback<CommandResult> done);
 
   // Fails calls that are waiting to retry, and all future calls, with SHUTTING_DOWN.

@@ -9,11 +9,14 @@ void LagMeter::Update(const ClusterView& view, TimePoint now) {
   for (const ClusterView::Group& group : view.groups()) {
     if (group.is_placement()) continue;
     for (const ClusterView::Replica& replica : group.replicas) {
-      // Joining and unreachable replicas are reported as such, not as lagging.
+      // Skip replicas that are still joining the group or are unreachable. The cluster status
+      // reports them as joining or unreachable, not as lagging.
       const bool is_voter = replica.info.state != cluster::ReplicaState::kJoining;
       if (replica.report == nullptr || !replica.live || !is_voter) continue;
       const std::pair key(group.group, replica.info.replica);
       const LogIndex applied = replica.report->stats.applied;
+      // A replica's target is the leader's applied index at the time the replica was found to be
+      // behind. Keep the target until the replica reaches it, and only then set a new one.
       const auto target = targets_.find(key);
       if (target != targets_.end() && applied < target->second.applied) {
         targets.insert(*target);

@@ -10,13 +10,16 @@
 
 namespace vectron::placement {
 
-// Measures replica lag in time: how long a live replica has been missing an entry that its leader
-// had applied. Entry counts would be misleading, because heartbeats are up to a second apart and a
-// loaded shard applies thousands of entries in that time. Not thread-safe.
+// Measures replica lag as a duration: how long a live replica has been missing a log entry that its
+// leader has applied. The applied indexes come from the heartbeats that nodes send to the placement
+// driver. The difference between two such indexes would be a misleading measure of lag, because the
+// leader's and the follower's heartbeats can be a second apart, and a busy shard applies thousands
+// of entries in that time. Not thread-safe.
 class LagMeter {
  public:
-  // Compares the latest reports. Call about once per second. A replica's measurement restarts once
-  // it has applied the index that its leader had when the measurement began.
+  // Call about once per second. If a replica is behind its leader, the leader's applied index
+  // becomes the replica's target. The lag is the time since the target was set. Once the replica
+  // reaches the target, its lag returns to zero, and it gets a new target if it is still behind.
   void Update(const ClusterView& view, TimePoint now);
 
   // Zero if the replica is caught up or unknown.
@@ -25,13 +28,13 @@ class LagMeter {
   Duration MaxLag(TimePoint now) const;
 
  private:
-  // The log index that a lagging replica must apply to end the current measurement.
+  // The log index that a lagging replica must reach.
   struct Target {
     LogIndex applied;  // the leader's applied index at `since`
     TimePoint since;
   };
 
-  // Contains only replicas that were behind their target in their last report.
+  // Contains only replicas that have not reached their target yet.
   std::map<std::pair<GroupId, ReplicaId>, Target> targets_;
 };
 

@@ -56,7 +56,7 @@ class LagMeterTest : public ::testing::Test {
   LagMeter meter_;
 };
 
-TEST_F(LagMeterTest, FollowerThatKeepsUpWithLoadedLeaderDoesNotLag) {
+TEST_F(LagMeterTest, FollowerThatKeepsUpWithBusyLeaderDoesNotLag) {
   for (uint64_t i = 1; i <= 30; ++i) {
     SendHeartbeats(i * 5000, i * 5000 - 4000);
     EXPECT_LE(Lag(), seconds(1));
@@ -74,7 +74,9 @@ TEST_F(LagMeterTest, StuckFollowerLags) {
       StatusMessage(),
       "the replica on node 2 has lagged behind its leader for 19 s and is 313 entries behind");
   SendHeartbeats(500, 413);
-  EXPECT_EQ(Lag(), seconds(0)) << "the follower reached index 413, so the measurement restarts";
+  // Lag is the time that the follower has spent trying to reach an earlier index of the leader,
+  // here 413. It has now reached that index, so its lag is reset.
+  EXPECT_EQ(Lag(), seconds(0));
   EXPECT_EQ(StatusMessage(), "");
   SendHeartbeats(500, 500);
   EXPECT_EQ(meter_.MaxLag(now_ + seconds(9)), seconds(0));

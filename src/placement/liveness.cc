@@ -15,7 +15,7 @@ const cluster::ReplicaReport* FindReport(const std::vector<cluster::ReplicaRepor
                                          ShardId shard, ReplicaId replica) {
   auto report = std::lower_bound(reports.begin(), reports.end(), shard,
                                  [](const auto& r, ShardId id) { return r.shard < id; });
-  // A node may report two replicas of a shard while it destroys one and creates the other.
+  // A node may report two replicas of the same shard: a new one, and an old one being deleted.
   for (; report != reports.end() && report->shard == shard; ++report) {
     if (report->replica == replica) return &*report;
   }
@@ -66,7 +66,8 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
   }
   entry.failing = std::move(failing);
   entry.destroyed.clear();
-  // A node may only confirm its own tombstones.
+  // A tombstone marks a removed replica, and `request.destroyed` lists those whose data the node
+  // has deleted. Ignore entries for replicas on other nodes.
   for (const cluster::Tombstone& tombstone : request.destroyed) {
     if (tombstone.node == request.node) entry.destroyed.push_back(tombstone);
   }

@@ -12,14 +12,15 @@
 
 namespace vectron::placement {
 
-// The placement leader's record of heartbeats: which nodes are alive and which replicas are
-// leaders. Not replicated. A new leader starts empty and presumes that nodes are alive until
-// `alive_timeout` has passed. Not thread-safe; the caller passes in the time.
+// Tracks, from heartbeats, which nodes are alive and which replicas lead their shards. Only the
+// placement driver's leader keeps this state, and it is not replicated. A newly elected placement
+// driver leader has no heartbeats yet, so it presumes that all nodes are alive until
+// `alive_timeout` has passed. Not thread-safe. The caller passes in the current time.
 class Liveness {
  public:
   explicit Liveness(std::chrono::nanoseconds alive_timeout) : alive_timeout_(alive_timeout) {}
 
-  // Discards all state. Call when this node becomes the leader.
+  // Discards all state. Call when this process becomes the placement driver's leader.
   void Reset(TimePoint now);
 
   // Call after this process was suspended for `duration`, so that other nodes do not time out
@@ -34,14 +35,13 @@ class Liveness {
   bool IsAlive(NodeId node, TimePoint now) const {
     return TimeSinceContact(node, now) <= alive_timeout_;
   }
-  // The time since the node's last heartbeat or, if there was none, since this node became the
-  // leader.
+  // The time since LastContact(node), or since Reset if there was no contact.
   Duration TimeSinceContact(NodeId node, TimePoint now) const;
   // When the node last registered or sent a heartbeat to this leader; nullopt if never.
   std::optional<TimePoint> LastContact(NodeId node) const;
-  // Whether the node has been continuously alive for longer than `alive_timeout`. If this node
-  // replaces a failed one, that failure has been detected by then, so the scheduler does not
-  // mistake the replacement for additional capacity.
+  // Whether `node` has been continuously alive for longer than `alive_timeout`. A new node may be
+  // the replacement for a failed node that has not timed out yet. Waiting until the new node is
+  // stable keeps the scheduler from counting both nodes as available capacity.
   bool IsStable(NodeId node, TimePoint now) const;
   // Whether the node last reported a full or stalled disk, or that it is out of memory.
   bool HasResourceAlarm(NodeId node) const;
@@ -55,9 +55,10 @@ class Liveness {
   // How long the replica has been reported as failed; zero if it has not failed.
   Duration FailureDuration(ShardId shard, const cluster::ShardReplica& replica,
                            TimePoint now) const;
-  // The map version in the node's latest heartbeat, or 0.
+  // The version of the cluster map (the cluster's metadata) that the node last reported, or 0.
   uint64_t MapVersion(NodeId node) const;
-  // The tombstones whose replicas their nodes have reported as deleted.
+  // A tombstone in the cluster map tells a node to delete a replica. Returns the tombstones for
+  // which the node has reported that the deletion is complete.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;
 
   // Whether a live node reports its replica as the shard's leader.

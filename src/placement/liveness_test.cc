@@ -67,15 +67,15 @@ TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
   report.is_leader = true;
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({report}), kStart + seconds(2)));
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({report}), kStart + seconds(60)))
-      << "the node had timed out";
-  cluster::HeartbeatRequest done = MakeHeartbeat({report});
-  done.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
-  EXPECT_TRUE(liveness_.OnHeartbeat(done, kStart + seconds(61)));
-  EXPECT_EQ(liveness_.DestroyedReplicas(), std::vector{done.destroyed[0]})
-      << "a node may only confirm its own tombstones";
+      << "a heartbeat from a node that had timed out is a significant change";
+  cluster::HeartbeatRequest heartbeat = MakeHeartbeat({report});
+  heartbeat.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
+  EXPECT_TRUE(liveness_.OnHeartbeat(heartbeat, kStart + seconds(61)));
+  EXPECT_EQ(liveness_.DestroyedReplicas(), std::vector{heartbeat.destroyed[0]})
+      << "a node may report only its own replicas as destroyed";
 }
 
-TEST_F(LivenessTest, ReportOfOldReplicaIsNotAttributedToItsSuccessor) {
+TEST_F(LivenessTest, ReportOfOldReplicaIsNotAttributedToNewReplicaOnSameNode) {
   cluster::ReplicaReport leader = Report(1);
   leader.is_leader = true;
   liveness_.OnHeartbeat(MakeHeartbeat({leader}), kStart);

@@ -88,7 +88,9 @@ void MapWatchers::SetError(const Status& error) {
 }
 
 void MapWatchers::Close() {
-  std::map<uint64_t, Waiter> dropped;  // its destructor fails the calls, outside the lock
+  // Destroying a Waiter fails its call. `dropped` is declared before `lock` so that the waiters are
+  // destroyed after the mutex is released.
+  std::map<uint64_t, Waiter> dropped;
   MutexLock lock(mutex_);
   closed_ = true;
   dropped.swap(waiters_);

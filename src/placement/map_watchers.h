@@ -16,11 +16,11 @@ namespace vectron::placement {
 // with no locks held.
 class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
  public:
-  // `timers` must outlive the watchers.
+  // `timers` must outlive this object. `count_max` limits the number of pending calls.
   MapWatchers(TimerQueue* timers, size_t count_max) : timers_(timers), count_max_(count_max) {}
 
-  // Completes the watchers that have an older version. Ignores a map that is not newer than the
-  // last one.
+  // Sends `map` to the watchers whose `known_version` is older. Does nothing if `map` is not newer
+  // than the last published map.
   void Publish(const cluster::ClusterMapPtr& map);
 
   // Responds as soon as there is a map newer than `known_version`, or with the current map at
@@ -28,8 +28,9 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
   // `deadline` passes before the first Publish.
   void Watch(uint64_t known_version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
-  // A non-OK status means that this member no longer receives updates. Pending watchers, and new
-  // ones that already have the latest map, fail with it so that they can try another member.
+  // Sets the error that explains why this member of the placement driver's Raft group no longer
+  // receives map updates. An OK status clears the error. While it is set, every watcher that would
+  // have to wait for a newer map fails with the error, so that its client can try another member.
   void SetError(const Status& error);
 
   // Fails all pending and future watchers with SHUTTING_DOWN.

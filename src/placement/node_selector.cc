@@ -20,7 +20,8 @@ bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
   const auto is_on_node = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_on_node)) return false;
-  // The node's previous replica of the group must be deleted first.
+  // A tombstone means that the node has not yet deleted an earlier replica of this group. The node
+  // cannot host a new one until it has.
   const std::set<cluster::Tombstone>& tombstones = view_->catalog().tombstones;
   auto it = tombstones.lower_bound({group.group, ReplicaId(), NodeId()});
   for (; it != tombstones.end() && it->group == group.group; ++it) {
@@ -30,7 +31,8 @@ bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
 }
 
 bool NodeSelector::CanHostNow(const ClusterView::Group& group, size_t node) const {
-  // The placement group's state is small, so it is exempt from the joining limit.
+  // `joining_max` limits how many new replicas a node may be copying at once. The placement
+  // driver's own Raft group is exempt, because its state is small.
   const bool has_join_capacity =
       group.is_placement() || joining_counts_[node] < limits_.joining_max;
   const bool is_available =
@@ -38,7 +40,7 @@ bool NodeSelector::CanHostNow(const ClusterView::Group& group, size_t node) cons
   return has_join_capacity && is_available && CanHost(group, node);
 }
 
-size_t NodeSelector::CountAvailableNow(const ClusterView::Group& group) const {
+size_t NodeSelector::CountCandidatesNow(const ClusterView::Group& group) const {
   size_t count = 0;
   for (size_t node = 0; node < replica_counts_.size(); ++node)
     count += CanHostNow(group, node) ? 1 : 0;

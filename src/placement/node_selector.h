@@ -15,32 +15,34 @@ class NodeSelector {
   struct Limits {
     size_t replicas_max = 0;  // per node
     size_t joining_max = 0;   // concurrently joining replicas per node
-    // If set, unreachable nodes are excluded, and nodes that are only presumed alive are not
-    // selected until they send a heartbeat.
+    // A newly elected placement driver leader presumes that every node is alive. A node is
+    // confirmed alive once it has contacted that leader. If this is true, Select returns only nodes
+    // that are confirmed alive and have no disk or memory problems.
     bool require_confirmed_alive = true;
   };
 
   NodeSelector(const ClusterView& view, const Limits& limits);
 
-  // Selects a node for a new replica of `group`, whose other replicas are or will be on `others`,
-  // and increments that node's replica count. Returns nullopt if no node is available now. Prefers,
-  // in order:
+  // Selects a node for a new replica of `group` and, if the group is a shard, increments the node's
+  // replica count. `others` lists the nodes that host or will host the group's other replicas.
+  // Returns nullopt if no node is available now. Prefers, in order:
   // - nodes confirmed alive, then presumed alive, then unreachable
   // - nodes without disk or memory problems
-  // - the fewest labels shared with `others`
+  // - the fewest labels (failure domains, such as zone or rack) shared with `others`
   // - the fewest replicas
   // - the lowest index
   std::optional<size_t> Select(const ClusterView::Group& group, const std::vector<size_t>& others);
 
-  // CanHost: whether the node is a valid target for a new replica of the group. CanHostNow also
-  // requires that it is below `joining_max` and, if the limits require it, confirmed alive.
-  bool CanHostNow(const ClusterView::Group& group, size_t node) const;
+  // Whether the node is a valid target for a new replica of the group, now or after a short wait.
   bool CanHost(const ClusterView::Group& group, size_t node) const;
+  // Like CanHost, but the node must also have fewer than `joining_max` joining replicas. If
+  // `require_confirmed_alive` is set, it must also be confirmed alive.
+  bool CanHostNow(const ClusterView::Group& group, size_t node) const;
   // The number of nodes for which CanHostNow and CanHost, respectively, are true.
-  size_t CountAvailableNow(const ClusterView::Group& group) const;
+  size_t CountCandidatesNow(const ClusterView::Group& group) const;
   size_t CountCandidates(const ClusterView::Group& group) const;
 
-  // The total number of labels that `node` shares with `others`, excluding itself.
+  // The total number of labels that `node` shares with `others`. Skips `node` if it is in `others`.
   size_t SharedLabelCount(size_t node, const std::vector<size_t>& others) const;
   size_t replica_count(size_t node) const { return replica_counts_[node]; }
   // Record that a replica was added to or removed from `node`.

@@ -41,7 +41,8 @@ std::optional<StatusOr<cluster::CollectionInfo>> CreationOutcome(const std::stri
                   leaderless_shard->id.value()));
 }
 
-// Returns nullopt while a shard may still commit its fence.
+// A shard's fence is the oldest version of the routing metadata that it accepts in a request.
+// Returns nullopt while the request is still waiting for a shard to enforce its new fence.
 std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, FenceMode mode,
                                                     Deadline leaderless_deadline, Deadline deadline,
                                                     const Catalog& catalog,
@@ -57,8 +58,8 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, F
       if (mode == FenceMode::kForce) return fences;
       return FenceFailed(
           fmt::format("nothing was changed: shard {} of collection '{}' did not confirm the change "
-                      "in time. If it has permanently lost its quorum, recover the shard, or drop "
-                      "the collection or change its aliases with force=true",
+                      "in time. If the shard has permanently lost its quorum, recover it first. To "
+                      "drop the collection or change its aliases anyway, pass force=true",
                       shard.id.value(), name));
     }
   }
@@ -66,7 +67,7 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, F
   return fences;
 }
 
-// Returns nullopt while the transfer is in progress.
+// Returns nullopt while the leadership transfer is in progress.
 std::optional<StatusOr<uint64_t>> TransferOutcome(ShardId shard, NodeId node, bool expired,
                                                   const Catalog& catalog,
                                                   const Liveness& liveness) {

@@ -15,11 +15,17 @@
 
 namespace vectron::placement {
 
-// Tracks requests that wait for the cluster: collection creations (until every shard has a leader),
-// metadata changes (until their fences are enforced) and leadership transfers. Not thread-safe. The
-// owner calls Collect after each state change and runs the returned callbacks with no locks held.
+// Tracks the requests to the placement driver whose responses must wait:
+// - A collection creation waits until every shard has a leader.
+// - A leadership transfer waits until the target node is the leader.
+// - A metadata change waits until the affected shards enforce their new fence.
 //
-// A fence is the minimum cluster map version that a shard accepts in a request (see fencing.h).
+// A fence is the minimum version of the cluster map (the routing metadata) that a shard accepts in
+// a request. Before the placement driver changes a collection, it raises the collection's fence and
+// marks the collection as changing by setting its `pending_change_scope` (see fencing.h).
+//
+// Not thread-safe. The owner calls Collect after each state change and runs the returned callbacks
+// with no locks held.
 class PendingChanges {
  public:
   using Completions = std::vector<std::function<void()>>;
@@ -27,23 +33,24 @@ class PendingChanges {
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<cluster::CollectionInfo> done);
   // Waits until every shard of the collections in `scopes` enforces its fence, then responds with
-  // the fence versions.
+  // each collection's fence version. `scopes` maps a collection name to the parts of its metadata
+  // that the change invalidates.
   //
-  // The wait times out at `deadline`, or as early as `leaderless_deadline` if a shard that has not
-  // confirmed its fence has no leader. On timeout, kAbort fails with FenceFailed, and kForce
-  // responds as if the fences were enforced.
+  // The wait times out at `deadline`. It times out earlier, at `leaderless_deadline`, if one of the
+  // shards that it still waits for has no leader. On timeout, the request fails with FenceFailed if
+  // `mode` is kAbort, and succeeds anyway if `mode` is kForce.
   //
-  // Fails with STALE_EPOCH if a collection's `pending_change_scope` is cleared during the wait,
-  // unless that collection's entry in `scopes` is kNone.
+  // Fails with STALE_EPOCH if a collection stops being marked as changing during the wait. This
+  // check skips collections whose scope is kNone.
   void AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
                  Deadline deadline, Callback<FenceVersions> done);
-  // The fence versions of the collections whose `pending_change_scope` is set although no request
-  // is waiting for their fences.
+  // Returns the fence versions of the collections that are marked as changing although no request
+  // is waiting to change them.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
   // Removes all fence waits and returns callbacks that fail them with `status`.
   Completions FailFences(const Status& status);
 
-  // Waits until `node` leads the shard, then responds with the current map version.
+  // Waits until `node` leads the shard, then responds with the current cluster map version.
   void AddTransfer(ShardId shard, NodeId node, Deadline deadline, Callback<uint64_t> done);
 
   // Removes the requests that have completed or expired and returns their callbacks.

@@ -5,7 +5,9 @@
 namespace vectron::placement {
 namespace {
 
-TEST(PinTableTest, DesiredLeaderExpiresBeforeThePinDoes) {
+// A pin exempts a shard from rebalancing for kPinDuration after an operator has moved it. It can
+// also name the node that should lead the shard, and that preference has its own expiry time.
+TEST(PinTableTest, PinOutlivesItsLeaderPreference) {
   const TimePoint start;
   const TimePoint leader_until = start + std::chrono::minutes(1);
   const Pin pin{ShardId(7), NodeId(2)};

@@ -12,7 +12,8 @@
 namespace vectron::placement {
 namespace {
 
-// Owns the driver and stops it on destruction.
+// Implements the public interface of the placement driver by forwarding to a Driver, which it owns
+// and stops on destruction.
 class PlacementImpl final : public Placement {
  public:
   explicit PlacementImpl(std::shared_ptr<Driver> driver) : driver_(std::move(driver)) {}
@@ -68,7 +69,8 @@ StatusOr<std::unique_ptr<Placement>> Placement::Start(const PlacementOptions& op
 
 Status Placement::Destroy(const std::string& dir, consensus::Host* host) {
   const Status status = host->DestroyGroup(kPlacementGroup);
-  // Not found means that an earlier call already destroyed the group.
+  // The host returns kShardNotFound for any unknown Raft group. Here it means that an earlier call
+  // already destroyed the placement driver's group.
   if (!status.ok() && ReasonOf(status) != Reason::kShardNotFound) return status;
   std::error_code error;
   std::filesystem::remove_all(dir, error);

@@ -19,7 +19,7 @@ namespace vectron::placement {
 
 // How many of a new cluster's initial nodes form the placement group (the placement driver's Raft
 // group). Always odd (or 0), because a group of 2n members tolerates no more failures than a group
-// of 2n - 1. Nodes with the placement role must come first in the list.
+// of 2n - 1. Nodes with the placement role must come first in `initial_members`.
 inline size_t InitialPlacementSize(const std::vector<cluster::NodeInfo>& initial_members) {
   const auto eligible =
       std::count_if(initial_members.begin(), initial_members.end(),
@@ -30,7 +30,7 @@ inline size_t InitialPlacementSize(const std::vector<cluster::NodeInfo>& initial
 struct PlacementOptions {
   std::string dir;  // for the catalog checkpoint; created if missing
   NodeId node;      // this node
-  // This member's replica id, as recorded in the cluster map or the Raft log.
+  // This node's replica id in the placement group, as recorded in the cluster map or the Raft log.
   ReplicaId self{1};
   // The initial members of a new cluster; must be identical on all of them. The first
   // InitialPlacementSize() nodes form the placement group, as replicas 1, 2 and so on. Ignored once
@@ -38,20 +38,21 @@ struct PlacementOptions {
   std::vector<cluster::NodeInfo> initial_members;
   // The id for a new cluster; must be identical on all initial members. Empty means random.
   std::string cluster_id;
-  // Seeds the cluster id and the id of the session that deduplicates retried Raft proposals. Must
-  // differ in every run of the process (use RandomSeed()), or new proposals would be mistaken for
-  // retries from an earlier run.
+  // The random seed for two ids: the cluster id, and the session id that is used to deduplicate
+  // retried Raft proposals. Must differ in every run of the process (use RandomSeed()), or new
+  // proposals would be mistaken for retries from an earlier run.
   uint64_t seed = 0;
 
   // A node without a heartbeat for this long gets no new replicas.
   std::chrono::milliseconds worker_alive_timeout{5000};
   // A node without a heartbeat for this long has its replicas replaced.
   std::chrono::milliseconds repair_after{30'000};
-  // How long a metadata change waits for a leaderless shard to confirm its fence, that is, to
-  // confirm that it rejects requests based on an older cluster map (see fencing.h).
+  // Before some metadata changes commit, each affected shard must confirm a fence: that it now
+  // rejects requests based on an older cluster map (see fencing.h). This is how long a change waits
+  // for that confirmation from a shard that has no leader.
   std::chrono::milliseconds fence_timeout{5000};
   size_t watcher_count_max = 4096;  // pending WatchMap calls
-  size_t change_count_max = 1024;   // creations, drops and admin commands in flight
+  size_t change_count_max = 1024;   // in-flight collection creates, drops and admin commands
   size_t collection_count_max = 10'000;
   uint32_t default_replication_factor = 0;  // 0: derived from the number of workers
   size_t replicas_per_worker_max = 4096;
@@ -69,8 +70,9 @@ struct PlacementEnvironment {
 };
 
 // One member of the placement driver. Runs kPlacementGroup on the given Raft host, maintains the
-// catalog, schedules shards and tracks liveness through heartbeats. Thread-safe. Callbacks may run
-// on the caller's thread, a host thread or the driver's own thread.
+// catalog (the cluster metadata), assigns shard replicas to workers and tracks liveness through
+// heartbeats. Thread-safe. Callbacks may run on the caller's thread, a Raft host thread or the
+// driver's own thread.
 //
 // Every member serves GetMap and WatchMap. Only the leader serves the other calls; followers fail
 // them with NOT_LEADER and a leader hint. While there is no leader, calls wait until their
@@ -84,8 +86,9 @@ class Placement : public cluster::PlacementApi {
   static StatusOr<std::unique_ptr<Placement>> Start(const PlacementOptions& options,
                                                     const PlacementEnvironment& environment);
 
-  // Deletes the state of a stopped member that has a tombstone in the cluster map. Idempotent. Must
-  // succeed before this node can host a new member.
+  // Deletes the state of a member that was removed from the placement group (it has a tombstone in
+  // the cluster map). The member must be stopped. Idempotent. Must succeed before this node can
+  // host a new member.
   static Status Destroy(const std::string& dir, consensus::Host* host);
 
   // Fails pending calls with SHUTTING_DOWN, stops the group and writes a checkpoint. Idempotent.

@@ -13,7 +13,8 @@
 #include "placement/placement.h"
 #include "placement/testing/catalog_fixture.h"
 
-// Tests of a multi-member placement group, with real Raft hosts on an in-memory network.
+// Tests of the placement group, the Raft group that replicates the placement driver's state. They
+// run several members, with real Raft hosts on an in-memory network. "Map" means the cluster map.
 
 namespace vectron::placement {
 namespace {
@@ -34,7 +35,7 @@ class PlacementGroupTest : public ::testing::Test {
   };
 
   PlacementGroupTest()
-      : network_({}, &SystemClock()), pump_("network", ThreadPriority::kNormal, [this] {
+      : network_({}, &SystemClock()), delivery_thread_("network", ThreadPriority::kNormal, [this] {
           while (!stop_) {
             if (!network_.DeliverDuePackets()) Pause(milliseconds(1));
           }
@@ -45,7 +46,7 @@ class PlacementGroupTest : public ::testing::Test {
   ~PlacementGroupTest() override {
     while (!processes_.empty()) Kill(processes_.begin()->first);
     stop_ = true;
-    pump_.Join();
+    delivery_thread_.Join();
   }
 
   static void Pause(Duration duration) {
@@ -156,8 +157,8 @@ class PlacementGroupTest : public ::testing::Test {
     return map.value_or(std::make_shared<cluster::ClusterMap>());
   }
 
-  // Sends a heartbeat on behalf of each node's worker. It reports the replicas that the map assigns
-  // to the node, with the first live replica of each shard as the leader.
+  // Sends a heartbeat on behalf of each node's worker. The heartbeat reports the replicas that the
+  // map assigns to the node, with the first live replica of each shard as the shard's leader.
   void SendHeartbeats() {
     const cluster::ClusterMapPtr map = LeaderMap();
     const NodeId leader = Leader();
@@ -209,7 +210,8 @@ class PlacementGroupTest : public ::testing::Test {
     EXPECT_TRUE(HeartbeatUntil([&] { return done.load(); }));
     caller.Join();
   }
-  // Retries, because the scheduler may change the map between two reads.
+  // Expects all members to have the same map. Retries, because the placement driver's scheduler may
+  // change the map between two reads.
   void ExpectMapsConverge() {
     EXPECT_TRUE(WaitUntil([&] {
       const cluster::ClusterMapPtr map = MapAt(Leader());
@@ -260,7 +262,7 @@ class PlacementGroupTest : public ::testing::Test {
   std::map<NodeId, Process> processes_;
   vectron::testing::MemoryNetwork network_;
   std::atomic<bool> stop_{false};
-  Thread pump_;
+  Thread delivery_thread_;
 };
 
 TEST_F(PlacementGroupTest, ChangesContinueAfterLeaderCrash) {
@@ -354,6 +356,7 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   EXPECT_TRUE(rejects_watch(removed));
 
   const NodeId leader = Leader();
+  // The remaining follower. The three node ids add up to 6.
   const NodeId partitioned(6 - removed.value() - leader.value());
   network_.Isolate(partitioned, true);
   EXPECT_TRUE(rejects_watch(partitioned));

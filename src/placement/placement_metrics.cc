@@ -14,9 +14,9 @@ prometheus::Gauge& MakeGauge(MetricsRegistry* registry, const char* name, const 
 
 PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
     : is_leader_(MakeGauge(registry, "vectron_placement_leader",
-                           "1 if this node is the leader of the placement group")),
+                           "1 if this node leads the placement driver's Raft group")),
       map_version_(MakeGauge(registry, "vectron_placement_map_version",
-                             "Version of the cluster map on this node")),
+                             "Version of the cluster map (routing table) on this node")),
       collections_(
           MakeGauge(registry, "vectron_placement_collections", "Collections in the catalog")),
       workers_(MakeGauge(registry, "vectron_placement_workers",
@@ -32,8 +32,8 @@ PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
                     "Desired shard replicas that are missing or not live; 0 on followers")),
       lag_seconds_(
           MakeGauge(registry, "vectron_placement_replica_lag_seconds",
-                    "Largest replication lag of any shard replica: how long it has lacked an entry "
-                    "that its leader has applied; 0 on followers")),
+                    "Longest time that any shard replica has been missing a log entry that its "
+                    "leader has applied; 0 on followers")),
       membership_changes_in_progress_(
           MakeGauge(registry, "vectron_placement_changes",
                     "Groups with a membership change in progress; 0 on followers")) {}

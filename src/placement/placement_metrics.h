@@ -17,10 +17,12 @@ class PlacementMetrics {
  public:
   explicit PlacementMetrics(MetricsRegistry* registry);
 
-  // Call periodically. `liveness` is null unless this member is the leader.
+  // Call periodically. `watcher_count` is the number of calls waiting for a newer cluster map.
+  // `liveness` is null unless this member is the leader.
   void Update(const Catalog& catalog, size_t watcher_count, const Liveness* liveness,
               TimePoint now);
-  // Call on the leader after each scheduler run. `lag` is the longest lag of any replica.
+  // Call on the leader after each scheduler run. `lag` is the longest time for which any shard
+  // replica has been missing a log entry that the shard's leader has applied.
   void UpdateShards(const ClusterView& view, const Plan& plan, Duration lag);
 
  private:

@@ -20,7 +20,8 @@ using testing::DeadlineAfter;
 using testing::LeaderReport;
 using testing::MakeRegisterRequest;
 
-// A host that can delay a GetStatus result until it is stale.
+// A Raft host (the object that runs a node's Raft groups) that can delay a GetStatus result until
+// it is stale.
 class SlowHost : public FakeHost {
  public:
   using FakeHost::FakeHost;
@@ -124,7 +125,7 @@ TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
 }
 
 TEST_F(PlacementTest, RejectsInvalidRegistrations) {
-  Map();  // wait until the member has caught up
+  Map();  // waits until the placement driver has applied its Raft log
   EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "", std::string(400, 'h'), {})).status()),
             Reason::kLimitExceeded);
   EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "", "", {{"a", "1"}, {"a", "2"}})).status()),
@@ -135,7 +136,8 @@ TEST_F(PlacementTest, RejectsInvalidRegistrations) {
             Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "another", "", {})).status()),
             Reason::kInvalidArgument);
-  Reason heartbeat = Reason::kUnavailable;  // until the driver is ready
+  // Heartbeats fail with kUnavailable until the placement driver is ready, so retry.
+  Reason heartbeat = Reason::kUnavailable;
   while (heartbeat == Reason::kUnavailable) {
     heartbeat = ReasonOf(Heartbeat({NodeId(5), 0, {}}).status());
   }
@@ -163,8 +165,8 @@ TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
             std::string::npos);
   EXPECT_EQ(Map()->nodes.size(), 1u);
   EXPECT_EQ(Register(MakeRegisterRequest(0, "", "db2:6335"))->node, NodeId(2));
-  // A known node is admitted without the reachability check, because other nodes may be waiting for
-  // it.
+  // A node that registered before skips the reachability check, because other nodes may be waiting
+  // for that node to start.
   EXPECT_TRUE(Register(MakeRegisterRequest(1, "", "db1:6335")).ok());
 }
 
@@ -181,7 +183,8 @@ TEST_F(PlacementTest, CreateFailsAsSoonAsAShardCannotOpen) {
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kOutcomeUnknown);
 }
 
-// A fence is the minimum cluster map version that a shard accepts in a request (see fencing.h).
+// A fence is the minimum cluster map version that a shard accepts in a request (see fencing.h). A
+// shard confirms a fence by committing it and reporting it in a heartbeat.
 TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterShardsConfirmTheFence) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   EXPECT_EQ(*Drop("a"), false);
@@ -230,7 +233,8 @@ TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
   EXPECT_GT(info.fence_version(), 0u);  // The shard commits the fence if it recovers.
 }
 
-// A settings change raises one fence before it commits and a second one when it commits.
+// A settings change raises the fence twice: before the new settings are committed, and again when
+// they are committed.
 TEST_F(PlacementTest, SettingsChangeAndItsRetryWaitForTheSecondFence) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const CollectionConfig config = CreateAndWait(Config("a", 1)).config;
@@ -286,7 +290,8 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
         const std::string name = "c" + std::to_string(n);
         if ((t + i) % 2 == 0) {
           const auto info = Create(Config(name, 1), milliseconds(1));
-          // Shards never get a leader here, so a created collection is "not ready" or dropped.
+          // Shards never get a leader here, so Create returns an error even if it created the
+          // collection: kOutcomeUnknown, or kCollectionNotFound if another thread dropped it.
           const Reason reason = ReasonOf(info.status());
           EXPECT_TRUE(reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionExists ||
                       reason == Reason::kCollectionNotFound || reason == Reason::kDeadlineExceeded)
@@ -348,7 +353,7 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
     EXPECT_EQ(after->cluster_id, before->cluster_id);
     EXPECT_EQ(after->nodes, before->nodes);
     EXPECT_EQ(after->collections, before->collections);
-    // The restarted member accepts new commands.
+    // The restarted placement driver accepts new commands.
     EXPECT_EQ(Register(MakeRegisterRequest(1, before->cluster_id, "h:1", {{"zone", "a"}}))->node,
               NodeId(1));
   }
@@ -399,7 +404,7 @@ TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
   EXPECT_TRUE(created.get().ok());
 }
 
-// A host whose first reads fail, like one that cannot reach its peers yet.
+// A Raft host whose first two ReadIndex calls fail, as if it could not reach its peers yet.
 class PartitionedHost : public FakeHost {
  public:
   using FakeHost::FakeHost;
@@ -421,7 +426,7 @@ class PartitionedStartTest : public testing::PlacementFixture {
   }
 };
 
-TEST_F(PartitionedStartTest, MemberServesWatchesOnceItHasALeader) {
+TEST_F(PartitionedStartTest, ServesWatchesOnceALeaderIsReachable) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
       [&](auto done) { placement_->WatchMap(0, DeadlineAfter(seconds(10)), std::move(done)); });
   EXPECT_EQ(map.status(), OkStatus());
@@ -501,7 +506,7 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
   host_->SetIsLeader(kPlacementGroup, true);
   std::future<void> heartbeat =
       std::async(std::launch::async, [&] { HeartbeatAsLeader(NodeId(1)); });
-  // Gives the heartbeat time to finish, in case it does not wait for the maintenance task.
+  // If the heartbeat handler is not blocked by the maintenance task, let the handler finish first.
   heartbeat.wait_for(milliseconds(100));
   slow_host().Release();
   heartbeat.get();
@@ -570,7 +575,7 @@ TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);
 }
 
-// Tests of CatalogMachine, the placement group's Raft state machine, in isolation.
+// The following tests call CatalogMachine, the placement driver's Raft state machine, directly.
 
 consensus::CommittedEntry Entry(uint64_t index, const std::string& command, uint64_t sequence) {
   return {LogIndex(index), Term(1), {77, sequence, 0}, command};

@@ -33,7 +33,8 @@ bool KeepsMajority(const std::vector<cluster::ShardReplica>& replicas,
   return 2 * remaining > voters;
 }
 
-// During a membership change, a group may need a majority of both the old and the new members.
+// During a membership change, a Raft group may need a majority of both the old members (all but the
+// joining ones) and the new members (all but the leaving ones).
 bool KeepsQuorum(const std::vector<cluster::ShardReplica>& replicas, const std::set<NodeId>& lost) {
   return KeepsMajority(replicas, cluster::ReplicaState::kJoining, lost) &&
          KeepsMajority(replicas, cluster::ReplicaState::kLeaving, lost);
@@ -63,7 +64,8 @@ StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string&
   return CatalogMachine::Open({.dir = dir});
 }
 
-// Retries while the new replica elects itself and replays the log. The command is idempotent.
+// Proposes `command`, with retries, because the surviving replica must first elect itself leader
+// and replay its log. Retrying is safe because the command is idempotent.
 Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, GroupClient* client) {
   Status status;
   for (int attempt = 0; attempt < kRecoveryAttemptsMax; ++attempt) {
@@ -110,9 +112,10 @@ StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input) {
   RecoverPlacement command;
   command.member = {ReplicaId(highest.value() + kRecoveryIdGap), input.survivor.node};
   command.lost_nodes.assign(input.lost.begin(), input.lost.end());
-  // Compare with the checkpoint's map version, because the checkpoint contains only committed
-  // entries. Replaying the survivor's whole log may give a higher version, but the last entries may
-  // be uncommitted ones that a later leader overwrote on the other members.
+  // If the newest cluster map is newer than the survivor's checkpoint, restore the catalog from
+  // that map. The comparison uses the checkpoint because it contains only committed entries. The
+  // survivor's log may reach a higher map version, but its last entries may be uncommitted ones
+  // that a later leader overwrote on the other members.
   if (map.version > input.checkpoint_version) command.newer = CatalogFromMap(map);
   return command;
 }
@@ -152,7 +155,8 @@ Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& o
                       const PlacementEnvironment& environment) {
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
                            OpenExistingCatalog(options.dir));
-  // No Driver runs yet, so nothing is published or scheduled from the old catalog.
+  // Start only the Raft group, without the rest of the placement driver, so that no cluster map is
+  // published and no replica is moved on the basis of the old catalog.
   VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
       {.group = kPlacementGroup, .self = command.member.replica, .successor_of = options.self},
       machine));

@@ -11,8 +11,9 @@
 #include "placement/catalog.h"
 #include "placement/placement.h"
 
-// Unsafe recovery of a placement group that has permanently lost its quorum (ADR 64). It runs on a
-// surviving member, before Placement::Start.
+// Unsafe recovery of the placement group (the Raft group that stores the cluster map) after it has
+// permanently lost its quorum (ADR 64). Recovery runs on a surviving member, before
+// Placement::Start.
 
 namespace vectron::placement {
 
@@ -21,7 +22,7 @@ struct RecoveryInput {
   cluster::ShardReplica survivor;
   std::set<NodeId> lost;              // the nodes that the operator declared lost
   std::set<NodeId> running;           // nodes in `lost` that still responded
-  std::set<NodeId> responded;         // the other nodes that sent their maps
+  std::set<NodeId> responded;         // nodes not in `lost` that sent their cluster map
   cluster::ClusterMapPtr newest_map;  // the newest map seen; not null
   uint64_t checkpoint_version = 0;    // the map version of the survivor's checkpoint
 };
@@ -30,19 +31,21 @@ struct RecoveryInput {
 // acted on a map that is newer than `input.newest_map`.
 std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input);
 
-// Returns INVALID_ARGUMENT, with a remedy, if recovery is unnecessary or could split the cluster.
+// Returns the command to pass to CommitRecovery. If recovery is unnecessary or could cause a split
+// brain, returns INVALID_ARGUMENT with a message that tells the operator what to do instead.
 StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input);
 
 // Describes what the recovery would do and what could be lost, for the operator.
 std::string DescribeRecovery(const RecoveryInput& input);
 
-// Returns the map of the checkpoint in `dir`, which has version 0 if there is no checkpoint yet.
-// Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
+// Returns the cluster map stored in the checkpoint in `dir`. If there is no checkpoint yet, returns
+// a map with version 0. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
 StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir);
 
-// Makes the new replica `command.member` take over the Raft log of replica `options.self`, commits
-// `command`, and writes a checkpoint. Blocks, and leaves the group stopped. From then on, only the
-// new replica can start. After an error or a crash, call this again with the same `command.member`.
+// Gives the survivor a new replica id: the new replica `command.member` takes over the Raft log of
+// the old replica `options.self`, which can never start again. Then commits `command` and writes a
+// checkpoint. Blocks until done, and leaves the group stopped. After an error or a crash, call this
+// again with the same `command.member`.
 Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment);
 

@@ -10,7 +10,9 @@
 namespace vectron::placement {
 namespace {
 
-// Nodes 1 to 5 form the placement group. Node 1 is the survivor, and nodes 3 to 5 are lost.
+// Nodes 1 to 5 form the placement group, the Raft group that stores the cluster map (the nodes,
+// collections and shards). Nodes 3 to 5 are lost, and nodes 1 and 2 are still running. Recovery
+// runs on node 1, which is called the survivor.
 class PlacementRecoveryTest : public ::testing::Test {
  protected:
   PlacementRecoveryTest() {
@@ -54,7 +56,8 @@ TEST_F(PlacementRecoveryTest, SurvivorBecomesTheOnlyMemberUnderANewId) {
   EXPECT_EQ(catalog_.nodes.at(NodeId(2)).state, cluster::NodeState::kUp);
   EXPECT_EQ(ReasonOf(ApplyCommand({1, testing::Registration(3)}, &catalog_).status()),
             Reason::kInvalidArgument);
-  // Only the other surviving member gets a tombstone; the lost nodes are removed.
+  // A tombstone tells a node to delete its replica. Only node 2 gets one, because the lost nodes
+  // are removed from the cluster.
   ASSERT_EQ(catalog_.tombstones.size(), 1u);
   EXPECT_EQ(*catalog_.tombstones.begin(),
             (cluster::Tombstone{kPlacementGroup, ReplicaId(2), NodeId(2)}));
@@ -66,7 +69,7 @@ TEST_F(PlacementRecoveryTest, StaleSurvivorUsesTheNewestMapAndReusesNoIds) {
   input_.newest_map = MakeClusterMap(lost_catalog);
   Create("unseen", 3, &lost_catalog);
   testing::ApplyOk({1, testing::Registration(6)}, &lost_catalog);
-  // The survivor's log ends with entries that the majority overwrote.
+  // The survivor's log ends with uncommitted entries that conflict with the lost majority's log.
   Create("overwritten1", 1, &catalog_);
   Create("overwritten2", 1, &catalog_);
   Recover();

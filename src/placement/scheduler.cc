@@ -32,6 +32,8 @@ bool ShouldReplaceUnhealthyLeader(const ClusterView& view, const Group& group) {
   return 2 * healthy > group.voter_count();
 }
 
+// The placement group is the Raft group that stores the cluster's metadata; its leader runs this
+// scheduler. Returns the replica that should take over if that leader is unhealthy.
 std::optional<ReplicaId> NextPlacementLeader(const ClusterView& view) {
   const Group& group = view.groups().front();
   if (!group.leader.has_value() || !ShouldReplaceUnhealthyLeader(view, group)) return std::nullopt;
@@ -49,9 +51,10 @@ class Planner {
       : view_(view),
         options_(options),
         selector_(view, {options.replicas_per_worker_max, options.joining_per_node_max}) {
+    // An operator has placed a pinned shard by hand, so rebalancing must not move it.
     for (const Pin& pin : pins) pinned_.insert(GroupOf(pin.shard));
-    // A backup is restored into a temporary (staging) collection. Moving one of its shards would
-    // make the restore fail.
+    // A backup is restored into a temporary (staging) collection. Pin that collection's shards
+    // too, because moving one of them would make the restore fail.
     for (const Group& group : view.groups()) {
       if (!group.is_placement() && IsStagingName(group.collection->config.name))
         pinned_.insert(group.group);
@@ -88,9 +91,11 @@ class Planner {
     }
   }
 
-  // Replaces a joining replica that was lost or, if no node is available, reinstates the replica
-  // that it was meant to replace. Also reinstates a leaving replica in place of a lost member if
-  // the new membership would otherwise have no quorum.
+  // Handles replicas that are lost during a membership change. Returns true if it plans a change.
+  // - A lost joining replica is replaced by a new one. If no node can host a new one, a replica
+  //   that was leaving the group stays instead.
+  // - A lost member is replaced by a replica that was leaving the group, but only if the new
+  //   membership would otherwise have no quorum.
   bool RepairChange(const Group& group) {
     Change change(group);
     bool has_live_leaving_replica = false;
@@ -124,7 +129,8 @@ class Planner {
     for (const Group& group : view_.groups()) {
       if (changing_count_ >= changes_max) return;
       if (changing_groups_.contains(group.group)) continue;
-      // A group without a leader may not have started yet, so its initial members must not change.
+      // Skip a group without a leader: it may not have started yet, and its members must not change
+      // before it starts. Also skip a group whose leader has not applied the previous change.
       if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
       (this->*step)(group);
     }
@@ -143,7 +149,9 @@ class Planner {
       const bool replaced = AddReplacementFor(replica, group, &change);
       // If a candidate node exists but is busy, wait until it is available.
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
-      // Removing a permanently lost replica costs nothing, and lets its node host a new one.
+      // A replica is permanently lost if it has failed on a running node, or its node was removed.
+      // It will never vote again, so remove it even without a replacement. If its node is still
+      // running, that node can then host a new replica of the group.
       if (replaced || (is_permanent && change.target_nodes.size() > 1)) {
         Remove(replica, &change);
       } else {
@@ -168,7 +176,7 @@ class Planner {
                                        group.target_size - available_count == 1 ? "worker is"
                                                                                 : "workers are"));
     }
-    if (target <= count || count + selector_.CountAvailableNow(group) < target) return;
+    if (target <= count || count + selector_.CountCandidatesNow(group) < target) return;
     Change change(group);
     while (change.target_nodes.size() < target) {
       if (!Add(selector_.Select(group, change.target_nodes), &change)) break;
@@ -181,7 +189,7 @@ class Planner {
     std::vector<const Replica*> victims;
     for (const Replica& replica : group.replicas) victims.push_back(&replica);
     while (change.target_nodes.size() > group.target_size) {
-      const auto cost = [&](const Replica* replica) {
+      const auto removal_priority = [&](const Replica* replica) {
         const ClusterView::Node& node = view_.nodes()[replica->node];
         const bool is_leader = replica == &group.replicas[group.leader->replica];
         return std::tuple(!replica->live, node.has_resource_alarm,
@@ -189,9 +197,9 @@ class Planner {
                           selector_.SharedLabelCount(replica->node, change.target_nodes),
                           selector_.replica_count(replica->node), !is_leader);
       };
-      const auto worst =
-          std::max_element(victims.begin(), victims.end(),
-                           [&](const auto* a, const auto* b) { return cost(a) < cost(b); });
+      const auto worst = std::max_element(
+          victims.begin(), victims.end(),
+          [&](const auto* a, const auto* b) { return removal_priority(a) < removal_priority(b); });
       Remove(**worst, &change);
       victims.erase(worst);
     }
@@ -286,10 +294,10 @@ class Planner {
     std::vector<size_t> target_nodes;
   };
 
-  // Whether `node` may be the target of a non-urgent move. The node must have been alive for a
-  // while, because a node that has just joined may be the replacement for a node whose failure has
-  // not been detected yet. If a shard has a replica on the failed node, moving another of its
-  // replicas would leave the shard with two members that lack the data.
+  // Whether `node` may receive a replica that is moved only to improve the distribution. The node
+  // must have been alive for a while. A node that has just joined may have been started to replace
+  // a failed node that still appears to be alive. Moving a healthy replica at that time could leave
+  // its shard with two unusable replicas: the one on the failed node, and the new, empty one.
   bool CanReceiveMove(const Group& group, size_t node) const {
     return view_.nodes()[node].stable && selector_.CanHostNow(group, node);
   }
@@ -313,10 +321,9 @@ class Planner {
     return Add(selector_.Select(group, others), change);
   }
 
-  // Cancels the removal of the live leaving replica with the highest applied index. The group must
-  // have a leader, because only the leader's report shows that the replica has not been removed
-  // yet. This does not apply to the placement group, whose leader runs this code and may itself be
-  // leaving.
+  // Cancels the removal of the live leaving replica with the highest applied index. A shard's group
+  // must have a known leader, because only the leader's heartbeat shows that Raft has not removed
+  // the replica yet. The placement group needs no such heartbeat: its leader runs this code.
   bool ReinstateLeavingReplica(const Group& group, Change* change) {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
@@ -392,14 +399,15 @@ class LeaderPlanner {
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> Run(const std::vector<Pin>& pins) {
     std::map<GroupId, NodeId> pinned;
     for (const Pin& pin : pins) pinned[GroupOf(pin.shard)] = pin.leader;
-    for (const bool is_urgent : {true, false}) {
+    // The first pass plans the required transfers. The second pass only balances leader counts.
+    for (const bool is_required_pass : {true, false}) {
       for (const Group& group : view_.groups()) {
         if (transfers_.size() >= options_.transfers_max) return std::move(transfers_);
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
         const auto pin = pinned.find(group.group);
         if (pin == pinned.end() || ShouldReplaceUnhealthyLeader(view_, group)) {
-          PlanTransfer(group, is_urgent);
-        } else if (is_urgent) {
+          PlanTransfer(group, is_required_pass);
+        } else if (is_required_pass) {
           ApplyPin(group, pin->second);
         }
       }
@@ -409,38 +417,38 @@ class LeaderPlanner {
 
  private:
   // Whether the replica could lead without a long catch-up, that is, whether it has applied what
-  // the leader had applied one heartbeat ago. The leader's latest report is not used, because it
-  // may have been taken later than the replica's. Urgent transfers tolerate some lag.
-  static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
-    constexpr uint64_t kUrgentLagMax = 1000;
+  // the leader had applied one heartbeat ago. The leader's latest heartbeat is not used, because it
+  // may be newer than the replica's, which would make an up-to-date replica appear to lag.
+  static bool CanLead(const Group& group, const Replica& replica, bool tolerate_lag) {
+    constexpr uint64_t kLagEntriesMax = 1000;
     if (!replica.live || replica.report == nullptr) return false;
     const cluster::ReplicaReport* previous = group.replicas[group.leader->replica].previous_report;
     const LogIndex desired = previous != nullptr ? previous->stats.applied : group.leader->applied;
-    return replica.report->stats.applied.value() + (is_urgent ? kUrgentLagMax : 0) >=
+    return replica.report->stats.applied.value() + (tolerate_lag ? kLagEntriesMax : 0) >=
            desired.value();
   }
 
   void ApplyPin(const Group& group, NodeId desired) {
     for (const Replica& replica : group.replicas) {
       if (view_.nodes()[replica.node].has_resource_alarm) continue;
-      if (replica.info.node == desired && CanLead(group, replica, /*is_urgent=*/true)) {
+      if (replica.info.node == desired && CanLead(group, replica, /*tolerate_lag=*/true)) {
         Transfer(group, replica);
       }
     }
   }
 
-  void PlanTransfer(const Group& group, bool is_urgent) {
+  void PlanTransfer(const Group& group, bool is_required_pass) {
     const size_t from = group.replicas[group.leader->replica].node;
     const bool must_transfer = !view_.nodes()[from].AcceptsReplicas(/*for_placement=*/false) ||
                                ShouldReplaceUnhealthyLeader(view_, group);
-    if (must_transfer != is_urgent) return;
+    if (must_transfer != is_required_pass) return;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
       if (!view_.nodes()[replica.node].AcceptsReplicas(/*for_placement=*/false)) continue;
       if (view_.nodes()[replica.node].has_resource_alarm) continue;
       if (!must_transfer && !IsImbalanced(leader_counts_[from], leader_counts_[replica.node]))
         continue;
-      if (!CanLead(group, replica, is_urgent)) continue;
+      if (!CanLead(group, replica, /*tolerate_lag=*/must_transfer)) continue;
       if (best == nullptr || leader_counts_[replica.node] < leader_counts_[best->node])
         best = &replica;
     }

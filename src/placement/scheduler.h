@@ -15,8 +15,8 @@ namespace vectron::placement {
 
 struct SchedulerOptions {
   size_t replicas_per_worker_max = 4096;
-  // Limits on concurrent membership changes. `repairs_max` applies to repairs, resizing and drains;
-  // `moves_max` applies to rebalancing.
+  // Limits on concurrent membership changes. `repairs_max` applies to replacing lost replicas,
+  // changing the replication factor and draining nodes. `moves_max` applies to rebalancing.
   size_t repairs_max = 16;
   size_t moves_max = 4;
   // The limit on concurrently joining replicas per node. Each joining replica receives a full copy
@@ -33,7 +33,7 @@ struct Pin {
   bool operator==(const Pin&) const = default;
 };
 
-// Why a group cannot reach its desired state.
+// A Raft group that cannot reach its desired state, and the reason.
 struct BlockedGroup {
   GroupId group;
   std::string reason;
@@ -41,10 +41,11 @@ struct BlockedGroup {
 
 struct Plan {
   UpdateReplicas update;
-  // Sent to each shard's current leader, repeatedly until the transfer completes.
+  // Leadership transfers. Each is resent to the shard's current leader until it completes.
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers;
   std::vector<BlockedGroup> blocked;
-  // The member that should take over leadership of the placement group, if any.
+  // The replica that should become the leader of the placement group (the Raft group that stores
+  // the cluster metadata). Empty if the leader should not change.
   std::optional<ReplicaId> placement_leader;
 };
 
@@ -57,22 +58,23 @@ struct Plan {
 // 5. balances replica counts, and then leader counts.
 //
 // Invariants:
-// - A group is changed only after its leader has completed the previous change, except that a
-//   joining replica that is lost is replaced immediately.
+// - A group's membership is changed only after its leader has completed the previous change. The
+//   exception is a replica that is lost while joining, which is replaced immediately.
 // - A live replica is removed only if it is being replaced or the group has too many.
 // - Rebalancing starts only when the imbalance is large enough that a move improves it.
 Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins = {});
 
 // Chooses the workers for each shard of a new collection, without side effects. Each shard gets
-// `replication_factor` distinct live workers. Workers are preferred if they share the fewest labels
-// with the shard's other workers, then if they host the fewest replicas, then by lowest node id.
-// With too few workers, a shard gets an odd number of replicas: a group of two tolerates no more
-// failures than a single replica, and loses its quorum twice as often.
+// `replication_factor` distinct live workers. The best worker is the one that shares the fewest
+// labels with the shard's other workers. Ties go to the fewest replicas, then the lowest node id.
 //
 // If too few workers are alive, unreachable ones are also assigned replicas, as long as a majority
-// of each shard's replicas is on live workers. Writes then still reach more than one disk, and the
-// unreachable workers catch up when they return.
+// of each shard's replicas is on live workers. For example, with two live workers and one
+// unreachable worker, a shard gets three replicas, and the third catches up when it returns.
+//
+// If there are still too few workers, the replica count is rounded down to an odd number: a group
+// of two tolerates no more failures than a single replica, and loses its quorum twice as often.
 //
 // Defaults in `config` must be resolved, except that a shard_count of 0 means one shard per live
 // worker. Errors: UNAVAILABLE if no worker is alive, INVALID_ARGUMENT if all are draining,
@@ -81,8 +83,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options);
 
-// The size of a group that should have `desired` replicas when `available_count` nodes can host
-// one. If `available_count` is less than `desired`, it is rounded down to an odd number.
+// Returns how many replicas a group gets if `available_count` nodes can host one: `desired` if
+// there are enough nodes, and otherwise `available_count` rounded down to an odd number.
 size_t AchievableSize(size_t desired, size_t available_count);
 
 }  // namespace vectron::placement

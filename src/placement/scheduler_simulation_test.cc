@@ -18,6 +18,10 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::SimulatedCluster;
 
+bool AcceptsShardReplicas(const ClusterView::Node& node) {
+  return node.AcceptsReplicas(/*for_placement=*/false);
+}
+
 class RandomScenario {
  public:
   explicit RandomScenario(uint64_t seed) : random_(seed), cluster_(OptionsOf(seed)) {
@@ -44,14 +48,14 @@ class RandomScenario {
     ASSERT_TRUE(cluster_.Settle(std::chrono::hours(1))) << "the cluster did not converge";
     ASSERT_EQ(cluster_.violation(), "");
     EXPECT_TRUE(cluster_.catalog().tombstones.empty());
-    CheckSizes();
+    CheckReplicaCounts();
     CheckBalance();
     // The converged state must be stable.
-    const size_t copies = cluster_.copy_count();
-    const size_t transfers = cluster_.transfer_count();
+    const size_t shard_copies = cluster_.shard_copy_count();
+    const size_t transfers = cluster_.leader_transfer_count();
     cluster_.Run(std::chrono::minutes(5));
-    EXPECT_EQ(cluster_.copy_count(), copies);
-    EXPECT_EQ(cluster_.transfer_count(), transfers);
+    EXPECT_EQ(cluster_.shard_copy_count(), shard_copies);
+    EXPECT_EQ(cluster_.leader_transfer_count(), transfers);
   }
 
  private:
@@ -70,7 +74,8 @@ class RandomScenario {
 
   NodeId RandomWorker() { return workers_[random_.Below(workers_.size())]; }
 
-  // A node with a joining replica. Killing it causes a failure in the middle of a change.
+  // Returns a node with a replica that is still joining its shard's Raft group. Killing that node
+  // interrupts a membership change.
   std::optional<NodeId> AnyJoiningNode() const {
     for (const auto& [name, collection] : cluster_.catalog().collections) {
       for (const cluster::ShardInfo& shard : collection.shards) {
@@ -99,7 +104,7 @@ class RandomScenario {
         if (workers_.size() < 9) Join();
         break;
       case 5:
-        // A rejected command has no effect.
+        // The command may be rejected, which is harmless here.
         cluster_.RunAdminCommand(cluster::DrainNode{node}).IgnoreError();
         break;
       case 6:
@@ -121,7 +126,7 @@ class RandomScenario {
     down_.insert(node);
   }
 
-  // Wipes the node only if that cannot lose data.
+  // Erases the node's disk and restarts it as a new node. Does nothing if data could be lost.
   void Wipe(NodeId node) {
     if (!down_.empty() || !AllShardsHealthy()) return;
     cluster_.Kill(node);
@@ -131,7 +136,7 @@ class RandomScenario {
     std::replace(workers_.begin(), workers_.end(), node, *replacement);
   }
 
-  // Whether every shard has at least three replicas, all of them live members.
+  // Whether every shard has at least three replicas, all of them live voters.
   bool AllShardsHealthy() const {
     const ClusterView view = cluster_.View();
     return std::all_of(view.groups().begin(), view.groups().end(), [](const auto& group) {
@@ -140,11 +145,10 @@ class RandomScenario {
     });
   }
 
-  void CheckSizes() const {
+  void CheckReplicaCounts() const {
     const ClusterView view = cluster_.View();
     const auto usable =
-        std::count_if(view.nodes().begin(), view.nodes().end(),
-                      [](const ClusterView::Node& node) { return node.AcceptsReplicas(false); });
+        std::count_if(view.nodes().begin(), view.nodes().end(), AcceptsShardReplicas);
     for (const ClusterView::Group& group : view.groups()) {
       EXPECT_FALSE(group.is_changing());
       if (group.is_placement()) continue;
@@ -162,7 +166,7 @@ class RandomScenario {
     size_t max_count = 0;
     size_t min_count = SIZE_MAX;
     for (const ClusterView::Node& node : view.nodes()) {
-      if (!node.AcceptsReplicas(false)) {
+      if (!AcceptsShardReplicas(node)) {
         EXPECT_EQ(node.leader_count, 0u);
         continue;
       }

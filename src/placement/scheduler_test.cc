@@ -69,7 +69,7 @@ TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
   AddWorkers(3);
   cluster_->Create(Config("a", 16, 3));
   cluster_->Run(minutes(2));
-  EXPECT_EQ(cluster_->copy_count(), 0u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 0u);
   for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.epoch, (Epoch{1, 1}));
   std::map<NodeId, size_t> leaders;
   for (const cluster::ShardInfo& shard : Shards()) ++leaders[*cluster_->LeaderOf(shard.id)];
@@ -77,13 +77,15 @@ TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
   EXPECT_EQ(leaders.size(), 3u);
 }
 
-TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
+TEST(LeaderBalance, TransferWaitsForFollowerToCatchUpUnlessOperatorChoseIt) {
   Catalog catalog = testing::ClusterOf(2);
   const std::vector nodes{NodeId(1), NodeId(2)};
   testing::ApplyOk({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
   const std::vector<cluster::ShardInfo>& shards = catalog.collections.at("a").shards;
   Liveness liveness(seconds(5));
-  // Node 1 leads both shards. `applied` holds each node's applied index.
+  // Sends a heartbeat from each node and returns the number of planned leadership transfers. Node 1
+  // leads both shards. `applied` holds each node's applied index. A Pin names the node that an
+  // operator has chosen as a shard's leader.
   const auto transfers_after = [&](const std::vector<uint64_t>& applied,
                                    const std::vector<Pin>& pins = {}) {
     for (const size_t i : {0, 1}) {
@@ -105,7 +107,7 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
       << "the follower is many entries behind, but they were all written since the last heartbeat";
 }
 
-TEST_F(SchedulerTest, ShrinkingRightAfterACrashKeepsLiveReplicas) {
+TEST_F(SchedulerTest, LoweringReplicationFactorRightAfterACrashKeepsLiveReplicas) {
   for (const uint32_t factor : {1, 2}) {
     StartCluster({});
     const NodeId dead = AddWorkers(3);
@@ -139,7 +141,7 @@ TEST_F(SchedulerTest, LeadersMoveOffAFullDiskOnlyIfAQuorumIsHealthy) {
                          [&](const auto& shard) { return cluster_->LeaderOf(shard.id) == node; });
   };
   EXPECT_EQ(leaders_after_filling(NodeId(2)), 0);
-  EXPECT_GT(leaders_after_filling(NodeId(3)), 0);
+  EXPECT_GT(leaders_after_filling(NodeId(3)), 0) << "two of the three disks are now full";
 }
 
 TEST_F(SchedulerTest, RebalancingSkipsShardsOfAWorkerNotYetDeclaredDead) {
@@ -167,7 +169,7 @@ TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
   cluster_->Run(seconds(10));
   cluster_->Kill(first);
   cluster_->Run(seconds(25));
-  EXPECT_EQ(cluster_->copy_count(), 0u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 0u);
   ExpectSettled();
   for (const cluster::ShardInfo& shard : Shards()) {
     EXPECT_EQ(shard.replicas.size(), 3u);
@@ -185,13 +187,13 @@ TEST_F(SchedulerTest, WaitsForDeadWorkerWhenThereIsNoReplacement) {
   cluster_->Create(Config("a", 2, 3));
   cluster_->Kill(first);
   ExpectSettled();
-  EXPECT_EQ(cluster_->copy_count(), 0u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 0u);
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
   EXPECT_EQ(BlockedReason(),
             "the replica on node 2 is lost, and no other node can host a replacement");
   cluster_->Start(first);
   ExpectSettled();
-  EXPECT_EQ(cluster_->copy_count(), 0u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 0u);
   EXPECT_EQ(BlockedReason(), "");
 }
 
@@ -205,7 +207,7 @@ TEST_F(SchedulerTest, WipedWorkerIsReplacedByNewNodeAtItsAddress) {
   cluster_->Run(seconds(10));
   const auto replacement = cluster_->Wipe(third);
   ASSERT_TRUE(replacement.has_value());
-  cluster_->Run(seconds(10));  // shorter than repair_after
+  cluster_->Run(seconds(10));  // shorter than the repair delay for a dead worker
   for (const cluster::ShardInfo& shard : Shards()) {
     EXPECT_TRUE(NodesOf(shard).contains(*replacement));
     EXPECT_EQ(shard.replicas.size(), 3u);
@@ -223,7 +225,7 @@ TEST_F(SchedulerTest, CorruptReplicaIsRecreatedInPlaceIfNoOtherNodeIsAvailable) 
   ExpectSettled();
   EXPECT_EQ(NodesOf(Shards()[0]).size(), 3u);
   EXPECT_GT(Shards()[0].replicas.back().replica, Shards()[0].replicas[1].replica);
-  EXPECT_EQ(cluster_->copy_count(), 1u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 1u);
 }
 
 TEST_F(SchedulerTest, SoleReplicaIsNeverRemoved) {
@@ -244,12 +246,12 @@ TEST_F(SchedulerTest, CollectionsGainReplicasWhenWorkersJoin) {
   EXPECT_EQ(BlockedReason(), "has 1 of 3 replicas: 2 more workers are needed");
   AddWorkers(1);
   cluster_->Run(minutes(1));
-  // With two replicas, every write would need both.
+  // No second replica is added, because a group of two loses its quorum if either replica fails.
   EXPECT_EQ(Shards()[0].replicas.size(), 1u);
   AddWorkers(1);
   ExpectSettled();
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
-  EXPECT_EQ(cluster_->copy_count(), 2u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 2u);
 }
 
 TEST_F(SchedulerTest, ReplicationFactorCanBeRaisedAndLowered) {
@@ -306,7 +308,7 @@ TEST_F(SchedulerTest, NewWorkerGetsItsShareWithoutExtraMoves) {
   const size_t share = ReplicaCounts()[new_node];
   EXPECT_GE(share, 24u);
   EXPECT_LE(share, 31u);
-  EXPECT_EQ(cluster_->copy_count(), share) << "no move is wasted";
+  EXPECT_EQ(cluster_->shard_copy_count(), share) << "no move is wasted";
 }
 
 TEST_F(SchedulerTest, OperatorMoveIsNotUndoneByRebalancing) {
@@ -343,7 +345,7 @@ TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
   EXPECT_EQ(Shards()[0].replicas.size(), 4u) << "the target may still return";
   cluster_->Run(seconds(20));
   EXPECT_EQ(Shards()[0].replicas, shard.replicas);
-  EXPECT_EQ(cluster_->copy_count(), 1u);
+  EXPECT_EQ(cluster_->shard_copy_count(), 1u);
   EXPECT_EQ(cluster_->violation(), "");
 }
 
@@ -367,15 +369,15 @@ TEST_F(SchedulerTest, MoveIsRedirectedWhenTargetDies) {
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
 }
 
-// Cancelling a move also works for a shard's only replica, and takes effect as soon as the operator
-// removes the node.
+// The move is cancelled as soon as the operator removes the target node, even if the replica being
+// moved is the shard's only one.
 TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 1, 1));
   ExpectSettled();
   const cluster::ShardInfo shard = Shards()[0];
   const NodeId from = shard.replicas[0].node;
-  const NodeId to(2 * first.value() + 1 - from.value());
+  const NodeId to(2 * first.value() + 1 - from.value());  // the other worker
   ASSERT_TRUE(cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, from, to}).ok());
   cluster_->Kill(to);
   cluster_->Run(seconds(10));
@@ -385,6 +387,7 @@ TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
   EXPECT_EQ(Shards()[0].replicas, shard.replicas);
 }
 
+// The placement group is the placement driver's own Raft group.
 TEST_F(SchedulerTest, PlacementGroupGrowsToThreeAndReplacesDeadMember) {
   const auto members = [&] {
     std::set<NodeId> nodes;

@@ -9,7 +9,8 @@
 #include "cluster/catalog_proto.h"
 #include "placement/catalog.h"
 
-// Serialization helpers shared by commands and checkpoints (catalog_codec.h).
+// Helpers for serializing the placement driver's Raft commands and the checkpoints of its catalog
+// (the cluster metadata). See catalog_codec.h.
 
 namespace vectron::placement {
 

@@ -41,7 +41,8 @@ Setting KeyFileSetting(std::string_view name, std::string_view help, KeyField fi
           .help = help,
           .parse = [field](std::string_view path, ServeConfig* config) -> Status {
             StatusOr<std::optional<std::string>> text = ReadWholeFile(std::string(path));
-            // The error omits the path, in case the key itself was passed by mistake.
+            // The error omits the path, because the user may have passed the secret key instead of
+            // a path by mistake.
             if (!text.ok() || !text->has_value()) return InvalidArgument("cannot read the file");
             absl::StripAsciiWhitespace(&**text);
             return SetKey(field, **text, config);

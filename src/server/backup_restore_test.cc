@@ -26,8 +26,8 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
-// Workers 1 to `node_count`. Node 1 also runs the placement driver, the gateway and the backup
-// engine.
+// A cluster of nodes 1 to `node_count`, each running a worker. Node 1 also runs the placement
+// driver, the gateway and the backup engine.
 class BackupCluster {
  public:
   BackupCluster(uint64_t node_count, const std::string& target_dir)
@@ -115,7 +115,8 @@ class BackupCluster {
         [&](auto done) { gateway->Write(name, op, {}, std::move(done)); });
     return report.ok() ? report->status : report.status();
   }
-  // Returns all points or, if `id_set` is given, only the ids in that id set.
+  // Returns all points. If `id_set` names a stored set of ids, returns the ids in that set instead,
+  // as points without vectors or payloads.
   std::vector<Point> Scroll(const std::string& name, const std::string& id_set = "") {
     const auto report = SyncCall<gateway::RecordsReport>([&](auto done) {
       gateway->Scroll(name, {.limit = 1000, .id_set = id_set}, {id_set.empty(), id_set.empty()}, {},
@@ -209,8 +210,10 @@ class BackupRestoreTest : public ::testing::Test {
     const std::vector<PointId> ids = {PointId(3), PointId(999)};
     ASSERT_EQ(cluster.Write("books", ChangeIdSet{"liked", ChangeIdSet::Kind::kReplace, ids}),
               OkStatus());
-    // Each metadata change raises the shards' fence, the minimum cluster map version that they
-    // accept. Raise it above the map version of the new cluster that the backup is restored into.
+    // A shard rejects requests that were routed with a cluster map (the versioned cluster metadata)
+    // older than the last change to its collection. Make enough changes that this minimum version
+    // exceeds the map version of a new cluster. Restored shards then accept requests only if the
+    // restore has reset the minimum.
     for (int i = 0; i < 10; ++i) {
       ASSERT_EQ(
           cluster.Change(cluster::SetPayloadIndex{"books", fmt::format("f{}", i), PayloadIndex()}),
@@ -231,8 +234,9 @@ class BackupRestoreTest : public ::testing::Test {
     const cluster::CollectionInfo info = cluster.Map()->collections.at(name);
     EXPECT_THAT(info.payload_schema, SizeIs(10));
     EXPECT_EQ(info.attributes.metadata, R"({"owner":"x"})");
-    // The gateway's write session has the same id and sequence numbers as in the old cluster. The
-    // restored shards must not discard this write as a duplicate.
+    // Shards detect duplicate writes by session id and sequence number. Because of its fixed seed,
+    // a new cluster's gateway reuses those of the old cluster. The restored shards must not discard
+    // this write as a duplicate.
     ASSERT_EQ(cluster.Write(name, UpsertPoints{{MakePoint(500), MakePoint(501)}}), OkStatus());
     EXPECT_THAT(cluster.Scroll(name), SizeIs(points_.size() + 2));
   }
@@ -240,7 +244,9 @@ class BackupRestoreTest : public ::testing::Test {
   testing::TempDir target_;
   const backup::BackupRef first_backup_{"", "first"};
   std::vector<Point> points_;
-  uint64_t first_reused_bytes_ = 0;  // Can be nonzero because shards have identical files.
+  // The bytes that deduplication saved in the first backup. Can be nonzero, because different
+  // shards can contain identical files.
+  uint64_t first_reused_bytes_ = 0;
 };
 
 TEST_F(BackupRestoreTest, RestoresIntoALargerClusterWithMoreReplicas) {
@@ -320,7 +326,8 @@ TEST_F(BackupRestoreTest, OneCorruptCollectionFailsTheWholeRestore) {
   const backup::Manifest manifest = cluster.engine->ReadManifest(first_backup_).value();
   ASSERT_EQ(manifest.collections.at(1).settings.config.name, "zines");
   for (const backup::BackupFile& file : manifest.collections[1].shards[0].files) {
-    // An SST file contains the id of its RocksDB database, so no other shard has an identical file.
+    // The backup stores identical files only once. An SST file contains the id of its RocksDB
+    // database, so it is unique to this shard, and removing it does not affect "books".
     if (file.path.ends_with(".sst")) std::filesystem::remove(target_.Join("files/" + file.sha256));
   }
 
@@ -352,6 +359,7 @@ TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
 
 TEST_F(BackupRestoreTest, HidesAndDropsTheCollectionOfAnInterruptedRestore) {
   BackupCluster cluster(1, target_.path());
+  // A restore first builds a staging collection under a reserved name. Simulate a leftover one.
   ASSERT_EQ(cluster.CreateViaPlacementDriver(Config(MakeStagingName(7), 1)), OkStatus());
   const auto listed = SyncCall<std::vector<cluster::CollectionInfo>>(
       [&](auto done) { cluster.gateway->ListCollections(kNoDeadline, std::move(done)); });

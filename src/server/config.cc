@@ -345,8 +345,9 @@ std::vector<Setting> ProcessSettings() {
        .show = [](const ServeConfig& config) { return config.copy_name; }},
       IntegerSetting(
           "recover-placement",
-          "id of the surviving member from which to recover a placement group that permanently "
-          "lost its quorum; other nodes ignore it; requires --lost-nodes; 0 means no recovery",
+          "id of the surviving node from which to recover the placement group (the Raft group that "
+          "stores cluster metadata) after it permanently lost its quorum; nodes with another id "
+          "ignore this flag; requires --lost-nodes; 0 means no recovery",
           &ServeConfig::recover_placement, 0, std::numeric_limits<int>::max()),
       {.name = "lost-nodes",
        .value_name = "N,...",
@@ -443,13 +444,14 @@ std::vector<Setting> ProcessSettings() {
           &ServeConfig::shutdown_delay_seconds, 0, 3600),
       IntegerSetting(
           "key-staleness-seconds-max",
-          "maximum number of seconds that this node accepts named API keys without reaching "
-          "the placement driver, which bounds how long a revoked key can work; 0 means no limit",
+          "maximum number of seconds that this node keeps accepting the API keys stored in the "
+          "cluster while it cannot reach the placement driver; this bounds how long a revoked key "
+          "can work; 0 means no limit",
           &ServeConfig::key_staleness_seconds_max, 0, 86'400),
       IntegerSetting(
           "cluster-version-max",
-          "highest cluster version that this node supports; set it to the current version to "
-          "keep a rollback possible during an upgrade",
+          "highest cluster version that this node supports; during an upgrade, set it to the "
+          "cluster's version from before the upgrade to keep a rollback possible",
           &ServeConfig::cluster_version_max, kClusterVersionMin, kClusterVersionMax),
       IntegerSetting(
           "default-replication-factor",
@@ -463,7 +465,8 @@ std::vector<Setting> ProcessSettings() {
                      "number of threads that build HNSW graphs; 0 uses one per CPU core",
                      &ServeConfig::index_threads, 0, 1024),
       BoolSetting("realtime-priority",
-                  "use SCHED_FIFO for Raft and peer threads; needs CAP_SYS_NICE or RLIMIT_RTPRIO",
+                  "use SCHED_FIFO for the threads that run Raft and send or receive its messages; "
+                  "needs CAP_SYS_NICE or RLIMIT_RTPRIO",
                   &ServeConfig::realtime_priority),
   };
 }
@@ -496,10 +499,9 @@ std::vector<Setting> TlsSettings() {
           &ServeConfig::node_tls, &TlsFiles::certificate),
       PemFileSetting("node-key", "unencrypted PEM private key of --node-cert",
                      &ServeConfig::node_tls, &TlsFiles::key),
-      PemFileSetting(
-          "node-ca-cert",
-          "PEM certificates of the CAs that sign node certificates; reloaded when it changes",
-          &ServeConfig::node_tls, &TlsFiles::ca_certificate),
+      PemFileSetting("node-ca-cert",
+                     "PEM file of the CAs that sign node certificates; reloaded when it changes",
+                     &ServeConfig::node_tls, &TlsFiles::ca_certificate),
       BoolSetting(
           "behind-tls-proxy",
           "allow plaintext REST and gRPC on non-loopback addresses, because a proxy terminates "

@@ -44,10 +44,12 @@ struct ServeConfig {
   ListenAddress http_listen{"127.0.0.1", 6333};
   ListenAddress grpc_listen{"127.0.0.1", 6334};
   // The address for node-to-node traffic. Failing to bind it is fatal only if
-  // internal_listen_required; a standalone node that uses the default address runs without it.
+  // internal_listen_required is true. That flag is false for a standalone node with the default
+  // address, which can run without this listener.
   ListenAddress internal_listen{"127.0.0.1", 6335};
   bool internal_listen_required = false;
-  // The address at which other nodes reach internal_listen. Port 0 means internal_listen itself.
+  // The address at which other nodes reach internal_listen. If the port is 0, this is unset, and
+  // internal_listen is advertised instead.
   ListenAddress advertise;
   std::vector<std::string> peers;      // initial members including this node, sorted
   std::vector<std::string> join;       // nodes of a running cluster
@@ -57,7 +59,8 @@ struct ServeConfig {
   // (`moved_from`) or copied (`copy_name`). See membership/address_change.h.
   std::string moved_from;
   std::string copy_name;
-  // Unsafe recovery of the placement group. See membership/placement_recovery.h.
+  // Unsafe recovery of the placement group, which is the Raft group that stores the cluster
+  // metadata. See membership/placement_recovery.h.
   int recover_placement = 0;  // the surviving member's node id; 0 means no recovery
   std::vector<NodeId> lost_nodes;
   bool accept_data_loss = false;
@@ -69,7 +72,7 @@ struct ServeConfig {
   // The API keys, whether they were given directly or read from files. Empty if not configured.
   std::string api_key;
   std::string read_only_api_key;
-  std::string audit_log;  // empty: the server's log
+  std::string audit_log;  // file path; if empty and an API key is set, the server's log is used
   // Normalized origins that may call the REST API from a browser, or a single "*" for all.
   std::vector<std::string> cors_origins;
   std::vector<std::pair<std::string, std::string>> labels;
@@ -85,10 +88,11 @@ struct ServeConfig {
   int compaction_delay_seconds_max = 300;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
   int cluster_version_max = kClusterVersionMax;
-  int key_staleness_seconds_max = 300;  // 0: no limit
+  // How long the node trusts its cached API keys while it cannot refresh them. 0 means no limit.
+  int key_staleness_seconds_max = 300;
   Limits limits;
 
-  // The cluster versions that this node advertises.
+  // The range of cluster versions (feature levels for rolling upgrades) that this node supports.
   VersionRange versions() const {
     return {kClusterVersionMin, static_cast<ClusterVersion>(cluster_version_max)};
   }

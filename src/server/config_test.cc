@@ -66,7 +66,7 @@ TEST(ConfigTest, BackupTargetsHaveUniqueNamesAndValidUrls) {
   }
 }
 
-TEST(ConfigTest, PlacementRecoveryNeedsASurvivorAndLostNodes) {
+TEST(ConfigTest, RecoverPlacementAndLostNodesFlagsRequireEachOther) {
   EXPECT_FALSE(ResolveConfig({{"recover-placement", {"1"}}}, {}, {}, "").ok());
   EXPECT_FALSE(ResolveConfig({{"lost-nodes", {"2"}}}, {}, {}, "").ok());
   const auto config =

@@ -33,8 +33,8 @@ Status SystemError(const std::string& path, std::string_view what, int error) {
   return MakeError(Reason::kUnavailable, message);
 }
 
-// Locks `dir`, or returns an error that names the holder. The LOCK file outlives the process; only
-// the flock on it matters.
+// Locks `dir`, or returns an error that names the process holding the lock. The LOCK file remains
+// after the process exits; the directory is locked only while a process holds an flock on the file.
 StatusOr<int> TakeLock(const std::string& dir) {
   const std::string path = dir + "/LOCK";
   const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
@@ -87,8 +87,8 @@ Status CheckFormat(const std::string& dir) {
   return OkStatus();
 }
 
-// Whether the directory is empty apart from LOCK and lost+found. Unrelated files in a directory
-// without FORMAT are an error.
+// Returns false if the directory has a FORMAT file, and true if it is empty apart from LOCK and
+// lost+found. Returns an error if it has other files but no FORMAT file.
 StatusOr<bool> IsUninitialized(const std::string& dir) {
   std::error_code error;
   bool has_format = false;
@@ -98,14 +98,15 @@ StatusOr<bool> IsUninitialized(const std::string& dir) {
     const std::string name = it->path().filename();
     if (name == "FORMAT") has_format = true;
     if (name == "placement" || name == "raft" || name == "shards") known_dirs.push_back(name);
-    // A crash may have left FORMAT.* behind.
+    // A crash while FORMAT was being written may have left a temporary FORMAT.* file.
     if (name != "LOCK" && name != "lost+found" && name.rfind("FORMAT", 0) != 0)
       unexpected_file = name;
   }
   if (error) return SystemError(dir, "cannot list", error.value());
   if (has_format) return false;
-  // FORMAT is created before the subdirectories, so if they exist, FORMAT has been lost. Require
-  // two of them, because one matching name could be a coincidence.
+  // FORMAT is created before the subdirectories, so if they exist, FORMAT has been lost. Report
+  // corruption only if at least two exist, because an unrelated directory could contain one of
+  // these names by coincidence.
   if (known_dirs.size() > 1) {
     std::sort(known_dirs.begin(), known_dirs.end());
     return Corruption(fmt::format("{}/FORMAT is missing, but the directory contains {}", dir,

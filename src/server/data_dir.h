@@ -11,13 +11,13 @@ namespace vectron::server {
 //
 //   LOCK        locked while a process uses the directory; contains its pid
 //   FORMAT      format version of the directory
-//   ERASE       present only while Erase is incomplete
+//   ERASE       marks that Erase() has started but not finished
 //   identity    node id and cluster id (membership/identity.h)
 //   ports.json  pid and addresses of the running process; rewritten at every start
 //   raft/       the log shared by all Raft groups
 //   placement/  the placement driver's state
 //   shards/     one directory per replica, with its store and index checkpoints
-//   backups/    the default backup target
+//   backups/    the default location for backups
 //   shards-transfers/, restore-scratch/  temporary files of backups and restores
 //
 // Not thread-safe.

@@ -63,7 +63,8 @@ TEST_F(DataDirTest, LeavesUnrelatedDirectoryUntouched) {
 
 TEST_F(DataDirTest, ReportsMissingFormatFileAsCorruption) {
   std::filesystem::create_directories(dir_ + "/raft");
-  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);  // raft/ alone may be a coincidence
+  // A directory that contains only raft/ may belong to another program, so this is not corruption.
+  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);
   std::filesystem::create_directories(dir_ + "/shards");
   std::filesystem::create_directories(dir_ + "/placement");
   Write("ports.json", "{}");

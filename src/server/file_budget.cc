@@ -10,10 +10,10 @@
 namespace vectron::server {
 namespace {
 
-// File descriptors reserved for log segments, listeners, event queues and briefly opened files.
+// File descriptors reserved for Raft log segments, listeners, event loops and briefly opened files.
 constexpr uint64_t kReservedFileCount = 64;
-// The minimum number of file descriptors for one shard's store. RocksDB reserves ten descriptors
-// for its lock, manifest, log, directories and output files, and uses the rest for SST files.
+// The minimum number of file descriptors for one shard's store (a RocksDB instance). It is the
+// lowest max_open_files that RocksDB accepts.
 constexpr uint64_t kStoreFilesMin = storage::OpenFileShares::kShareMin;
 constexpr uint64_t kShardCountLimit = 4096;
 constexpr uint64_t kClientInterfaceCount = 2;  // REST and gRPC
@@ -22,6 +22,7 @@ constexpr uint64_t kClientInterfaceCount = 2;  // REST and gRPC
 
 FileBudget FileBudget::Of(uint64_t open_files_max, size_t connections_requested) {
   const uint64_t usable = open_files_max - std::min(open_files_max, kReservedFileCount);
+  // Client connections get at most a quarter of the usable descriptors, split between the APIs.
   const uint64_t connections = std::clamp<uint64_t>(usable / 4 / kClientInterfaceCount, 1,
                                                     std::max<size_t>(connections_requested, 1));
   const uint64_t for_stores = usable - std::min(usable, connections * kClientInterfaceCount);

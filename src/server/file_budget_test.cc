@@ -7,9 +7,11 @@
 namespace vectron::server {
 namespace {
 
-TEST(FileBudgetTest, NeverExceedsTheLimit) {
+// FileBudget::Of takes the process's open file limit and the requested number of connections.
+TEST(FileBudgetTest, NeverExceedsTheOpenFileLimit) {
   for (uint64_t limit = 100; limit < 2'000'000; limit += limit / 7 + 1) {
     const FileBudget budget = FileBudget::Of(limit, 4096);
+    // REST and gRPC may each have connections_max connections.
     const uint64_t reserved =
         2 * budget.connections_max + static_cast<uint64_t>(budget.store_open_files_max);
     EXPECT_GE(budget.connections_max, 1u) << limit;
@@ -33,7 +35,7 @@ TEST(FileBudgetTest, SmallLimitAllowsDozensOfShards) {
   EXPECT_GE(FileBudget::Of(20'000, 4096).shard_count_max, 700u);
 }
 
-TEST(FileBudgetTest, FewerConnectionsLeaveMoreForShards) {
+TEST(FileBudgetTest, FewerConnectionsLeaveMoreFileDescriptorsForShards) {
   EXPECT_EQ(FileBudget::Of(4096, 10).connections_max, 10u);
   EXPECT_GT(FileBudget::Of(4096, 10).shard_count_max, FileBudget::Of(4096, 4096).shard_count_max);
 }

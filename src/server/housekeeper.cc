@@ -17,12 +17,13 @@ namespace {
 
 constexpr std::chrono::seconds kInterval{1};
 // Counting open files and free heap blocks is too slow to do in every iteration of Run.
-constexpr uint64_t kRoundsPerMetricsUpdate = 5;
-// Trimming less free heap than this is not worth the system calls.
+constexpr uint64_t kIterationsPerMetricsUpdate = 5;
+// TrimHeap returns free heap memory to the kernel with malloc_trim. For fewer free bytes than this,
+// the system calls are not worthwhile.
 constexpr size_t kTrimBytesMin = 64 << 20;
-// Trim again only after free heap or resident memory has grown by this much. Checking free heap
-// alone is not enough: glibc still counts trimmed pages as free heap, so if they are reused and
-// freed again, they become resident while the amount of free heap stays the same.
+// Trim again only after the free heap size or the resident size has grown by this much. Both must
+// be checked, because glibc counts trimmed pages as free heap. When such pages are reused and freed
+// again, the resident size grows but the free heap size ends up unchanged.
 constexpr size_t kGrowthBytesMin = 16 << 20;
 
 prometheus::Gauge& AddGauge(MetricsRegistry* metrics, const std::string& name,
@@ -93,9 +94,9 @@ Housekeeper::~Housekeeper() {
 }
 
 void Housekeeper::Run() {
-  for (uint64_t round = 0;; ++round) {
+  for (uint64_t iteration = 0;; ++iteration) {
     CheckMemoryPressure();
-    if (round % kRoundsPerMetricsUpdate == 0) {
+    if (iteration % kIterationsPerMetricsUpdate == 0) {
       UpdateMetrics();
       TrimHeap();
     }
@@ -149,8 +150,8 @@ void SetUpProcess() {
   }
   std::signal(SIGPIPE, SIG_IGN);
 #if defined(__GLIBC__)
-  // Memory is often allocated by one thread and freed by another, because a request is read and
-  // applied on different threads. Per-thread arenas would each accumulate free blocks.
+  // Limit the number of malloc arenas. By default, most threads get their own arena, and each arena
+  // accumulates free blocks that the other threads cannot reuse.
   mallopt(M_ARENA_MAX, std::max(2, UsableCores()));
   // Set a fixed mmap threshold. Otherwise glibc raises it to the size of the largest freed block,
   // and large batches of vectors are then allocated on the heap and fragment it.

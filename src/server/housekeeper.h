@@ -37,7 +37,8 @@ class Housekeeper {
   prometheus::Counter& cpu_seconds_;
   prometheus::Gauge& open_files_;
   prometheus::Gauge& uptime_seconds_;
-  // Free heap and resident memory at the last heap trim, or the minimum observed since then.
+  // The lowest amounts of free heap and of resident memory seen at or after the last heap trim.
+  // TrimHeap trims again only when one of them has grown well above its baseline.
   size_t baseline_free_bytes_ = 0;
   double baseline_resident_bytes_ = 0;
   Mutex mutex_;
@@ -47,8 +48,8 @@ class Housekeeper {
 };
 
 // Applies process-wide settings: raises the open file limit to the maximum, ignores SIGPIPE, limits
-// the number of malloc arenas and makes malloc release large blocks. Must be called before any
-// other thread starts.
+// the number of malloc arenas, and makes free() return large blocks to the operating system at
+// once. Must be called before any other thread starts.
 void SetUpProcess();
 
 }  // namespace vectron::server

@@ -38,14 +38,15 @@ namespace vectron::server {
 namespace {
 
 // How long startup waits for the placement driver before it uses the cached cluster map. This is
-// longer than a leader election in the placement group or a restart of all its members at once.
+// long enough for the placement driver's Raft group to elect a leader, even after all its members
+// restart at once.
 constexpr std::chrono::seconds kCachedMapFallbackDelay{10};
 constexpr std::chrono::seconds kProbeTimeout{1};
 constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
 constexpr std::chrono::seconds kPlacementTimeout{2};
 
-// Each cache, each queue of requests or log entries, and the pool of request memory gets at most
-// the memory limit divided by the respective constant.
+// Each cache may use at most 1/kCacheDivisor of the memory limit. The other two divisors apply in
+// the same way to each queue of requests or log entries, and to the memory of all running requests.
 constexpr uint64_t kCacheDivisor = 16;
 constexpr uint64_t kQueueDivisor = 32;
 constexpr uint64_t kRequestMemoryDivisor = 8;
@@ -56,13 +57,15 @@ uint64_t MemoryLimitOf(const ServeConfig& config) {
   return std::min(machine_bytes, ReadCgroupLimits().memory_bytes.value_or(machine_bytes));
 }
 
-// Lowers the request and response limits to fit the memory limit. A request is parsed before it can
-// be rejected, so the largest one must fit into the headroom that MemoryLimit keeps free of data.
+// Lowers the request and response size limits to fit the memory limit. Even a node that is full of
+// data must parse a request before it can reject it. The largest request must therefore fit into
+// the part of the memory limit that stored data may not use.
 ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
   memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
-  // The Budget class applies the same cap itself, but write validation reads this limit directly.
+  // One request may use at most half of the total request memory. The Budget class enforces this
+  // too, but write validation reads the limit directly from `config.limits`.
   config.limits.request_memory_bytes_max = std::min(
       config.limits.request_memory_bytes_max, config.limits.total_request_memory_bytes_max / 2);
   VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
@@ -76,7 +79,7 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   consensus::HostOptions options;
   options.self = self;
   options.dir = dir.raft_path();
-  // At least two, so that one busy shard does not block the rest of its collection.
+  // Use at least two threads, so that one busy shard does not block its collection's other shards.
   options.apply_thread_count = std::max(2, UsableCores());
   options.disk_reserve_bytes = config.disk_reserve_bytes;
   memory.Cap(&options.inflight_bytes_max, kQueueDivisor);
@@ -115,8 +118,8 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   return options;
 }
 
-// A stateless gateway has no data directory, so it uses a random path in the system's temporary
-// directory.
+// Returns a random path in the system's temporary directory. A stateless gateway has no data
+// directory, so it keeps the temporary files of a restore there.
 std::string TemporaryScratchPath() {
   std::error_code error;
   const std::filesystem::path dir = std::filesystem::temp_directory_path(error);
@@ -148,7 +151,7 @@ StatusOr<cluster::ClusterMapPtr> FetchMap(cluster::PlacementApi* placement) {
 
 bool IsStatelessGateway(const ServeConfig& config) {
   // A gateway-only process is not stateless if it bootstraps the cluster (no --join) or already has
-  // a node identity. In both cases it is registered as a node in the catalog.
+  // a node identity. In both cases it is registered as a node with the placement driver.
   return !config.roles.placement && !config.roles.worker && !config.join.empty() &&
          !HasIdentity(config.data_dir);
 }
@@ -340,9 +343,9 @@ Status Node::Open() {
 }
 
 void Node::MaybeResumeFromCachedMap() {
-  const bool has_reached_placement =
+  const bool has_reached_placement_driver =
       local_status_->Map() != nullptr || worker_->MembershipStatus().ok();
-  if (has_reached_placement || cached_map_ == nullptr ||
+  if (has_reached_placement_driver || cached_map_ == nullptr ||
       cached_map_->cluster_id != OriginalClusterId(identity_.cluster_id) ||
       SystemClock().Now() < opened_at_ + kCachedMapFallbackDelay) {
     return;
@@ -401,8 +404,8 @@ Status Node::RunMaintenance() {
   const auto is_self = [this](const auto& member) { return member.node == identity_.node; };
   if (map != nullptr &&
       std::any_of(map->placement.replicas.begin(), map->placement.replicas.end(), is_self)) {
-    // An unsafe recovery may have replaced the placement group while this node was partitioned (ADR
-    // 64).
+    // While this node was partitioned, an unsafe recovery may have replaced the placement driver's
+    // Raft group with one that excludes this node (ADR 64). Check the other nodes' cluster maps.
     VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->maps()->Poll()));
   }
   // A single-node cluster needs no cached map, because the placement driver runs in this process.
@@ -420,14 +423,14 @@ Status Node::RunMaintenance() {
 
 Status Node::PollStartup() {
   DiscoverPeers();
-  Status status = is_stateless_ ? FetchFirstMap() : worker_->ReadyOrBlocked();
+  Status status = is_stateless_ ? FetchFirstMap() : worker_->StartupComplete();
   if (!is_stateless_ && IsTransientError(status)) {
     MaybeResumeFromCachedMap();
     // Report the more specific cause if it is known.
-    const std::string placement_problem = local_status_->PlacementError();
+    const std::string placement_problem = local_status_->PlacementDriverError();
     if (!placement_problem.empty()) status = MakeError(Reason::kUnavailable, placement_problem);
     // All peers may have changed their addresses since the last run.
-    for (const Peer& peer : joiner_->FindPeers(identity_)) network_->Relocate(peer);
+    for (const Peer& peer : joiner_->FindPeers(identity_)) network_->OverrideAddress(peer);
   }
   if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
   return status;
@@ -504,7 +507,8 @@ std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Prob
       network_->workers()
           ->Find(probe.node)
           ->Count(std::move(request), [result](const auto& response) {
-            // An overloaded worker is reachable, and would reject other gateways too.
+            // Count an overloaded worker as healthy. It would also reject requests from other
+            // gateways, so reporting this node as not ready would not help clients.
             const bool is_busy = ReasonOf(response.status()) == Reason::kOverloaded;
             result->set_value(is_busy ? OkStatus() : response.status());
           });

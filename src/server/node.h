@@ -53,14 +53,14 @@ class PlacementMember;
 class TlsReloader;
 
 // Whether the process is only a gateway to a running cluster. It then needs no data directory and
-// no internal port, and it is not registered in the catalog (ADR 47).
+// no internal (node-to-node) port, and it is not registered in the cluster metadata (ADR 47).
 bool IsStatelessGateway(const ServeConfig& config);
 
 // One server process. Owns the components of all roles and starts and stops them in this order:
 //
 // 1. Listen opens the gRPC, REST and internal ports. Clients get a "starting" error.
 // 2. `PollJoin` bootstraps or joins a cluster to obtain a node id (membership/cluster_joiner.h).
-// 3. Open starts the Raft host, the local placement member (if any) and the worker.
+// 3. Open starts the Raft host, this node's member of the placement driver (if any) and the worker.
 // 4. Serve starts the gateway, after `PollStartup` has succeeded.
 // 5. Stop closes the ports, then stops each component, waiting for its in-flight work.
 //
@@ -68,13 +68,15 @@ bool IsStatelessGateway(const ServeConfig& config);
 class Node {
  public:
   // Opens the listening ports. `dir` must outlive the node; it may be null for a stateless gateway.
-  // Returns UNAVAILABLE, naming the address, if a port is in use, CORRUPTION or
-  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded or its cluster version is not
-  // supported, and INVALID_ARGUMENT if it belongs to a node at another address
-  // (membership/address_change.h) or a certificate is unusable.
+  // Errors:
+  // - UNAVAILABLE: a port is in use. The message names the address.
+  // - CORRUPTION or INCOMPATIBLE_FORMAT: the node identity stored in `dir` cannot be loaded, or
+  //   `dir` has an unsupported cluster version.
+  // - INVALID_ARGUMENT: `dir` belongs to a node at another address (membership/address_change.h),
+  //   or a certificate is unusable.
   static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
 
-  // Unless Stop was called, this is equivalent to a crash: nothing is flushed.
+  // Destroying a node without calling Stop is equivalent to a crash: nothing is flushed.
   ~Node();
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
@@ -83,9 +85,10 @@ class Node {
   // also reported to clients. Other errors are fatal.
   Status PollJoin();
 
-  // Call before Open. Returns INVALID_ARGUMENT if this is a placement member and another node's
-  // cluster map shows it as removed. Other nodes must be asked because a removal by an unsafe
-  // recovery (ADR 64) never reaches the removed node's own Raft log.
+  // Call before Open. If this node is a member of the placement driver's Raft group, asks other
+  // nodes for their cluster maps, and returns INVALID_ARGUMENT if the newest map shows this node as
+  // removed. The local Raft log is not enough: an unsafe recovery from quorum loss (ADR 64) removes
+  // members without writing to their logs.
   Status CheckStillMember();
 
   // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
@@ -93,7 +96,7 @@ class Node {
   Status Open();
 
   // Call repeatedly after Open. Returns OK once this node has finished the local startup of its
-  // replicas (Worker::ReadyOrBlocked). Otherwise the error describes what is missing, and is also
+  // replicas (Worker::StartupComplete). Otherwise the error describes what is missing, and is also
   // reported to clients.
   Status PollStartup();
 
@@ -113,11 +116,11 @@ class Node {
   // a node may be unable to join until its certificate is replaced.
   void ReloadCertificates();
 
-  // Re-evaluates and publishes readiness; returns why the node is not ready. Blocks for a few
-  // seconds at most, when peers do not respond.
+  // Re-evaluates and publishes readiness. Returns OK if the node is ready, and otherwise the
+  // reason. May block for a few seconds if peers do not respond.
   Status UpdateReadiness();
 
-  // Reports not ready and asks HTTP clients to reconnect, but keeps serving until Stop.
+  // Marks the node as not ready and disables HTTP keep-alive, but keeps serving until Stop.
   void AnnounceShutdown();
 
   // HOST:PORT, with the ports that were actually bound.
@@ -138,8 +141,8 @@ class Node {
   Status OpenBackups();
   cluster::WorkerApi* FindWorker(NodeId node);
   cluster::NodeInfo Self() const;
-  // Exports the cluster version of `map`, which may be null, as a metric, and checks that this node
-  // supports it.
+  // Exports the cluster version of `map` as a metric, and checks that this node supports that
+  // version. `map` may be null.
   Status CheckClusterVersion(const cluster::ClusterMapPtr& map);
   // Disables anonymous access from the network once the cluster has a named API key.
   void RequireAuthIfKeysExist();
@@ -149,17 +152,19 @@ class Node {
   // Starts the shards from the cached cluster map if the placement driver has been unreachable for
   // too long.
   void MaybeResumeFromCachedMap();
-  // Obtains a stateless gateway's first map from the placement driver, or else from any other node.
+  // Obtains a stateless gateway's first cluster map from the placement driver or, if that fails,
+  // from any other node.
   Status FetchFirstMap();
   // Sends a Hello RPC to each --discovery address, at most a few times per second. This opens a
   // connection, and in its handshake both sides exchange the node addresses that they know.
   void DiscoverPeers();
   std::vector<Status> ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes);
   void PublishReadiness(StatusOr<std::string> readiness);
-  StatusOr<std::string> Readiness() const;  // thread-safe
+  // Returns warnings, one per line, if the node is ready, and an error otherwise. Thread-safe.
+  StatusOr<std::string> Readiness() const;
 
   MemoryLimit memory_;
-  const ServeConfig config_;  // with request limits that fit memory_
+  const ServeConfig config_;  // its request limits are adjusted to fit within memory_
   const DataDir* const dir_;
   const bool is_stateless_;
   const FileBudget file_budget_;
@@ -170,8 +175,8 @@ class Node {
   // one outlives the components that call it and wait for its responses.
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
-  // Auth sessions use the audit log and the access control in their callbacks, which any component
-  // declared below may still run.
+  // These two must outlive all components below, which may still run auth::Session callbacks that
+  // use them.
   std::unique_ptr<auth::AuditLog> audit_log_;
   std::unique_ptr<auth::AccessControl> access_;
   std::unique_ptr<TlsReloader> client_tls_;

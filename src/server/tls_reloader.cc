@@ -88,8 +88,8 @@ Status TlsReloader::Install(const net::TlsCredentials& credentials) {
         now < validity.not_before
             ? "the certificate is not valid before " + FormatUtc(validity.not_before)
             : "the certificate expired on " + FormatUtc(validity.not_after);
-    // At startup, only warn about the certificate of the client ports: refusing to start would take
-    // the node's replicas down too.
+    // Reject the certificate, with one exception: at startup, accept it with a warning if it is for
+    // the client-facing ports. Refusing to start would also make this node's replicas unavailable.
     if (context_ != nullptr || is_internode()) return InvalidArgument(problem);
     VECTRON_LOG_WARN("{}: {}, so clients will reject it", files_.certificate, problem);
   }

@@ -12,14 +12,17 @@
 namespace vectron::server {
 
 // Keeps a TlsContext in sync with its PEM files, and exports the certificates' expiry as metrics.
-// It compares contents, so it detects any kind of file replacement, including the symbolic link
-// swap of a Kubernetes Secret. If the new files are incomplete, mismatched or outside their
-// validity period, it keeps the previous credentials. Not thread-safe, but the TlsContext is.
+// It detects changes by comparing file contents, so it notices any kind of replacement, including
+// the symbolic link swap that updates a Kubernetes Secret. It keeps the previous credentials if a
+// new file is incomplete, the key does not match the certificate, or the certificate is expired or
+// not yet valid.
+//
+// TlsReloader is not thread-safe. The TlsContext is thread-safe.
 class TlsReloader {
  public:
-  // With `files.ca_certificate`, the context is for mutual TLS between nodes, and otherwise for the
-  // client ports. Returns INVALID_ARGUMENT, naming the files, if they cannot be used. `clock` and
-  // `metrics` must outlive the result.
+  // If `files.ca_certificate` is set, the context is for mutual TLS between nodes. Otherwise it is
+  // for the ports that clients connect to. If the files cannot be used, returns INVALID_ARGUMENT
+  // with their paths in the message. `clock` and `metrics` must outlive the TlsReloader.
   static StatusOr<std::unique_ptr<TlsReloader>> Open(const TlsFiles& files, const Clock* clock,
                                                      MetricsRegistry* metrics);
 

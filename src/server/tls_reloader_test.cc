@@ -53,7 +53,7 @@ class TlsReloaderTest : public ::testing::Test, public Clock {
   std::unique_ptr<TlsReloader> reloader_;
 };
 
-TEST_F(TlsReloaderTest, UnusableFilesKeepThePreviousCertificate) {
+TEST_F(TlsReloaderTest, KeepsThePreviousCertificateIfTheNewFilesAreInvalid) {
   const net::KeyPair old = Issue(2 * kStart);
   const net::KeyPair next = Issue(3 * kStart);
   const std::string other_ca = net::CreateAuthority({0, 9 * kStart})->certificate;

@@ -17,6 +17,6 @@ std::string_view BuildDescription() {
 #endif
 }
 
-std::string_view CpuInstructions() { return index::BestKernels().name; }
+std::string_view SimdInstructionSet() { return index::BestKernels().name; }
 
 }  // namespace vectron::server

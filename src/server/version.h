@@ -12,6 +12,6 @@ std::string_view Revision();
 // Compiler and build type.
 std::string_view BuildDescription();
 // The instruction set of the distance kernels in use, for example "avx2" or "neon".
-std::string_view CpuInstructions();
+std::string_view SimdInstructionSet();
 
 }  // namespace vectron::server

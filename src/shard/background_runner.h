@@ -7,8 +7,8 @@
 
 namespace vectron::shard {
 
-// Runs one shard's background tasks (flushes, payload index builds, resuming the store) on shared
-// thread pools.
+// Runs one shard's background tasks on shared thread pools. The tasks flush the shard, build
+// payload indexes, or resume RocksDB after a write error.
 //
 // Invariants: at most one task is queued or running, and none is submitted after Stop. The owner
 // must call Stop before it destroys this object or anything that a task uses.
@@ -16,8 +16,8 @@ namespace vectron::shard {
 // Thread-safe. The internal mutex is not held while a task runs.
 class BackgroundRunner {
  public:
-  // Submits `task` to `pool`. Drops it if another task is queued or running, if the pool rejects
-  // it, or after Stop.
+  // Submits `task` to `pool`. The task is dropped if this runner already has a queued or running
+  // task, if the pool rejects the submission, or if Stop has been called.
   void Start(std::function<void()> task, ThreadPool* pool);
   // Waits for the current task and rejects further ones. Idempotent. Must not be called by a task.
   void Stop();

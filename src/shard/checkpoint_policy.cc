@@ -6,8 +6,9 @@ namespace vectron::shard {
 namespace {
 
 constexpr std::chrono::milliseconds kSamplePeriod{500};
-// Inserting up to 1/64 of the vectors into the HNSW graph again after a restart is cheaper than
-// writing a full checkpoint.
+// The backlog is the number of unindexed vectors, which are stored but not yet in the HNSW graph.
+// A backlog of up to 1/64 of all vectors is negligible: inserting that many into the graph after a
+// restart is cheaper than writing another checkpoint.
 constexpr uint64_t kBacklogDivisor = 64;
 
 }  // namespace
@@ -48,9 +49,9 @@ uint64_t CheckpointPolicy::NegligibleBacklog(const IndexCounts& index) const {
   return std::max(options_.changed_min, index.vector_count / kBacklogDivisor);
 }
 
-// Returns a lower bound on how many of the checkpoint's unindexed vectors have been indexed since
-// it was written. Vectors are indexed oldest first, so if the backlog has shrunk by N, at least N
-// of the checkpoint's vectors have been indexed.
+// Returns a lower bound on the number of vectors that were unindexed when the checkpoint was
+// written and have been indexed since. Vectors are indexed oldest first, so if the backlog has
+// shrunk by N, there are at least N such vectors.
 uint64_t CheckpointPolicy::IndexedSinceCheckpoint(const IndexCounts& index) const {
   const uint64_t before = checkpoint_ ? checkpoint_->unindexed_vector_count : index.vector_count;
   return before - std::min(before, index.unindexed_vector_count);

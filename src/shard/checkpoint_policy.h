@@ -15,19 +15,22 @@ namespace vectron::shard {
 // the last checkpoint must be loaded again (a few microseconds) and inserted into the graph (a few
 // hundred microseconds). A checkpoint is therefore due once enough vectors have changed. It is
 // postponed while there is a backlog of unindexed vectors (vectors not yet in the graph), because a
-// checkpoint taken in the middle of a bulk load is soon outdated. If the wait times out and the
-// checkpoint contains many unindexed vectors, another checkpoint follows once they are indexed.
+// checkpoint taken in the middle of a bulk load is soon outdated. If the backlog lasts too long
+// (see `wait_max`), the checkpoint is written anyway. If that checkpoint contains many unindexed
+// vectors, another one follows once they are indexed.
 //
 // Thread-safe.
 class CheckpointPolicy {
  public:
   struct Options {
+    // Time between periodic checkpoints.
     std::chrono::milliseconds interval{};
-    // The number of changed vectors must reach both this fraction of the index and `changed_min`.
+    // A checkpoint is skipped until the number of changed vectors reaches both this fraction of all
+    // vectors and `changed_min`.
     double changed_fraction = 0;
     uint64_t changed_min = 0;
-    // Maximum wait for a backlog of unindexed vectors that is not shrinking. For a shrinking
-    // backlog, the limit is kShrinkingBacklogWaitFactor times as long.
+    // How long a backlog of unindexed vectors may postpone a checkpoint. While the backlog is
+    // shrinking, the limit is kShrinkingBacklogWaitFactor times as long.
     std::chrono::milliseconds wait_max{};
   };
   static constexpr int kShrinkingBacklogWaitFactor = 5;
@@ -44,8 +47,8 @@ class CheckpointPolicy {
 
   // Records that a checkpoint with these counters exists.
   void SetCheckpoint(const IndexCounts& written, TimePoint now);
-  // Records that the existing checkpoint was reused for a later log index instead of being
-  // rewritten. Requires IsUnchanged.
+  // Records that the existing checkpoint was declared valid for a later Raft log index instead of
+  // being rewritten. Call only if IsUnchanged returns true.
   void AdvanceCheckpoint(TimePoint now);
   // Records that the checkpoint was deleted.
   void ClearCheckpoint();
@@ -74,7 +77,8 @@ class CheckpointPolicy {
   std::optional<IndexCounts> checkpoint_ ABSL_GUARDED_BY(mutex_);
   TimePoint last_checkpoint_time_ ABSL_GUARDED_BY(mutex_);
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
-  // When a checkpoint first had enough changes and was requested (explicitly or by the interval).
+  // When the next checkpoint started waiting for the backlog. The wait starts once enough vectors
+  // have changed and either `interval` has elapsed or Request was called.
   std::optional<TimePoint> pending_since_ ABSL_GUARDED_BY(mutex_);
 
   // Periodic samples that show whether the backlog of unindexed vectors is shrinking.

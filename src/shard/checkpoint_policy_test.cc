@@ -18,15 +18,15 @@ constexpr CheckpointPolicy::Options kOptions{
 // Polls the policy once a second, as a shard does.
 class CheckpointPolicyTest : public ::testing::Test {
  protected:
-  // Advances the clock by one second and polls.
-  bool IsDue() {
+  // Advances the clock by one second and returns whether a checkpoint is due.
+  bool TickAndCheckDue() {
     now_ += seconds(1);
     return policy_.IsDue(index_, now_);
   }
   // Returns the first second in [1, count] at which a checkpoint is due, or 0.
   int SecondsUntilDue(int count) {
     for (int i = 1; i <= count; ++i) {
-      if (IsDue()) return i;
+      if (TickAndCheckDue()) return i;
     }
     return 0;
   }
@@ -35,6 +35,8 @@ class CheckpointPolicyTest : public ::testing::Test {
     index_.change_count += count;
     index_.unindexed_vector_count += count;
   }
+  // Simulates inserting vectors into the HNSW graph. The "backlog" in the tests below is the number
+  // of vectors that are stored but not yet in the graph.
   void IndexVectors(uint64_t count) { index_.unindexed_vector_count -= count; }
   void WriteCheckpoint() { policy_.SetCheckpoint(index_, now_); }
 
@@ -46,7 +48,7 @@ class CheckpointPolicyTest : public ::testing::Test {
 TEST_F(CheckpointPolicyTest, EmptyIndexIsCheckpointedOnlyOnRequest) {
   EXPECT_EQ(SecondsUntilDue(1000), 0);
   policy_.Request();
-  EXPECT_TRUE(IsDue());  // needed for log truncation
+  EXPECT_TRUE(TickAndCheckDue());  // The Raft log cannot be truncated without a checkpoint.
 }
 
 TEST_F(CheckpointPolicyTest, SmallIndexWaitsForInterval) {
@@ -60,20 +62,20 @@ TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
     Put(50'000);
     IndexVectors(10'000);
     if (i == 15) policy_.Request();
-    ASSERT_FALSE(IsDue()) << i;
+    ASSERT_FALSE(TickAndCheckDue()) << i;
   }
   while (index_.unindexed_vector_count > 10'000) {
     IndexVectors(10'000);
-    ASSERT_FALSE(IsDue()) << index_.unindexed_vector_count;
+    ASSERT_FALSE(TickAndCheckDue()) << index_.unindexed_vector_count;
   }
   IndexVectors(10'000);
-  ASSERT_TRUE(IsDue());
+  ASSERT_TRUE(TickAndCheckDue());
   WriteCheckpoint();
   EXPECT_TRUE(policy_.IsUnchanged(index_));
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
 
-TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
+TEST_F(CheckpointPolicyTest, StalledBacklogDelaysCheckpointOnlyUntilTimeout) {
   Put(1'000'000);
   policy_.Request();
   ASSERT_EQ(SecondsUntilDue(300), 101);
@@ -82,11 +84,11 @@ TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
   // even though the interval has not elapsed.
   for (int i = 0; i < 9; ++i) {
     IndexVectors(100'000);
-    ASSERT_FALSE(IsDue());
+    ASSERT_FALSE(TickAndCheckDue());
   }
   EXPECT_FALSE(policy_.IsUnchanged(index_));
   IndexVectors(100'000);
-  ASSERT_TRUE(IsDue());
+  ASSERT_TRUE(TickAndCheckDue());
   WriteCheckpoint();
   EXPECT_TRUE(policy_.IsUnchanged(index_));
   EXPECT_EQ(SecondsUntilDue(1000), 0);
@@ -95,20 +97,20 @@ TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
 TEST_F(CheckpointPolicyTest, ShrinkingBacklogExtendsWaitUpToLimit) {
   Put(1'000'000);
   policy_.Request();
-  ASSERT_FALSE(IsDue());
+  ASSERT_FALSE(TickAndCheckDue());
   int waited = 0;
   do {
     IndexVectors(1);
     ++waited;
-  } while (!IsDue());
-  EXPECT_EQ(waited, 500);
+  } while (!TickAndCheckDue());
+  EXPECT_EQ(waited, 500);  // wait_max * kShrinkingBacklogWaitFactor
 }
 
 TEST_F(CheckpointPolicyTest, FewNewlyIndexedVectorsDoNotTriggerCheckpoint) {
   Put(1'000'000);
   IndexVectors(985'000);
   policy_.Request();
-  IsDue();
+  TickAndCheckDue();
   WriteCheckpoint();
   IndexVectors(15'000);
   EXPECT_EQ(SecondsUntilDue(1000), 0);
@@ -119,10 +121,10 @@ TEST_F(CheckpointPolicyTest, FewNewlyIndexedVectorsDoNotTriggerCheckpoint) {
   EXPECT_FALSE(policy_.IsUnchanged(index_));
 }
 
-TEST_F(CheckpointPolicyTest, NextCheckpointRequiresChangedFraction) {
+TEST_F(CheckpointPolicyTest, NextCheckpointWaitsUntilEnoughVectorsHaveChanged) {
   Put(100'000);
   IndexVectors(100'000);
-  ASSERT_TRUE(IsDue());
+  ASSERT_TRUE(TickAndCheckDue());
   WriteCheckpoint();
   for (int i = 0; i < 33; ++i) {
     Put(1000);
@@ -131,19 +133,19 @@ TEST_F(CheckpointPolicyTest, NextCheckpointRequiresChangedFraction) {
   }
   Put(1000);
   IndexVectors(1000);
-  EXPECT_TRUE(IsDue());
+  EXPECT_TRUE(TickAndCheckDue());
 }
 
 TEST_F(CheckpointPolicyTest, RequestBypassesInterval) {
   Put(100'000);
   IndexVectors(100'000);
-  ASSERT_TRUE(IsDue());
+  ASSERT_TRUE(TickAndCheckDue());
   WriteCheckpoint();
   Put(50'000);
   IndexVectors(50'000);
-  EXPECT_FALSE(IsDue());
+  EXPECT_FALSE(TickAndCheckDue());
   policy_.Request();
-  EXPECT_TRUE(IsDue());
+  EXPECT_TRUE(TickAndCheckDue());
 }
 
 }  // namespace

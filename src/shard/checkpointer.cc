@@ -11,30 +11,36 @@
 namespace vectron::shard {
 namespace {
 
-// Estimates the size of a checkpoint with `vector_count` vectors from the previous one, and applies
-// `on_low_disk` if it does not fit. The caller must have flushed the store, so that
-// checkpoint_applied stays valid even if the previous checkpoint is deleted.
+// Checks that the disk has space for a new index checkpoint of `vector_count` vectors. The size is
+// extrapolated from the previous checkpoint. If space is short, `on_low_disk` decides whether to
+// fail or to delete the previous checkpoint.
+//
+// The caller must have flushed the store (RocksDB). If the process crashes after the previous
+// checkpoint is deleted, the index is rebuilt from the store, which must then contain every entry
+// that has been truncated from the Raft log.
 Status EnsureSpaceForCheckpoint(ShardState* state, uint64_t vector_count,
                                 LowDiskPolicy on_low_disk) {
   const LogIndex applied(state->checkpoint_applied);
   const uint64_t previous_count = state->checkpoint_policy.CheckpointVectorCount();
   if (previous_count == 0) return OkStatus();
   const StatusOr<uint64_t> previous_bytes = state->checkpoints.SizeBytes(applied);
-  if (!previous_bytes.ok()) return OkStatus();  // A corrupt checkpoint is about to be replaced.
+  // If the previous checkpoint is corrupt, skip the check, so that the new one can replace it.
+  if (!previous_bytes.ok()) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, state->store->database().FreeBytes());
   const auto estimated_bytes = static_cast<uint64_t>(static_cast<double>(*previous_bytes) /
                                                      static_cast<double>(previous_count) *
                                                      static_cast<double>(vector_count));
   if (on_low_disk == LowDiskPolicy::kKeepPrevious) {
-    // Extrapolating from a tiny index overestimates, so require at most the previous size.
+    // The estimate is too high if the previous index was tiny, so never require more free space
+    // than the size of the previous checkpoint.
     const uint64_t min_free_bytes = std::min(estimated_bytes, *previous_bytes);
     if (free_bytes >= min_free_bytes) return OkStatus();
     return MakeError(Reason::kDiskFull,
                      fmt::format("the index checkpoint needs about {} free bytes, the disk has {}",
                                  min_free_bytes, free_bytes));
   }
-  // Keep the previous checkpoint if the new one fits with a 25% margin, which leaves space for the
-  // Raft log, or if it would not fit even after the deletion.
+  // Deleting the previous checkpoint is unnecessary if the new one fits with a 25% margin for the
+  // Raft log. Deleting it is useless if the new one would still not fit.
   if (free_bytes >= estimated_bytes / 4 * 5 || free_bytes + *previous_bytes < estimated_bytes)
     return OkStatus();
   VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to free space for the next one",
@@ -108,6 +114,7 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) 
     policy.SetCheckpoint(counts, clock_.Now());
     state->restart_reservation.EndCheckpoint();
   } else if (unchanged && applied > previous_applied) {
+    // The vector index has not changed, so the previous checkpoint is also valid at `applied`.
     VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(previous_applied, applied));
     policy.AdvanceCheckpoint(clock_.Now());
   } else {

@@ -24,7 +24,7 @@ enum class CheckpointRule {
 enum class LowDiskPolicy {
   kKeepPrevious,  // Fail with DISK_FULL instead of filling the disk.
   // Delete the previous checkpoint first. After a crash during the write, the index is rebuilt from
-  // the store, which is slow but loses nothing.
+  // the store (the shard's RocksDB database). The rebuild is slow but loses nothing.
   kDeletePrevious,
 };
 
@@ -34,8 +34,9 @@ enum class LowDiskPolicy {
 // Invariants: the store is flushed before the index is written, so a checkpoint is never ahead of
 // the store on disk. ShardState::checkpoint_applied advances only once the checkpoint is on disk.
 //
-// Thread-safe. Checkpoints run one at a time. They hold the apply mutex only to take a consistent
-// snapshot of the index, not during I/O.
+// Thread-safe. Checkpoints run one at a time. A checkpoint holds the apply mutex, which blocks the
+// shard from applying Raft entries, only while it takes an in-memory snapshot of the index. It does
+// not hold that mutex during I/O.
 class Checkpointer {
  public:
   // `states` and `background` must outlive this object. Stop `background` before destroying this
@@ -44,11 +45,11 @@ class Checkpointer {
                const StateHolder* states, BackgroundRunner* background);
 
   // Flushes the store and writes a checkpoint according to `rule`. If the vector index is unchanged
-  // and no checkpoint is written, advances the previous checkpoint to the applied log index. The
-  // caller must not hold the apply mutex.
+  // and no checkpoint is written, marks the previous checkpoint as valid up to the last applied
+  // Raft entry. The caller must not hold the apply mutex.
   Status Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk = LowDiskPolicy::kKeepPrevious);
-  // Requests Checkpoint(kIfDue) in the background. If another kind of background task is running,
-  // the request stays pending until the next call.
+  // Runs Checkpoint(kIfDue) in the background. If a flush is already running, that flush runs once
+  // more. If any other background task is running, nothing runs until StartFlush is called again.
   void StartFlush();
   // Runs Checkpoint(kAlways) in the background, unless another background task is running.
   void StartCheckpoint();

@@ -19,17 +19,19 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
-// The newest format of a shard's log entries. Every node supports formats up to 11 (cluster version
-// 1). Before it uses a later format, the proposer must check that the cluster version allows it
-// (model/cluster_version.h).
+// The newest format of a shard's Raft log entries. Every node supports formats up to 11. Before
+// proposing an entry in a later format, a node must check that the cluster version allows that
+// format (model/cluster_version.h).
 constexpr uint32_t kCommandFormat = 13;
-// First format that can add and remove vector fields. Requires feature::kVectorChanges.
+// First format that can add and remove vector fields. Requires feature::kVectorFieldChanges.
 constexpr uint32_t kVectorFieldChangeFormat = 12;
-// First format whose conditions are messages instead of JSON text.
+// First format that stores the condition (filter) of a conditional write as a protobuf message
+// instead of JSON text.
 constexpr uint32_t kFilterMessageFormat = 11;
-// First format in which change_bytes_max ignores skipped points and applies to vector updates.
+// First format in which the points that a write skips do not count toward its size limit,
+// change_bytes_max. Also the first in which vector updates use the limit stored in the entry.
 constexpr uint32_t kSkippedPointsExcludedFormat = 10;
-// First format with work_max, the limit on the work of applying an entry.
+// First format with work_max, the work budget: a limit on the CPU work of applying an entry.
 constexpr uint32_t kWorkBudgetFormat = 9;
 // First format whose conditions have the semantics of FilterVersion::kV4.
 constexpr uint32_t kFilterV4Format = 13;
@@ -37,16 +39,18 @@ constexpr uint32_t kFilterV4Format = 13;
 constexpr uint32_t kFilterV3Format = 10;
 // First format whose conditions have the semantics of FilterVersion::kV2.
 constexpr uint32_t kFilterV2Format = 9;
-// First format with fence entries (model/fence.h) and with the catalog version that a write was
-// routed with.
+// First format with fence entries, which set the minimum metadata version that the shard accepts
+// (model/fence.h), and with catalog_version, the metadata version that was used to route a write.
 constexpr uint32_t kFenceFormat = 9;
 // First format that can change stored id sets.
 constexpr uint32_t kIdSetFormat = 8;
-// First format with sparse vectors, vector updates and conditional writes.
+// First format with sparse vectors. It also added multivectors, the Manhattan metric, vector
+// updates, conditional writes and the deletion of nested payload keys.
 constexpr uint32_t kSparseFormat = 7;
-// First format with max_mod_index, which skips points that were modified after that log index.
+// First format with max_mod_index. A write skips points that were modified after that log index.
 constexpr uint32_t kMaxModIndexFormat = 6;
-// First format with range_version and the shard descriptor, and in which `op` may be unset.
+// First format with range_version (the version of the shard's hash range) and the shard descriptor.
+// From this format on, an entry may contain only a descriptor and no write operation.
 constexpr uint32_t kRangeVersionFormat = 5;
 // First format in which a null in SetPayload removes the key. Older entries set the key to null and
 // must keep that meaning, or replicas would diverge.
@@ -110,7 +114,7 @@ struct LimitsAndFormatVisitor {
   uint32_t operator()(const ClearPayload&) const { return 1; }
 };
 
-bool RequiresSparseFormat(const VectorConfig& config) {
+bool IsNonDenseOrManhattan(const VectorConfig& config) {
   return config.kind != VectorKind::kDense || config.metric == Metric::kManhattan;
 }
 
@@ -118,16 +122,16 @@ bool RequiresSparseFormat(const VectorConfig& config) {
 uint32_t MinFormatFor(const ShardDescriptorPtr& descriptor) {
   if (!descriptor->field_states.empty()) return kVectorFieldChangeFormat;
   const auto& vectors = descriptor->vectors;
-  return std::any_of(vectors.begin(), vectors.end(), RequiresSparseFormat) ? kSparseFormat
-                                                                           : kRangeVersionFormat;
+  return std::any_of(vectors.begin(), vectors.end(), IsNonDenseOrManhattan) ? kSparseFormat
+                                                                            : kRangeVersionFormat;
 }
 
 Status Malformed(std::string_view detail) {
   return Corruption(fmt::format("malformed shard command: {}", detail));
 }
 
-// Returns true if the write can consume the work budget. Other writes only store or remove the
-// given data. They need no work budget, so they keep a format that older replicas can read.
+// Returns true if applying the write can consume the work budget. All other writes only store or
+// remove the given data. Their entries omit work_max, so that older replicas can still read them.
 bool NeedsWorkBudget(const WriteOp& op) {
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return !upsert->condition.empty();
   return std::holds_alternative<SetPayload>(op) || std::holds_alternative<DeletePayloadKeys>(op) ||
@@ -206,8 +210,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   if (message->format() == 0) return Malformed("missing format");
   Command decoded;
-  // Without this check, an unknown operation with a descriptor would be mistaken for a
-  // descriptor-only entry.
+  // Protobuf parses an unknown operation as an unknown field and leaves `op` unset. Without this
+  // check, an entry with such an operation and a descriptor would look like a descriptor-only
+  // entry.
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
     return Malformed("unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_shard_descriptor()) {

@@ -14,7 +14,8 @@
 #include "model/payload/filter.h"
 #include "shard/shard_descriptor.h"
 
-// Encoding of a shard's log entries and their results (vectron/internal/shard.proto).
+// Encoding of a shard's Raft log entries and their results (vectron/internal/shard.proto). Each
+// entry has a format number; the formats are listed in command.cc.
 
 namespace vectron::shard {
 
@@ -26,21 +27,21 @@ struct CommandHeader {
   // update writes only one point. Vector updates count because they rewrite their points' payloads.
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
   // Work budget for applying the entry (base/budget.h). An entry that exceeds it fails with
-  // LIMIT_EXCEEDED and changes nothing. Unlimited in older formats.
+  // LIMIT_EXCEEDED and changes nothing. Unlimited before format 9.
   uint64_t work_max = UINT64_MAX;
   // Version of the shard's hash range that was used to route the write. On a mismatch the write
   // fails with STALE_EPOCH. 0 disables the check.
   uint64_t range_version = 0;
-  // If nonzero, points that are missing or were written after this log index are skipped. Does not
-  // apply to upserts.
+  // If nonzero, the write skips points that do not exist and points that were modified after this
+  // log index. Does not apply to upserts.
   uint64_t max_mod_index = 0;
   // The shard's descriptor if the log may not contain it yet, otherwise null.
   ShardDescriptorPtr descriptor;
-  // The catalog version that the write was routed with. Checked against the shard's fence
-  // (model/fence.h) at apply time.
+  // Version of the cluster map that was used to route the write. When the entry is applied, this is
+  // checked against the shard's fence: the minimum version that the shard accepts (model/fence.h).
   CatalogStamp catalog = {};
-  // Semantics of the write's condition. Versions before kV3 are only decoded, and kV4 requires
-  // feature::kFilterV4.
+  // Selects the matching rules for the filter of a conditional write. Versions before kV3 occur
+  // only in entries written by older releases. kV4 requires feature::kFilterV4.
   FilterVersion filter_version = FilterVersion::kCurrent;
 };
 
@@ -49,12 +50,13 @@ struct Command {
   CommandHeader header;
   NullMember null_member = NullMember::kRemoves;  // Meaning of null in SetPayload.
   std::optional<Fence> fence = {};                // Mutually exclusive with `op`.
-  // Before format 11, a write's condition is this JSON text instead of a field of `op`. It is
-  // converted when the entry is applied, because the conversion counts toward `header.work_max`.
+  // Before format 11, a write's condition is this JSON text instead of a field of `op`. The text is
+  // converted to a filter when the entry is applied, not when it is decoded, because the conversion
+  // counts toward `header.work_max`.
   std::string json_condition = {};
-  // In older formats, points that the write skips count toward change_bytes_max.
+  // True before format 10: points that the write skips count toward `header.change_bytes_max`.
   bool counts_skipped_points = false;
-  // The collection's vector fields at the catalog version of `fence`.
+  // The collection's vector fields as of the cluster map version in `fence`.
   std::optional<std::vector<VectorConfig>> desired_vectors = {};
 };
 
@@ -63,10 +65,10 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
 // Encodes an entry that carries only the descriptor. Every replica records its state hash when it
 // applies such an entry, so that Shard::Verify can compare replicas at the same log index.
 std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
-// Encodes an entry that raises the shard's fence: the minimum catalog version that it accepts in
-// requests. The entry may be the first command in the log, so it carries the descriptor. If
+// Encodes an entry that raises the shard's fence, so that requests routed with an older cluster map
+// are rejected. The entry may be the first command in the log, so it carries the descriptor. If
 // `desired_vectors` is not null, the shard also adds and removes vector fields to match that list,
-// which requires feature::kVectorChanges.
+// which requires feature::kVectorFieldChanges.
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
                                const std::vector<VectorConfig>* desired_vectors = nullptr);
 

@@ -101,7 +101,7 @@ TEST(CommandTest, NullSemanticsDependOnEntryFormat) {
   const std::string encoded = EncodeCommand(SetPayload{{PointId(1)}, R"({"a":null})"});
   EXPECT_EQ(DecodeCommand(encoded)->null_member, NullMember::kRemoves);
   ASSERT_TRUE(command.ParseFromString(encoded));
-  EXPECT_EQ(command.format(), 4u);  // versions with the old semantics must reject it
+  EXPECT_EQ(command.format(), 4u);  // so that older binaries, which store nulls, reject it
   for (const uint32_t earlier : {1, 2, 3}) {
     command.set_format(earlier);
     EXPECT_EQ(DecodeCommand(command.SerializeAsString())->null_member, NullMember::kSets);
@@ -115,14 +115,14 @@ TEST(CommandTest, PayloadSizeLimitIsStoredInEntry) {
     const std::string encoded = EncodeCommand(op, {.payload_bytes_max = 4 << 20});
     EXPECT_EQ(DecodeCommand(encoded)->header.payload_bytes_max, 4u << 20);
     ASSERT_TRUE(command.ParseFromString(encoded));
-    EXPECT_GE(command.format(), 3u);  // versions that lack these fields must reject it
+    EXPECT_GE(command.format(), 3u);  // so that older binaries, which lack the limit, reject it
   }
-  // An entry in an old format gets the default.
+  // An entry in an old format gets the default limit.
   command.set_format(1);
   command.clear_payload_bytes_max();
   command.clear_change_bytes_max();
   EXPECT_EQ(DecodeCommand(command.SerializeAsString())->header.payload_bytes_max, 1u << 20);
-  // Other operations keep the old format.
+  // Operations that write no payload do not store the limit, so they still use format 1.
   ASSERT_TRUE(command.ParseFromString(
       EncodeCommand(DeletePoints{{PointId(1)}}, {.payload_bytes_max = 4 << 20})));
   EXPECT_EQ(command.format(), 1u);
@@ -138,7 +138,7 @@ TEST(CommandTest, TotalChangeSizeLimitIsStoredInEntry) {
     EXPECT_EQ(DecodeCommand(encoded)->header.change_bytes_max, 5000u);
     ASSERT_TRUE(command.ParseFromString(encoded));
     EXPECT_GE(command.format(), 3u);
-    // An entry in an old format stays unlimited.
+    // An entry in an old format has no limit on the total size of its changes.
     command.set_format(2);
     command.clear_change_bytes_max();
     EXPECT_EQ(DecodeCommand(command.SerializeAsString())->header.change_bytes_max, ~uint64_t{0});
@@ -215,7 +215,7 @@ TEST(CommandTest, MaximallyNestedConditionRoundTrips) {
   EXPECT_EQ(std::get<UpdateVectors>(RoundTrip(UpdateVectors{{}, condition})).condition, condition);
   internal::ShardCommand command;
   ASSERT_TRUE(command.ParseFromString(EncodeCommand(upsert)));
-  EXPECT_EQ(command.format(), 13u);  // versions that would evaluate it differently must reject it
+  EXPECT_EQ(command.format(), 13u);  // so that binaries with older filter semantics reject it
 }
 
 }  // namespace

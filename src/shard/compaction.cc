@@ -10,7 +10,8 @@
 namespace vectron::shard {
 namespace {
 
-// Number of vectors relocated per batch. Writes are blocked during a batch.
+// Defragmentation moves vectors to other slots of the index in batches of this size. Writes are
+// blocked during a batch.
 constexpr size_t kRelocationBatchSize = 32;
 constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 
@@ -39,9 +40,9 @@ Status Compaction::Run() {
     }
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
   }
-  // Checkpoint before purging the store: a restart from the old checkpoint would need the memory
-  // that was just freed. Purge even if the checkpoint fails, because that may free enough disk
-  // space for the next attempt.
+  // Write the index checkpoint before purging the store. Until then, a restart would load the old,
+  // larger index, and would need the memory that was just freed. Purge the store even if the
+  // checkpoint fails, because purging may free enough disk space for the next checkpoint.
   Status status = checkpointer_.Checkpoint(rule, LowDiskPolicy::kDeletePrevious);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
@@ -58,12 +59,12 @@ Status Compaction::Begin() {
   store_sequence_ = state_->store->database().LatestSequence();
   const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
   if (payload_indexes == nullptr) return OkStatus();
-  // The payload indexes hold a store snapshot, which keeps deleted data from being purged. Renew it
-  // here, because on an idle shard no write would do so.
+  // The payload indexes hold a store snapshot, which keeps deleted data from being purged.
+  // EndWrites drops that snapshot. It normally runs after writes, but an idle shard has none.
   payload_indexes->EndWrites(log_index_);
-  // Payload indexes shrink only when rebuilt, which delays filtered reads. The apply path rebuilds
-  // them once they are mostly garbage. Under memory pressure, drop them here to rebuild them
-  // earlier.
+  // Payload indexes shrink only when they are rebuilt. A rebuild delays filtered reads, so it
+  // normally happens only once the indexes are mostly garbage. Under memory pressure, drop the
+  // indexes here to force an earlier rebuild.
   if (memory_ != nullptr && memory_->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
     MutexLock indexes_lock(state_->payload_indexes_mutex);
@@ -118,13 +119,14 @@ Status Compaction::Relocate(size_t field_number, std::span<const PointId> ids) {
   return status;
 }
 
-// The vector index and the payload indexes see this as an overwrite with the same content.
+// Moves one vector of point `id` to a new slot. For the vector index and the payload indexes, this
+// is the same as overwriting the point with identical content.
 Status Compaction::RelocateOne(size_t field_number, const PointId& id,
                                PayloadIndexes* payload_indexes) {
   const Store& store = *state_->store;
   const std::string key = id.Key();
   VECTRON_ASSIGN_OR_RETURN(const auto records, store.ReadRecords({&key, 1}, nullptr));
-  if (!records.front().has_value()) return OkStatus();  // deleted since it was chosen
+  if (!records.front().has_value()) return OkStatus();  // The point was deleted meanwhile.
   VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(*records.front()));
   const std::string& name = store.schema().vector(field_number).name;
   VECTRON_ASSIGN_OR_RETURN(const auto values,
@@ -141,8 +143,8 @@ Status Compaction::RelocateOne(size_t field_number, const PointId& id,
 Status Compaction::PurgeStore() {
   storage::Database& database = state_->store->database();
   const auto has_no_old_snapshot = [&]() -> StatusOr<bool> {
-    // PointIndex::RetainVectors holds store snapshots for concurrent searches. Release them here,
-    // because on an idle shard no write would do so.
+    // PointIndex::RetainVectors holds store snapshots for concurrent searches, and Reclaim releases
+    // them. Reclaim normally runs after writes, but an idle shard has none.
     MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state_->failure);
     state_->index->Reclaim();
@@ -153,7 +155,8 @@ Status Compaction::PurgeStore() {
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
     VECTRON_RETURN_IF_ERROR(database.PurgeDeletedValues(family, cancelled_));
   }
-  // Reads in progress keep the replaced files on disk, so wait until those files are deleted.
+  // The purge rewrote the store's files. The old files stay on disk while reads are using them, so
+  // wait until they are deleted.
   VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListNonLiveFiles());
   return WaitUntil([&]() -> StatusOr<bool> {
     VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListNonLiveFiles());

@@ -11,11 +11,13 @@ namespace vectron::shard {
 
 class PayloadIndexes;
 
-// One compaction of one replica (ADR 54). Purges the index, its checkpoint and the store of all
-// data that was deleted or overwritten before Run was called. Reads and writes continue meanwhile.
+// One compaction of one shard replica (docs/adr/0054-compaction-of-deleted-data.md). It physically
+// removes the garbage: all data that was deleted or overwritten before Run was called. The garbage
+// is removed from the vector index, the index checkpoint and the RocksDB store. Reads and writes
+// continue meanwhile.
 //
-// The caller calls Run, purges the log up to index(), and then calls Commit. After a crash before
-// Commit, the garbage is still counted, so the compaction is repeated.
+// The caller calls Run, purges the Raft log up to index(), and then calls Commit. Only Commit
+// lowers the shard's garbage counters, so a compaction that is interrupted by a crash is repeated.
 //
 // Not thread-safe. At most one compaction may run per shard.
 class Compaction {
@@ -23,9 +25,11 @@ class Compaction {
   // Both arguments must outlive this object. Any thread may set `cancelled`.
   Compaction(Shard* shard, std::atomic<bool>* cancelled);
 
-  // Takes time proportional to the shard's size. Returns CANCELLED if cancelled, DISK_FULL if there
-  // is no space for one step (see Database::PurgeDeletedValues), and UNAVAILABLE during log replay
-  // or if a snapshot replaces the state.
+  // Takes time proportional to the shard's size. Returns:
+  // - CANCELLED if `cancelled` is set.
+  // - DISK_FULL if there is too little free space to rewrite the next batch of RocksDB files.
+  // - UNAVAILABLE if the replica is replaying its log, or if it restores a Raft snapshot or changes
+  //   its vector fields during the compaction.
   Status Run();
   // The index of the last log entry that the compaction covers. Valid after Run. The shard is
   // durable at least up to this index.

@@ -84,8 +84,8 @@ TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
     if (id % 4 != 0) deletion.ids.emplace_back(id);
   }
   ASSERT_TRUE(Write(deletion).ok());
-  // The two bounds cover both filter paths. A selective filter lists the matching index slots,
-  // while an unselective one is evaluated for each slot.
+  // The two bounds test both ways of filtering. With "n < 200", few points match, so the search
+  // lists the matching vectors in advance. With "n < 900", it checks each vector that it visits.
   const auto search = [&] {
     std::vector<PointId> ids;
     for (const std::string bound : {"200", "900"}) {
@@ -124,7 +124,8 @@ TEST_F(CompactionTest, FailureAfterDeletingTheOldCheckpointLosesNoData) {
   const std::string checkpoints = StateDir() + "/index";
   ASSERT_FALSE(std::filesystem::is_empty(checkpoints));
   {
-    // The new checkpoint fits only if the old one is deleted, and writing it then fails.
+    // Low disk space makes the compaction delete the old checkpoint. The file size limit then makes
+    // the write of the new checkpoint fail.
     disk_.SetFreeBytesHook([] { return uint64_t{1'000}; });
     const testing::ScopedFileSizeLimit limit(1'000);
     std::atomic<bool> cancelled = false;
@@ -139,7 +140,7 @@ TEST_F(CompactionTest, FailureAfterDeletingTheOldCheckpointLosesNoData) {
   EXPECT_TRUE(shard_->garbage().empty());
 }
 
-TEST_F(CompactionTest, RegularCheckpointFailsOnFullDiskAndKeepsPreviousOne) {
+TEST_F(CompactionTest, CloseOnAFullDiskFailsAndKeepsTheOldCheckpoint) {
   Start();
   Fill(300);
   MakeDurable();
@@ -170,6 +171,8 @@ TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnou
   ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
   for (const bool has_enough_memory : {false, true}) {
     constexpr uint64_t kLimit = 1 << 30;
+    // The callback reports the memory in use. With `has_enough_memory`, usage drops to 0 once the
+    // old index is freed. Otherwise it stays at the limit.
     MemoryLimit memory(kLimit, [&] {
       const ShardStats stats = shard_->Stats();
       return has_enough_memory && stats.indexed_vector_count + stats.unindexed_vector_count == 0

@@ -10,8 +10,8 @@
 
 namespace vectron::shard {
 
-// Records the plan and phase timings of a read. Does nothing if `explanation` is null. Not
-// thread-safe.
+// Records the execution plan of a read and the time spent in each phase, like SQL's EXPLAIN
+// ANALYZE. Does nothing if `explanation` is null. Not thread-safe.
 class Explainer {
  public:
   Explainer(const Clock& clock, SearchExplanation* explanation)
@@ -31,6 +31,7 @@ class Explainer {
                                  [name](const auto& phase) { return phase.first == name; });
     it == phases.end() ? void(phases.emplace_back(name, us)) : void(it->second += us);
   }
+  // Ends the "index" phase, which is the search of the vector index, and records its plan.
   void EndSearch(const index::SearchTrace& trace) {
     EndPhase("index");
     if (explanation_ == nullptr) return;
@@ -40,6 +41,7 @@ class Explainer {
   void SetPlan(const char* plan) {
     if (explanation_ != nullptr) explanation_->plan = plan;
   }
+  // `count` is the number of points that match the read's filter.
   void SetMatchingCount(uint64_t count) {
     if (explanation_ == nullptr) return;
     explanation_->matching_count = count;

@@ -17,11 +17,14 @@ struct FilterContext {
   Filter filter;
   std::shared_ptr<PayloadIndexes> payload_indexes;
   PayloadIndexes::ReadViewPtr view;
-  // The value of ShardState::relocations_ended before `view` was taken. A search uses it to detect
-  // that a compaction moved vectors to other slots in the meantime.
+  // Compaction relocates vectors to other slots of the vector index, in batches. This is the number
+  // of batches that had ended before `view` was taken. A search uses it to detect later batches.
   uint64_t relocations_ended = 0;
-  const PayloadPath* values_path = nullptr;  // Optional extra path whose values the read needs.
-  // True if `filter` is not a query, but lists the fields that have a user-declared payload index.
+  // A payload field that must be indexed in addition to the fields in `filter`, because the request
+  // reads its values. May be null.
+  const PayloadPath* values_path = nullptr;
+  // If true, `filter` is not evaluated. It only lists the payload fields for which the user has
+  // created an index, so that those indexes get built.
   bool declares_indexes = false;
 };
 

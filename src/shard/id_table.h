@@ -10,9 +10,11 @@
 namespace vectron::shard {
 
 // Open-addressing hash table that maps point ids to slots (positions in a vector index). Each
-// 8-byte entry holds a 32-bit hash and a slot. The ids are stored only as labels in the index, so
-// callers supply the equality check. The table uses linear probing. The first position probed for a
-// hash increases with the hash, so growing the table is one sequential pass.
+// 8-byte entry holds a 32-bit hash and a slot. The table does not store the ids, because the vector
+// index already has each slot's id (its label). Callers therefore supply the equality check.
+//
+// The table uses linear probing. A larger hash starts probing at the same or a later position, so
+// the entries are roughly sorted by hash, and growing the table is one sequential pass.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class IdTable {

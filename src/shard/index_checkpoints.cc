@@ -61,7 +61,8 @@ StatusOr<std::unique_ptr<PointIndex>> LoadCheckpointDir(const std::string& dir, 
   return PointIndex::Load(schema, epochs, resources, dir, files);
 }
 
-bool NeverCopy(const std::string&) { return false; }
+// Checkpoint files are never modified in place, so CloneTree can hard-link all of them.
+bool IsModifiedInPlace(const std::string&) { return false; }
 
 }  // namespace
 
@@ -110,16 +111,17 @@ Status IndexCheckpoints::Write(const PointIndex& index, const PointIndex::Snapsh
   auto files = index.WriteFiles(snapshot, temporary, bytes_per_second_max);
   Status status = files.status();
   if (status.ok()) status = Publish(temporary, applied, *std::move(files));
-  // Remove the partial checkpoint, since the failure may be a full disk.
+  // Remove the partial checkpoint, because the write may have failed on a full disk.
   if (!status.ok()) storage::RemoveTree(temporary).IgnoreError();
   return status;
 }
 
+// Reuses the files of the checkpoint at log index `from` for a checkpoint at log index `applied`.
 Status IndexCheckpoints::Advance(LogIndex from, LogIndex applied) {
   const std::string temporary = fmt::format("{}/{}", dir_, kTemporaryName);
   VECTRON_RETURN_IF_ERROR(storage::RemoveTree(temporary));
   VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(PathOf(from)));
-  VECTRON_RETURN_IF_ERROR(storage::CloneTree(PathOf(from), temporary, NeverCopy));
+  VECTRON_RETURN_IF_ERROR(storage::CloneTree(PathOf(from), temporary, IsModifiedInPlace));
   std::vector<std::string> files;
   for (const auto& file : manifest.files()) files.push_back(file.name());
   return Publish(temporary, applied, std::move(files));
@@ -146,11 +148,12 @@ Status IndexCheckpoints::Publish(const std::string& temporary, LogIndex applied,
     file->set_name(name);
     file->set_size_bytes(size_bytes);
   }
-  // Replace the manifest by renaming, so that a hard-linked copy is not modified.
+  // When called from Advance, `temporary` already has a hard link to the old checkpoint's manifest.
+  // Write a new file and rename it over that link, so that the old manifest is not modified.
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
       fmt::format("{}/{}", temporary, kManifestName),
       WrapWithChecksum(kManifestMagic, kManifestFormat, manifest.SerializeAsString())));
-  // A corrupt checkpoint with the same log index may exist.
+  // A corrupt checkpoint with the same log index may exist, and would make the rename fail.
   VECTRON_RETURN_IF_ERROR(storage::RemoveTree(PathOf(applied)));
   VECTRON_RETURN_IF_ERROR(storage::RenameDurably(temporary, PathOf(applied)));
   return RemoveAllBut(applied);

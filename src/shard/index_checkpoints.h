@@ -12,9 +12,9 @@
 
 namespace vectron::shard {
 
-// Manages the on-disk checkpoints of a shard's index. Each checkpoint is a directory named after
-// its applied log index. It is written under a temporary name and renamed when complete. Not
-// thread-safe.
+// Manages the on-disk checkpoints of a shard's vector index (PointIndex). Each checkpoint is a
+// directory named after the last Raft log index that it includes. The directory is written under a
+// temporary name and renamed when complete. Not thread-safe.
 class IndexCheckpoints {
  public:
   explicit IndexCheckpoints(std::string dir) : dir_(std::move(dir)) {}

@@ -65,7 +65,7 @@ Status CopyRebuildBatch(ShardState& state, size_t field_number) {
 
 }  // namespace
 
-void IndexRebuilder::Sync(const std::vector<VectorConfig>& desired) {
+void IndexRebuilder::Reconcile(const std::vector<VectorConfig>& desired) {
   const std::shared_ptr<ShardState> state = states_.Shared();
   const Schema& schema = state->store->schema();
   if (FirstOutdatedVectorField(schema, desired) == schema.size() &&
@@ -100,12 +100,13 @@ uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& desired
 void IndexRebuilder::Run(const std::vector<VectorConfig>& desired) {
   const Deadline deadline = SystemClock().Now() + kRebuildSlice;
   StatusOr<Step> step = Advance(desired);
-  while (step.ok() && *step == Step::kCopied && SystemClock().Now() < deadline) {
+  while (step.ok() && *step == Step::kMadeProgress && SystemClock().Now() < deadline) {
     SleepUntil(SystemClock().Now() + kRebuildPause);
     step = Advance(desired);
   }
   Status status = step.status();
-  // Until this checkpoint exists, a restart may have to build all indexes from the store.
+  // Save the new index to disk right after the switch. Without that checkpoint, a restart may have
+  // to build all indexes again from the vectors in RocksDB.
   if (step.ok() && *step == Step::kSwitched) {
     status = checkpointer_.Checkpoint(CheckpointRule::kAlways);
   }
@@ -122,20 +123,21 @@ StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorC
   const Schema& schema = state->store->schema();
   const size_t field_number = FirstOutdatedVectorField(schema, desired);
   if (field_number == schema.size()) {
-    state->index->CancelRebuild();  // the settings were changed back
+    // No index is outdated. If a rebuild is still running, its settings change has been reverted.
+    state->index->CancelRebuild();
     return Step::kWaiting;
   }
   const VectorConfig config = *RebuildTarget(schema, field_number, desired);
   const auto progress = state->index->rebuild_progress();
   if (!progress.has_value() || progress->config != config) {
     VECTRON_RETURN_IF_ERROR(Begin(*state, field_number, config));
-    return Step::kCopied;
+    return Step::kMadeProgress;
   }
   if (state->rebuild_cursor.has_value()) {
     Status status =
         environment_.memory != nullptr ? environment_.memory->CheckGrowth(0) : OkStatus();
     if (status.ok()) status = state->RecordIfCorrupt(CopyRebuildBatch(*state, field_number));
-    if (status.ok()) return Step::kCopied;
+    if (status.ok()) return Step::kMadeProgress;
     state->index->CancelRebuild();
     return status;
   }
@@ -153,7 +155,8 @@ Status IndexRebuilder::Begin(ShardState& state, size_t field_number,
                              const VectorConfig& config) const {
   state.index->CancelRebuild();
   if (environment_.memory != nullptr) {
-    // Per vector: the values, the codes, the links of layer 0, and the label and id table entry.
+    // Per vector: the float values, the quantized code, the HNSW links of layer 0, and 32 bytes for
+    // the mapping to and from its point id.
     const uint64_t bytes_per_vector =
         (config.on_disk ? 0 : config.dimension * sizeof(float)) +
         index::CodeBytes(config.quantization, config.metric, config.dimension) +

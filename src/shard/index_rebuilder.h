@@ -14,14 +14,15 @@
 namespace vectron::shard {
 
 // Rebuilds the vector indexes whose settings differ from the collection's, one at a time (ADR 67).
-// It copies the stored vectors into a second index, which also receives all writes, and switches to
-// it once the index threads have built its graph. Searches use the old index until then.
+// A rebuild copies the stored vectors into a new index, which also receives all writes. Searches
+// use the old index until the background indexing threads have built the graph of the new one.
 //
 // A rebuild is local to the replica and changes no replicated state. It starts only if both indexes
 // fit in memory, and it starts over after a restart, an error, or the addition or removal of a
 // vector field.
 //
-// Thread-safe. It holds the apply mutex for one small batch at a time.
+// Thread-safe. A rebuild holds the shard's apply mutex, which blocks writes, only while it copies
+// one small batch of vectors or switches to the new index.
 class IndexRebuilder {
  public:
   // All arguments must outlive this object. Stop `background` before destroying this object.
@@ -33,13 +34,14 @@ class IndexRebuilder {
         background_(*background),
         checkpointer_(*checkpointer) {}
 
-  // Runs the next time slice of any rebuild that `desired` requires, in the background.
-  void Sync(const std::vector<VectorConfig>& desired);
+  // If an index's settings differ from `desired`, starts or continues its rebuild in a background
+  // task. The task runs only for a short time, so call this periodically.
+  void Reconcile(const std::vector<VectorConfig>& desired);
   // Returns the number of vectors that are not yet in an index with the desired settings.
   uint64_t CountRemaining(const std::vector<VectorConfig>& desired) const;
 
  private:
-  enum class Step { kCopied, kWaiting, kSwitched };
+  enum class Step { kMadeProgress, kWaiting, kSwitched };
 
   void Run(const std::vector<VectorConfig>& desired);
   StatusOr<Step> Advance(const std::vector<VectorConfig>& desired);

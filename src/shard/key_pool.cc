@@ -21,7 +21,8 @@ char* KeyPool::At(uint64_t unit) const {
 
 void KeyPool::AddChunk() {
   if (directory_ == nullptr) directory_ = std::make_unique<Directory>();
-  // Zero-initialized, because a length of 0 marks the rest of a chunk as unused.
+  // The chunk is zero-initialized. Each entry starts with the length of its key, and Load takes a
+  // length of 0 to mean that the rest of the chunk is unused.
   (*directory_)[chunk_count_].store(new char[kChunkBytes](), std::memory_order_release);
   ++chunk_count_;
 }
@@ -112,7 +113,8 @@ Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_lab
   }
   next_unit_ = unit_count;
 
-  // Every entry is either used or free. A label that matches no entry indicates corruption.
+  // Rebuild the free lists: an entry is free unless one of `used_labels` points to it. A label that
+  // points to no entry indicates corruption.
   std::sort(used_labels.begin(), used_labels.end());
   used_labels.erase(std::unique(used_labels.begin(), used_labels.end()), used_labels.end());
   auto used = used_labels.begin();

@@ -16,12 +16,13 @@
 namespace vectron::shard {
 
 // Maps point ids to the 64-bit labels stored in a VectorIndex. An integer id below 2^63 is its own
-// label. Any other id is stored in the pool, and its label encodes its position. Positions and
-// sizes are counted in 16-byte units.
+// label. For any other id, the pool stores the id's key (its binary encoding, PointId::Key), and
+// the label encodes the key's position in the pool. Positions and sizes are in 16-byte units.
 //
-// Thread safety: any thread may call Resolve with a label that it read from the index under a
-// ReadEpochs guard. Only a single writer may call the other methods, except that Serialize may run
-// concurrently with the writer between Freeze and Thaw.
+// Thread safety: entries are freed by epoch-based reclamation (see ReadEpochs). Any thread may call
+// Resolve while it holds the ReadEpochs::Guard under which it read the label from the index. Any
+// thread may call Serialize between Freeze and Thaw. Unless noted otherwise, only the single writer
+// thread may call the other methods.
 class KeyPool {
  public:
   KeyPool();
@@ -29,11 +30,12 @@ class KeyPool {
   KeyPool(const KeyPool&) = delete;
   KeyPool& operator=(const KeyPool&) = delete;
 
-  // Returns true if the id needs a label from Add. Otherwise its number is its label.
+  // Returns true if the id needs a label from Add, and false if the id is its own label.
   static bool IsPooled(const PointId& id) { return !id.is_number() || id.number() >= kPooledBit; }
   static bool IsPooledLabel(uint64_t label) { return label >= kPooledBit; }
 
-  // Returns a new label for an id that IsPooled, or LIMIT_EXCEEDED if the pool is full.
+  // Stores the id and returns its label, or LIMIT_EXCEEDED if the pool is full. Requires
+  // IsPooled(id).
   StatusOr<uint64_t> Add(const PointId& id);
   // Allows the label's entry to be reused once all readers of `epoch` have finished (see
   // ReadEpochs).
@@ -47,8 +49,9 @@ class KeyPool {
   std::string_view Key(uint64_t label) const;
 
   // Checkpoint support. Between Freeze and Thaw, entries that existed at Freeze (used or free) are
-  // not modified, so Serialize returns the pool as of Freeze. Freezes may overlap. Freeze returns
-  // the pool's size in units, to be passed to Serialize.
+  // not modified, so Serialize returns the pool as of Freeze. Freeze may be called again before
+  // Thaw; each call needs its own Thaw. Freeze returns the pool's size in units, to be passed to
+  // Serialize.
   uint64_t Freeze();
   std::string Serialize(uint64_t frozen_unit_count) const;
   // May be called from any thread.

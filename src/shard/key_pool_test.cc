@@ -15,7 +15,9 @@ PointId RandomId(Random* random) {
   return PointId(text);
 }
 
-TEST(KeyPoolTest, NumbersBelowTheTopBitAreTheirOwnLabels) {
+// A label is the 64-bit value that identifies a point in the vector index. Point ids that cannot be
+// used as labels directly are stored in the pool ("pooled").
+TEST(KeyPoolTest, IntegerIdsWithTopBitClearAreUsedAsLabels) {
   const KeyPool pool;
   EXPECT_FALSE(KeyPool::IsPooled(PointId(0)));
   EXPECT_FALSE(KeyPool::IsPooled(PointId((uint64_t{1} << 63) - 1)));
@@ -47,7 +49,7 @@ TEST(KeyPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
     pool.Reclaim(epoch);
     EXPECT_FALSE(pool.HasRetired());
   }
-  // Lengths are random, so free entries match new requests only approximately.
+  // Allow some growth: id lengths are random, so a free entry of the right size may not exist.
   EXPECT_LE(pool.memory_bytes(), memory_bytes + memory_bytes / 2);
 }
 

@@ -28,7 +28,8 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
   options.dimension = config.dimension;
   options.metric = config.metric;
   options.quantization = config.quantization;
-  // Without quantized codes in memory, every step of a graph search would read from the store.
+  // On-disk vectors are always quantized. Without quantized codes in memory, every step of a graph
+  // search would read vectors from RocksDB.
   if (config.on_disk && config.quantization == Quantization::kNone) {
     options.quantization = Quantization::kSq8;
   }
@@ -37,7 +38,8 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
   return options;
 }
 
-// Forwards the methods that all index types share, and provides defaults for the others.
+// Base class that adapts a dense, sparse or multi-vector index to NamedIndex, the interface to the
+// index of one named vector field. Forwards the methods that all three index types have.
 template <typename Index>
 class NamedIndexAdapter : public NamedIndex {
  public:
@@ -46,9 +48,9 @@ class NamedIndexAdapter : public NamedIndex {
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
   std::unique_ptr<Snapshot> TakeSnapshot() override { return index_->TakeSnapshot(); }
-  StatusOr<SparseIndex::TermCounts> CountIndices(std::span<const uint32_t>,
-                                                 const index::SearchOptions&) const override {
-    return InvalidArgument("a dense vector has no indices to count");
+  StatusOr<SparseIndex::TermCounts> CountTerms(std::span<const uint32_t>,
+                                               const index::SearchOptions&) const override {
+    return InvalidArgument("terms can be counted only in a sparse vector field");
   }
   Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const override {
@@ -98,7 +100,7 @@ class DenseNamedIndex final : public NamedIndexAdapter<VectorIndex> {
     const StatusOr<std::vector<float>> stored = index_->GetVector(slot);
     return stored.ok() && SameBits(*stored, vector.values);
   }
-  bool DoWork(size_t count_max) override {
+  bool DoBackgroundWork(size_t count_max) override {
     const bool indexed_any = index_->IndexPending(count_max) > 0;
     return index_->Consolidate() || indexed_any;
   }
@@ -116,7 +118,8 @@ std::vector<TermWeight> TermsOf(VectorView vector) {
   return terms;
 }
 
-// Returns the examples in the order of ExampleQuery::vectors().
+// Returns the example vectors of a recommendation or discovery query: the target vector if there is
+// one, then the positive examples, then the negative ones. ExampleQuery::Score expects this order.
 std::vector<std::vector<TermWeight>> ExamplesOf(const SearchQuery& query) {
   std::vector<std::vector<TermWeight>> examples;
   if (!query.vector.empty()) examples.push_back(TermsOf({query.vector, query.indices}));
@@ -164,11 +167,11 @@ class SparseNamedIndex final : public NamedIndexAdapter<SparseIndex> {
     }
     return SameBits(weights, vector.values);
   }
-  StatusOr<SparseIndex::TermCounts> CountIndices(
-      std::span<const uint32_t> indices, const index::SearchOptions& filter) const override {
+  StatusOr<SparseIndex::TermCounts> CountTerms(std::span<const uint32_t> indices,
+                                               const index::SearchOptions& filter) const override {
     return index_->CountTerms(indices, filter);
   }
-  bool DoWork(size_t) override { return index_->Consolidate(); }
+  bool DoBackgroundWork(size_t) override { return index_->Consolidate(); }
 };
 
 class MultiNamedIndex final : public NamedIndexAdapter<MultiIndex> {
@@ -204,7 +207,7 @@ class MultiNamedIndex final : public NamedIndexAdapter<MultiIndex> {
     const StatusOr<std::vector<float>> stored = index_->GetVectors(slot);
     return stored.ok() && SameBits(*stored, vector.values);
   }
-  bool DoWork(size_t) override { return false; }
+  bool DoBackgroundWork(size_t) override { return false; }
 };
 
 index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config) {

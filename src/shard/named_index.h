@@ -30,7 +30,8 @@ struct VectorView {
 };
 
 // Common interface to the dense, sparse or multi-vector index of one vector field (a named vector
-// of the collection schema). Arguments must match the field's configuration.
+// of the collection schema). Vectors and queries must have the field's type and dimension. A slot
+// is the id that the index assigns to a vector, and a label is the id that the caller assigns.
 //
 // Thread safety and all other guarantees are those of index::VectorIndex and index::SparseIndex.
 class NamedIndex {
@@ -50,9 +51,10 @@ class NamedIndex {
                                                     const std::string& path);
   virtual ~NamedIndex() = default;
 
-  // --- apply thread ---
+  // --- Only for the thread that applies Raft entries ---
 
-  // See VectorIndex. FinishLoad and FingerprintOf are needed only with a vector source.
+  // These methods are documented in VectorIndex. FinishLoad and FingerprintOf (a hash of the slot's
+  // vector) are needed only if Resources::vector_source is set.
   virtual void FinishLoad() {}
   virtual uint64_t FingerprintOf(index::Slot) const { return 0; }
   virtual StatusOr<index::Slot> Put(VectorView vector, uint64_t label) = 0;
@@ -60,7 +62,7 @@ class NamedIndex {
   virtual void Delete(index::Slot slot) = 0;
   virtual std::unique_ptr<Snapshot> TakeSnapshot() = 0;
 
-  // --- any thread ---
+  // --- For any thread ---
 
   virtual StatusOr<std::vector<index::Hit>> Search(VectorView query,
                                                    const index::SearchOptions& options) const = 0;
@@ -74,13 +76,14 @@ class NamedIndex {
   virtual bool HoldsVector(index::Slot slot, VectorView vector) const = 0;
   // Counts the vectors that contain each of the sparse dimensions in `indices` (see
   // SparseIndex::CountTerms). Returns INVALID_ARGUMENT for a dense index.
-  virtual StatusOr<index::SparseIndex::TermCounts> CountIndices(
+  virtual StatusOr<index::SparseIndex::TermCounts> CountTerms(
       std::span<const uint32_t> indices, const index::SearchOptions& filter) const = 0;
   // Inserts up to `count_max` unindexed vectors into the HNSW graph, and repairs the graph after
   // deletes. Returns false if there was no work.
-  virtual bool DoWork(size_t count_max) = 0;
-  // See VectorIndex. The other index types free deleted vectors automatically and never checkpoint
-  // them.
+  virtual bool DoBackgroundWork(size_t count_max) = 0;
+  // The next two methods are used by compaction and documented in VectorIndex. Only the dense index
+  // overrides them. Sparse and multi-vector indexes free deleted vectors automatically and never
+  // write them to a checkpoint.
   virtual bool PurgeDeleted(const Snapshot&) { return true; }
   virtual std::vector<uint64_t> FragmentedLabels() { return {}; }
   virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,

@@ -17,9 +17,9 @@
 namespace vectron::shard {
 namespace {
 
-// The build of a column (the in-memory index of one payload field) catches up with concurrent
-// writes in rounds, without blocking them. Once a round adds at most this many point versions, a
-// final round runs that blocks writes.
+// A column is the in-memory index of one payload field. It is built in rounds while writes
+// continue. Each round adds the point versions that were written since the previous round started.
+// Once a round adds at most this many, writes are blocked for one final round.
 constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 
 }  // namespace
@@ -62,7 +62,7 @@ uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<PayloadIndexes> payload_indexes = state->GetPayloadIndexes();
   if (count == 0 || payload_indexes == nullptr) return count;
-  // Earlier filtered reads may already have built the columns.
+  // Columns are also built on demand, so an earlier read with a filter may have built them already.
   const StatusOr<Filter> parsed = CompileFilter(filter);
   if (parsed.ok() && payload_indexes->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
   return count - std::min(count - 1, payload_indexes->scanned_count());
@@ -81,7 +81,7 @@ void PayloadIndexer::SyncPayloadIndexes(const FilterRef& filter) {
     FilterContext filter_context;
     const Status status = Declare(filter, &filter_context);
     const std::shared_ptr<ShardState> state = filter_context.state;
-    if (state == nullptr) return;  // not ready yet; the next call retries
+    if (state == nullptr) return;  // The shard is not ready yet. The next call retries.
     if (!status.ok()) {
       VECTRON_LOG_WARN("shard {}: cannot build payload indexes: {}", shard_id_.value(),
                        status.ToString());
@@ -134,8 +134,8 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
 }
 
 Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
-  // Only one build runs at a time. If one is running, wait for it and return. The caller then
-  // checks whether it produced the needed columns.
+  // Only one build runs at a time. If another thread is building, wait for it and return. The
+  // caller then checks whether that build produced the needed columns.
   {
     MutexLock lock(state.payload_indexes_mutex);
     if (state.is_building_columns) {

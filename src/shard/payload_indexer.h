@@ -18,16 +18,17 @@ namespace vectron::shard {
 struct FilterContext;
 struct ShardState;
 
-// Creates a shard's PayloadIndexes and builds their columns (the in-memory indexes of single
-// payload fields) concurrently with writes: on demand for a filtered read, and in the background
-// for declared indexes. Shard::Apply keeps existing columns up to date. The indexes and the build
-// status are stored in ShardState, so that a snapshot restore replaces them together with the data.
+// Creates a shard's PayloadIndexes object and builds its columns. A column is the in-memory index
+// of one payload field. It is built on demand when a filtered read needs it, or in the background
+// when a user has declared an index on the field. Writes continue during a build, and Shard::Apply
+// keeps the finished columns up to date. The indexes and the build status are stored in ShardState,
+// so that a snapshot restore replaces them together with the data.
 //
-// Invariants: at most one build runs per state. A column is installed only under the apply mutex,
-// after it has caught up with all applied entries.
+// Invariants: at most one build runs per ShardState. A column is installed only under the apply
+// mutex (which blocks writes), after the column has caught up with all applied log entries.
 //
 // Thread-safe. The apply mutex is held to create the indexes, to create a read view and for the
-// last round of a build. It is acquired before ShardState::payload_indexes_mutex.
+// final catch-up of a build. Lock order: the apply mutex, then ShardState::payload_indexes_mutex.
 class PayloadIndexer {
  public:
   // `states` and `background` must outlive this object. Stop `background` before destroying this
@@ -35,9 +36,10 @@ class PayloadIndexer {
   PayloadIndexer(ShardId shard_id, const ShardEnvironment& environment, const StateHolder* states,
                  BackgroundRunner* background);
 
-  // Takes a read view between two writes and builds any missing columns, which scans all points.
-  // Does nothing if the state is not serveable. The caller must not hold a ReadEpochs::Guard,
-  // because this method may wait for writes, which may wait for that guard to be released.
+  // Takes a read view (a consistent snapshot of the shard) and builds any missing columns that the
+  // filter needs. A build scans all points. Does nothing if the shard cannot serve reads yet. The
+  // caller must not hold a ReadEpochs::Guard, because this method may wait for writes, which may
+  // wait for that guard to be released.
   Status PrepareFilterContext(FilterContext* filter_context) const;
 
   // See the methods of the same names in Shard.
@@ -54,9 +56,9 @@ class PayloadIndexer {
   const ShardId shard_id_;
   const Clock* const clock_;
   const MemoryLimit* const memory_;  // Null means unlimited.
-  // Runs the builds of declared indexes. This is the foreground pool if there is one, because
-  // filtered reads wait for columns under construction, and writes wait while version numbers are
-  // assigned.
+  // Runs the builds of declared indexes. This is the normal-priority pool if there is one, because
+  // a slow build delays requests: filtered reads wait for columns under construction, and writes
+  // wait while the PayloadIndexes object is created.
   ThreadPool* const pool_;
   const StateHolder& states_;
   BackgroundRunner& background_;

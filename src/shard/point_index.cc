@@ -21,16 +21,16 @@ constexpr std::string_view kIdsMagic = "VTRNKEYS";
 constexpr uint32_t kIdsFormat = 1;
 constexpr std::string_view kIdsFile = "ids";
 
-// The name includes the log index at which the vector field was added, so that a field that takes
-// the position of a removed field never loads the removed field's file.
+// A new vector field can reuse the number of a removed field, but must not load that field's file.
+// The name therefore includes the Raft log index at which the field was added.
 std::string IndexFileName(size_t field_number, const Schema& schema) {
   const VectorConfig& config = schema.vector(field_number);
-  const uint64_t since = schema.field_state(field_number).since;
+  const uint64_t added_at = schema.field_state(field_number).since;
   const std::string_view kind = config.is_sparse()  ? "sparse"
                                 : config.is_multi() ? "multi"
                                                     : "hnsw";
-  return since == 0 ? fmt::format("{}.{}", field_number, kind)
-                    : fmt::format("{}-{}.{}", field_number, since, kind);
+  return added_at == 0 ? fmt::format("{}.{}", field_number, kind)
+                       : fmt::format("{}-{}.{}", field_number, added_at, kind);
 }
 
 const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_view name) {
@@ -80,7 +80,7 @@ class PointIndex::Snapshot {
   Snapshot& operator=(const Snapshot&) = delete;
 
   std::vector<std::unique_ptr<NamedIndex::Snapshot>> indexes;  // One per vector field.
-  const uint64_t frozen_unit_count;
+  const uint64_t frozen_unit_count;  // The key pool's size, as returned by KeyPool::Freeze.
 
  private:
   KeyPool* const key_pool_;
@@ -269,7 +269,7 @@ Slot PointIndex::FindSlot(const VectorField& field, const PointId& id, uint32_t 
   return field.ids->Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
 }
 
-// An index that is being rebuilt serves no searches, so it need not retain old vectors.
+// Skips the new index of a rebuild in progress: it serves no searches, so it needs no old vectors.
 void PointIndex::RetainVectors(const PointId& id) {
   for (const VectorField& field : fields_) {
     if (field.stored == nullptr) continue;
@@ -320,7 +320,7 @@ Status PointIndex::Replace(size_t field_number, uint32_t hash, Slot old, uint64_
   if (old == kNoSlot) {
     field.ids->Insert(hash, slot);
   } else {
-    // Delete only after Put, so that a concurrent search sees at least one of the two.
+    // Delete only after Put, so that a concurrent search always sees the old or the new vector.
     field.ids->Replace(hash, old, slot);
     field.index->Delete(old);
   }
@@ -376,8 +376,8 @@ void PointIndex::Remove(const PointId& id) {
   RetireIfUnused(id, hash, label);
 }
 
-bool PointIndex::HoldsExactly(const PointId& id, uint32_t hash,
-                              std::span<const NamedVector> vectors) const {
+bool PointIndex::HasSameVectors(const PointId& id, uint32_t hash,
+                                std::span<const NamedVector> vectors) const {
   for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
     const VectorField& field = fields_[field_number];
     const Slot slot = FindSlot(field, id, hash);
@@ -389,7 +389,7 @@ bool PointIndex::HoldsExactly(const PointId& id, uint32_t hash,
 }
 
 Status PointIndex::Reconcile(const PointId& id, std::span<const NamedVector> vectors) {
-  if (HoldsExactly(id, IdTable::HashOf(id), vectors)) return OkStatus();
+  if (HasSameVectors(id, IdTable::HashOf(id), vectors)) return OkStatus();
   return Set(id, vectors);
 }
 
@@ -437,8 +437,9 @@ PointIndex::SnapshotPtr PointIndex::TakeSnapshot() {
   return snapshot;
 }
 
-// Matches the order of PointId: integers, then strings. Large integers and strings are compared by
-// key.
+// Orders labels like their PointIds: integers, then strings. An integer id below 2^63 is its own
+// label. All other ids are stored in the key pool, have larger labels, and are compared by their
+// serialized form (PointId::Key).
 bool PointIndex::LabelLess(uint64_t a, uint64_t b) const {
   if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b))
     return key_pool_->Key(a) < key_pool_->Key(b);
@@ -514,13 +515,13 @@ uint64_t PointIndex::MemoryBytes() const {
   return bytes;
 }
 
-bool PointIndex::DoWork(size_t count_max) {
+bool PointIndex::DoBackgroundWork(size_t count_max) {
   bool made_progress = false;
   for (VectorField& field : fields_) {
-    made_progress = field.index->DoWork(count_max) || made_progress;
+    made_progress = field.index->DoBackgroundWork(count_max) || made_progress;
   }
   if (const auto current_rebuild = rebuild())
-    made_progress |= current_rebuild->field.index->DoWork(count_max);
+    made_progress |= current_rebuild->field.index->DoBackgroundWork(count_max);
   return made_progress;
 }
 

@@ -35,6 +35,10 @@ struct IndexResources {
 // field (a named vector of the collection schema). `field_number` is the field's position in the
 // Schema.
 //
+// A slot is a vector's position in an index. Each slot holds a 64-bit label that identifies its
+// point. An integer id below 2^63 is its own label. Any other id is "pooled": it is stored in a
+// KeyPool, and its label refers to that entry. "The store" is the shard's RocksDB database.
+//
 // Thread safety: "writer" methods must be called by one thread at a time. Other methods may run
 // concurrently on any thread that holds a ReadEpochs::Guard.
 class PointIndex {
@@ -54,8 +58,8 @@ class PointIndex {
     ~SlotObserver() = default;
   };
 
-  // A point-in-time view of the index, for writing a checkpoint. Destroying it, on any thread,
-  // calls KeyPool::Thaw. Must not outlive the index.
+  // A point-in-time view of the index, for writing a checkpoint. While it exists, the key pool does
+  // not reuse entries. May be destroyed on any thread, but must not outlive the index.
   class Snapshot;
   struct SnapshotDeleter {
     void operator()(Snapshot* snapshot) const;
@@ -76,8 +80,9 @@ class PointIndex {
   // --- writer ---
 
   bool Contains(const PointId& id) const;
-  // Keeps the point's `on_disk` vectors readable for concurrent searches. Call before changing them
-  // in the store or moving them in the index, and call Reclaim between writes to the store.
+  // Keeps the current values of the point's `on_disk` vectors readable for concurrent searches.
+  // Call before changing those vectors in the store or moving them in the index. To free the kept
+  // values, call Reclaim between writes to the store.
   void RetainVectors(const PointId& id);
   // Replaces the point's vectors, which must match the schema. For each vector field, a concurrent
   // search finds the old value, the new value or both. `observer` may be null.
@@ -109,8 +114,8 @@ class PointIndex {
   // empty index. Only one of the two objects may be written to afterwards.
   StatusOr<std::unique_ptr<PointIndex>> Derive(const Schema& schema,
                                                const IndexResources& resources) const;
-  // Retires (see KeyPool::Retire) the ids of points that had vectors in `previous` only in fields
-  // that were removed from the schema. Call once, after Derive.
+  // When vector fields are removed from the schema, some points may have no vector left. Marks the
+  // pooled ids of those points for Reclaim to free. Call once on the result of `previous.Derive`.
   void RetireIdsOf(const PointIndex& previous);
   // Starts a second index for the vector field with the settings in `config`, cancelling any other
   // rebuild. The second index receives all later writes and is not searched. If a write to it
@@ -140,17 +145,18 @@ class PointIndex {
                                        VectorView vector) const {
     return fields_[field_number].index->Score(query, vector);
   }
-  // Counts the points that contain each sparse dimension in `indices`. See
-  // index::SparseIndex::CountTerms.
-  StatusOr<index::SparseIndex::TermCounts> CountIndices(size_t field_number,
-                                                        std::span<const uint32_t> indices,
-                                                        const index::SearchOptions& filter) const {
-    return fields_[field_number].index->CountIndices(indices, filter);
+  // For each term (dimension of a sparse vector) in `indices`, counts the points that contain it.
+  // See index::SparseIndex::CountTerms.
+  StatusOr<index::SparseIndex::TermCounts> CountTerms(size_t field_number,
+                                                      std::span<const uint32_t> indices,
+                                                      const index::SearchOptions& filter) const {
+    return fields_[field_number].index->CountTerms(indices, filter);
   }
   // Inserts unindexed vectors into the HNSW graphs, and repairs the graphs after deletes. Returns
   // false if there was no work.
-  bool DoWork(size_t count_max);
-  // See VectorIndex::PurgeDeleted.
+  bool DoBackgroundWork(size_t count_max);
+  // Returns true once every vector deleted before `snapshot` has been removed from the indexes.
+  // Until then, each call requests that removal. See VectorIndex::PurgeDeleted.
   bool PurgeDeleted(const Snapshot& snapshot);
   // Returns the points to Relocate so that the memory of deleted vectors can be released.
   std::vector<PointId> FragmentedPoints(size_t field_number);
@@ -207,7 +213,7 @@ class PointIndex {
   bool IsLabelOf(uint64_t label, const PointId& id) const;
   // Returns the id's label, allocating one if no index contains the point.
   StatusOr<uint64_t> LabelFor(const PointId& id, uint32_t hash);
-  // Retires the label if no index contains the point any more.
+  // Marks a pooled label for Reclaim to free, if no index contains the point any more.
   void RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label);
   void Erase(VectorField& field, uint32_t hash, index::Slot slot);
   // `old` is kNoSlot if the point had no vector in this field.
@@ -215,10 +221,11 @@ class PointIndex {
                  VectorView vector, SlotObserver* observer);
   std::shared_ptr<Rebuild> rebuild() const;
   void SetRebuild(std::shared_ptr<Rebuild> next);
-  // Repeats a write to `field` in its second index, if it has one. A null `vector` is a delete.
+  // If `field` is being rebuilt, applies a write to its second index too (see BeginRebuild). A null
+  // `vector` is a delete.
   void MirrorWrite(const VectorField& field, uint32_t hash, uint64_t label,
                    const VectorView* vector);
-  bool HoldsExactly(const PointId& id, uint32_t hash, std::span<const NamedVector> vectors) const;
+  bool HasSameVectors(const PointId& id, uint32_t hash, std::span<const NamedVector> vectors) const;
 
   const Schema schema_;
   ReadEpochs* const epochs_;

@@ -17,9 +17,9 @@ ReadEpochs::Guard ReadEpochs::Enter() const {
     const uint64_t epoch = epoch_.load(std::memory_order_seq_cst);
     std::atomic<uint64_t>& active = stripe.active[epoch & 1];
     active.fetch_add(1, std::memory_order_seq_cst);
-    // A concurrent TryAdvance may have missed this increment. If the epoch is still unchanged, the
-    // next TryAdvance will see the increment before anything visible to this reader can be
-    // reclaimed. Otherwise, retry in the new epoch.
+    // The epoch may have advanced between the load and the increment, so check it again and retry
+    // if it changed. If it did not change, the increment stops TryAdvance from reaching
+    // `epoch` + 2, the first epoch in which an object visible to this reader could be freed.
     if (epoch_.load(std::memory_order_seq_cst) == epoch) return Guard(&active);
     active.fetch_sub(1, std::memory_order_release);
   }

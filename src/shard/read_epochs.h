@@ -8,7 +8,7 @@
 namespace vectron::shard {
 
 // Epoch-based reclamation (Fraser, "Practical lock-freedom", 2004, section 5.2.3). Lets a writer
-// determine when no reader can still see an object that it removed.
+// determine when no reader can still see an object that has been unlinked from a data structure.
 //
 // An object unlinked in epoch e can be freed once Epoch() reaches e + 2.
 //
@@ -16,8 +16,8 @@ namespace vectron::shard {
 // one thread at a time.
 class ReadEpochs {
  public:
-  // While a Guard exists, objects unlinked after its construction are not reclaimed. It cannot be
-  // copied or moved, so it stays on the reader's stack.
+  // A reader holds a Guard while it reads. Objects unlinked after the Guard was created are not
+  // freed until the Guard is destroyed.
   class Guard {
    public:
     ~Guard() { reader_count_->fetch_sub(1, std::memory_order_release); }
@@ -38,12 +38,13 @@ class ReadEpochs {
   [[nodiscard]] Guard Enter() const;
 
   uint64_t Epoch() const { return epoch_.load(std::memory_order_seq_cst); }
-  // Advances the epoch if all readers of the previous epoch have finished. Returns the current
-  // epoch.
+  // Advances the epoch from e to e + 1 if all readers that entered in epoch e - 1 have finished.
+  // Returns the resulting epoch.
   uint64_t TryAdvance();
 
  private:
-  // Reader counts for even and odd epochs, striped to avoid sharing cache lines.
+  // active[e % 2] counts the readers that entered in epoch e. Threads are spread over several
+  // stripes so that they do not contend for one cache line.
   struct alignas(64) Stripe {
     std::array<std::atomic<uint64_t>, 2> active{};
   };

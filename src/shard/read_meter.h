@@ -11,8 +11,8 @@
 
 namespace vectron::shard {
 
-// Enforces the size limits of one read, and charges the records that it returns to the request's
-// work and memory budgets. Not thread-safe.
+// Enforces the size limits of one read. Also counts each returned record against the request's
+// limits on CPU work and memory (base/budget.h). Not thread-safe.
 class ReadMeter {
  public:
   explicit ReadMeter(const ReadLimits& limits) : limits_(limits) {}
@@ -26,7 +26,7 @@ class ReadMeter {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + ContentBytes(record)));
     return memory_.Add(MemoryBytes(record));
   }
-  // Like Add, but fails if the records added so far exceed the byte limit.
+  // Like Add, but also fails if the records added so far exceed the byte limit.
   Status AddOrFail(const Record& record) {
     VECTRON_RETURN_IF_ERROR(Add(record));
     if (bytes_ <= limits_.bytes_max) return OkStatus();

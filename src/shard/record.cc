@@ -29,7 +29,8 @@ void ReadNumbers(std::string_view bytes, std::vector<T>* numbers) {
 }  // namespace
 
 PointHash HashPoint(std::string_view key, std::string_view record) {
-  // Seeding with the key's hash avoids the ambiguity of concatenating key and record.
+  // Use the key's hash as the seed. Hashing the concatenation of key and record would be ambiguous,
+  // because different pairs can concatenate to the same bytes.
   const XXH128_hash_t hash =
       XXH3_128bits_withSeed(record.data(), record.size(), XXH3_64bits(key.data(), key.size()));
   return {hash.low64, hash.high64};

@@ -12,16 +12,17 @@
 #include "model/point.h"
 #include "shard/schema.h"
 
-// Storage format of points, by column family:
-// - "points": PointId::Key -> record
+// Storage format of points, by RocksDB column family:
+// - "points": PointId::Key -> record (a RecordHeader followed by the point's payload)
 // - "vectors": field number (1 byte) + PointId::Key -> VectorBytes
-// A field number is the position of a vector field in the shard's Schema.
+// A point can have several named vectors, one per vector field of the shard's Schema. A field
+// number is the position of a vector field in that Schema.
 
 namespace vectron::shard {
 
 // The fixed-size fields that precede the payload in a record.
 struct RecordHeader {
-  uint64_t version = 0;       // Log index of the point's last write.
+  uint64_t version = 0;       // Raft log index of the point's last write.
   uint64_t vectors_hash = 0;  // HashVectors of the point's vectors.
   uint16_t vector_mask = 0;   // Bit n is set if the point has a vector in field number n.
 

@@ -6,7 +6,7 @@
 namespace vectron::shard {
 
 RestartReservation::~RestartReservation() {
-  if (memory_ != nullptr) memory_->ChangeRestartBytes(reserved_bytes_, 0);
+  if (memory_ != nullptr) memory_->UpdateRestartReservation(reserved_bytes_, 0);
 }
 
 void RestartReservation::SetIndexBytes(uint64_t index_bytes) {
@@ -29,7 +29,8 @@ void RestartReservation::EndCheckpoint() {
 }
 
 bool RestartReservation::NeedsCheckpoint() const {
-  // A reservation of at most 1/16 of the peak index size is not worth a checkpoint.
+  // A checkpoint releases the memory that is reserved for replaying the log after a restart. That
+  // is worthwhile only if the reservation exceeds 1/16 of the peak index size.
   constexpr uint64_t kPeakDivisor = 16;
   MutexLock lock(mutex_);
   return memory_ != nullptr && reserved_bytes_ > peak_bytes_ / kPeakDivisor &&
@@ -40,7 +41,7 @@ void RestartReservation::Update() {
   peak_since_begin_bytes_ = std::max(peak_since_begin_bytes_, index_bytes_);
   peak_bytes_ = std::max(peak_bytes_, index_bytes_);
   const uint64_t before = std::exchange(reserved_bytes_, peak_bytes_ - index_bytes_);
-  if (memory_ != nullptr) memory_->ChangeRestartBytes(before, reserved_bytes_);
+  if (memory_ != nullptr) memory_->UpdateRestartReservation(before, reserved_bytes_);
 }
 
 }  // namespace vectron::shard

@@ -8,8 +8,9 @@
 namespace vectron::shard {
 
 // Reserves the memory that a shard's index has freed but would need again after a crash, so that
-// writes cannot use it (ADR 53). A restart loads the last checkpoint and replays the log, so the
-// index returns to the largest size that it has had since that checkpoint. Thread-safe.
+// writes cannot use it (ADR 53). A restart loads the last checkpoint and replays the log. During
+// the replay, the index again reaches the largest size that it has had since that checkpoint.
+// Thread-safe.
 class RestartReservation {
  public:
   // `memory` must outlive this object. Null means unlimited.

@@ -70,7 +70,7 @@ StatusOr<size_t> Schema::Require(std::string_view name) const {
   if (field_number.has_value()) return *field_number;
   std::string names;
   for (const VectorConfig& config : vectors_) {
-    if (!Find(config.name).has_value()) continue;  // The placeholder of a removed field.
+    if (!Find(config.name).has_value()) continue;  // Skip vector fields that were removed.
     names += fmt::format("{}\"{}\"", names.empty() ? "" : ", ", config.name);
   }
   return InvalidArgument(

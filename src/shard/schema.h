@@ -16,17 +16,18 @@ namespace vectron::shard {
 // The state of one field number (see Schema). After a vector field is removed, its field number can
 // be reused for a new field (ADR 67).
 struct FieldNumberState {
-  // The log index at which a field with this number was last added or removed, or 0. Records that
-  // were written earlier have no vector in this field, regardless of their vector mask.
+  // The log index at which a field with this number was last added or removed, or 0. A point record
+  // that was written before this index has no vector in this field, even if its vector mask (one
+  // bit per field number) has the field's bit set.
   uint64_t since = 0;
   bool is_vacant = false;  // No field has this number. Its VectorConfig is only a placeholder.
 
   bool operator==(const FieldNumberState&) const = default;
 };
 
-// The vector fields (named vectors) of a shard. Empty until the shard has a descriptor. The
-// position of a field in the schema is its "field number", which appears in storage keys and never
-// changes. Immutable.
+// The vector fields (named vectors) of a shard. Empty until the shard has received its
+// configuration (ShardDescriptor). The position of a field in the schema is its "field number",
+// which appears in storage keys and never changes. Immutable.
 class Schema {
  public:
   Schema() = default;
@@ -56,7 +57,7 @@ class Schema {
   // Like Find, but returns INVALID_ARGUMENT, listing the available names, if it does not exist.
   StatusOr<size_t> Require(std::string_view name) const;
 
-  // Checks the point's vectors: known names, correct dimensions, ascending sparse indices, and
+  // Checks that the point's vectors have known names, correct dimensions, sorted sparse indices and
   // finite values. The point was already validated before its log entry was proposed. Checking
   // it again prevents an invalid entry from stopping all replicas when they apply it.
   Status Check(const Point& point) const;

@@ -26,13 +26,13 @@ namespace {
 using consensus::ApplyResult;
 using consensus::CommittedEntry;
 
-// Entries are applied in one batch until it reaches this size. The records that an entry rewrites
-// may be many times larger than the entry.
+// Log entries are added to a write batch until the batch holds this many bytes. Limiting the size
+// of the entries would not be enough, because a small entry can rewrite many large records.
 constexpr size_t kBatchBytesMax = 32 << 20;
 
 constexpr std::chrono::milliseconds kPollPeriod{1};
-// Timeouts for ReclaimMemoryBeforeApply and UnloadIndex to wait for memory to be freed. They are
-// needed because a checkpoint or verification may pin the memory for a long time.
+// How long ReclaimMemoryBeforeApply and UnloadIndex wait for memory to be freed. The wait is
+// limited because a checkpoint or verification may keep the memory in use for a long time.
 constexpr std::chrono::seconds kReclaimTimeout{1};
 constexpr std::chrono::seconds kUnloadTimeout{10};
 
@@ -61,25 +61,27 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
   return ids;
 }
 
-// Returns the descriptor to install before `command`, the entry at `index`, is applied to
-// `stored`. Returns null if `current` is already correct.
+// Returns the descriptor (the shard's hash range and vector fields) that must be installed before
+// `command` is applied, or null if `current` is already correct. `index` is the command's log
+// index, and `stored` is the state of the store before the command.
 ShardDescriptorPtr DescriptorNeededBy(const Command& command, LogIndex index,
                                       const ShardDescriptor& current, const StoreState& stored) {
   // One of the shard's initial replicas may be created later than the others, from a newer cluster
   // map with different vector fields. To keep the replicas identical, a replica that is still empty
-  // replaces its descriptor with the one in the log. A later fence entry (model/fence.h) then
-  // changes the vector fields on all replicas.
+  // replaces its descriptor with the one in the log. The newer vector fields reach all replicas
+  // later, in the log entry that raises the shard's fence (the minimum cluster map version that the
+  // shard accepts in requests; see model/fence.h).
   const ShardDescriptorPtr& logged = command.header.descriptor;
   const bool is_unmodified =
       stored.fence.version() == 0 && stored.hash.point_count == 0 && current.field_states.empty();
-  if (is_unmodified && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
+  if (is_unmodified && logged != nullptr && !HasSameVectorFields(*logged, current)) return logged;
   if (!command.desired_vectors.has_value() || !command.fence.has_value() ||
       command.fence->version() <= stored.fence.version()) {
     return nullptr;
   }
   ShardDescriptor next =
-      WithDesiredVectors(current, *command.desired_vectors, stored.fence.version(),
-                         command.fence->version(), index.value());
+      WithDesiredVectorFields(current, *command.desired_vectors, stored.fence.version(),
+                              command.fence->version(), index.value());
   return next == current ? nullptr : std::make_shared<const ShardDescriptor>(std::move(next));
 }
 
@@ -207,8 +209,10 @@ bool Shard::ReclaimMemoryBeforeApply() {
   const Deadline deadline = SystemClock().Now() + kReclaimTimeout;
   bool made_progress = false;
   while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog()) {
-    // After the timeout, a log replay stays paused as long as memory is being freed. New entries
-    // are applied, because leaders accept only deletes under critical memory pressure.
+    // After the timeout:
+    // - A shard that has finished its log replay continues to apply entries. That is safe, because
+    //   leaders accept only deletes under critical memory pressure.
+    // - A shard that is still replaying stays paused, unless this call could not free anything.
     if (SystemClock().Now() >= deadline) return state->serveable() || !made_progress;
     if (DoIndexWork(kRecordsPerRead)) {
       made_progress = true;
@@ -221,7 +225,7 @@ bool Shard::ReclaimMemoryBeforeApply() {
 
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
   if (!ReclaimMemoryBeforeApply())
-    return MakeError(Reason::kDeadlineExceeded, "apply yielded to free memory");
+    return MakeError(Reason::kDeadlineExceeded, "apply paused until memory is freed");
   MutexLock lock(states_.apply_mutex());
   std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
@@ -229,7 +233,8 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   std::vector<ApplyResult> results;
   if (entries.empty()) return results;
   VECTRON_CHECK(entries.front().index <= Next(state->applied()));
-  // Skip entries applied by an earlier call that yielded or hit a full disk.
+  // An earlier call may have applied some of these entries and then returned early, to let other
+  // shards run or because the disk was full. Return the saved results for those entries.
   while (!entries.empty() && entries.front().index <= state->applied()) {
     const auto saved = unreported_results_.find(entries.front().index);
     results.push_back(saved == unreported_results_.end() ? ApplyResult(std::string())
@@ -282,12 +287,12 @@ void Shard::LogReady(const ShardState& state) const {
       ms(now - times.end));
 }
 
-// The store has already applied these entries, and possibly later ones, but the index has not.
-// Reexecuting them would require the sessions and points as they were at the time. Instead, every
-// point that an entry may have touched is copied from the current store to the index. After the
-// store's last entry is replayed, every differing point has been visited and the two agree. Until
-// then, the index corresponds to no particular log index, which is why reads wait for
-// ServeableIndex.
+// The store has already applied these entries, and possibly later ones, but the vector index has
+// not. Reexecuting an entry would require the client sessions and points as they were before that
+// entry. Instead, every point that an entry may have touched is copied from the current store to
+// the vector index. The vector index matches the store once replay reaches the last entry that the
+// store has applied. Until then, it corresponds to no particular log index, which is why reads wait
+// for ServeableIndex.
 Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries) {
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
@@ -365,7 +370,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
   }
   apply_work_ += stage.work_used();
   Status status = results.status();
-  // Check first, because the index update must not fail once the store is written.
+  // Check memory before writing to the store, because the index update that follows must not fail.
   if (status.ok()) status = CheckSparseMemory(state, stage);
   if (status.ok()) status = RetainVectors(state, stage);
   if (status.ok()) {
@@ -373,7 +378,8 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
     status = state.store->database().Write(stage.batch());
   }
   if (!status.ok()) {
-    // Only the in-memory session table was modified, so reload it.
+    // The store is unchanged, but StageBatch has modified the in-memory session table. Undo that by
+    // reloading the table from the store.
     state.store_visible_max.store(state.stored().value(), std::memory_order_release);
     StatusOr<consensus::SessionTable> sessions = state.store->ReadSessions();
     if (!sessions.ok()) return state.failure = sessions.status();
@@ -417,15 +423,16 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       results.emplace_back(EncodeWriteResult(0));
       continue;
     }
-    // Id sets are read from the store, which does not yet contain the writes in `stage`. Each id
-    // set change therefore needs a batch of its own.
+    // Id sets (named sets of ids that filters can refer to) are read from the store, which does not
+    // yet contain the writes in `stage`. Each id set change therefore needs a batch of its own.
     const bool is_id_set_change = std::holds_alternative<ChangeIdSet>(*command.op);
     if (is_id_set_change && !results.empty()) break;
     const uint64_t range_version = command.header.range_version;
     Status routed = range_version == 0 ? OkStatus() : CheckRouteIn(state, range_version);
     if (!stage->state().fence.Admits(command.header.catalog)) routed = FencedError();
     if (!routed.ok()) {
-      // Do not record this in the session: the rerouted write will reuse the sequence number.
+      // Do not save this error in the session table. The gateway will route the write again and
+      // retry it with the same sequence number, and the retry must not get the saved error.
       results.emplace_back(std::move(routed));
       continue;
     }
@@ -468,8 +475,8 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
     });
   };
   const auto fits_in_memory = [memory](uint64_t term_count) {
-    // Writes of at most 1/64 of the memory limit need no check, because admission control starts
-    // to reject writes before the limit is reached.
+    // A write that needs at most 1/64 of the memory limit is always allowed. Admission control
+    // starts to reject writes well below the limit, which leaves enough headroom for such a write.
     constexpr uint64_t kLimitDivisor = 64;
     const uint64_t bytes = term_count * kSparseTermBytes;
     return bytes <= memory->limit_bytes() / kLimitDivisor ||
@@ -490,7 +497,7 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
     std::sort(list.begin(), list.end());
     list.erase(std::unique(list.begin(), list.end()), list.end());
     VECTRON_ASSIGN_OR_RETURN(const auto term_counts,
-                             state.index->CountIndices(field_number, list, {}));
+                             state.index->CountTerms(field_number, list, {}));
     new_term_count += static_cast<uint64_t>(
         std::count(term_counts.counts.begin(), term_counts.counts.end(), uint64_t{0}));
   }
@@ -707,9 +714,9 @@ Status Shard::CorruptionStatus() const {
 }
 
 // Returns how many unindexed vectors a search can scan within `unindexed_scan_max`. Assumes that it
-// takes 4 ns to scan 128 bytes, the size of a 128-dimensional vector with 8-bit quantization.
-// Floats take four times as many bytes. Codes with fewer bits are unpacked to bytes, so they count
-// as 8-bit codes.
+// takes 4 ns to scan 128 bytes. An unquantized vector counts as four bytes per dimension. A
+// quantized vector counts as one byte per dimension, because codes with fewer than 8 bits are
+// unpacked to bytes for the scan.
 uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
   constexpr double kNanosecondsPerByte = 4.0 / 128;
   const double bytes_per_value = config.quantization != Quantization::kNone ? 1 : sizeof(float);
@@ -781,8 +788,8 @@ void Shard::Tick() {
     return;
   }
   if (!store_error.ok()) {
-    // RocksDB resumes by itself after the out-of-space errors that it recognizes. This covers the
-    // other cases. Resume logs the outcome.
+    // RocksDB resumes by itself only after errors that it recognizes as out-of-space errors. Other
+    // errors need an explicit call to Resume, which logs the outcome.
     background_.Start([state] { state->store->database().Resume().IgnoreError(); },
                       environment_.background);
     return;

@@ -42,20 +42,21 @@ struct Command;
 struct ShardState;
 class WriteStage;
 
-// One shard of a collection, as a replicated state machine. Points are stored in RocksDB without a
-// write-ahead log, because the Raft log serves as one. Each vector field has a vector index
-// (an HNSW graph for a dense field). "The index" below refers to these indexes together.
+// One shard of a collection, as a replicated state machine. Points are kept in a RocksDB database
+// ("the store"), whose write-ahead log is disabled because the Raft log serves as one. Each vector
+// field has a vector index (an HNSW graph for a dense field). "The index" below refers to these
+// indexes together, but names such as AppliedIndex refer to positions in the Raft log.
 //
-// After a crash, the store and the index may be at different log indexes. AppliedIndex() is the
-// lower of the two. The log is replayed from there, and each part skips the entries that it already
-// has. Until replay reaches ServeableIndex(), the index may lack vectors and reads fail with
-// UNAVAILABLE.
+// After a crash, the store and the index may have applied the log up to different entries.
+// AppliedIndex() is the earlier of the two. The log is replayed from there, and the store and the
+// index each skip the entries that they already have. Until replay reaches ServeableIndex(), the
+// index may lack vectors and reads fail with UNAVAILABLE.
 //
 // If a read, Apply or Scrub detects corruption in the store, the shard stops serving. All later
 // calls fail with CORRUPTION, even after a restart, until all files are intact again.
 //
 // Shard itself applies log entries and saves and restores snapshots. It owns these parts:
-// - StateHolder: the current ShardState (store and indexes), the read epochs and the apply mutex.
+// - StateHolder: the current ShardState (store and indexes), and the synchronization of its users.
 // - ShardReader: search, get, scroll, count and aggregation.
 // - PayloadIndexer: builds the payload indexes and prepares filters.
 // - IndexRebuilder: rebuilds vector indexes whose settings have changed.
@@ -67,8 +68,8 @@ class WriteStage;
 // the lock order, and ShardReader for which reads may block.
 class Shard : public consensus::StateMachine {
  public:
-  // Opens the shard, creating it unless it exists or `must_exist` is set. A missing or corrupt
-  // index is rebuilt from the store with a warning. Errors:
+  // Opens the shard. If it does not exist, creates it, unless `options.must_exist` is set. If the
+  // index is missing or corrupt, logs a warning and rebuilds the index from the store. Errors:
   // - CORRUPTION: names the corrupt or missing file.
   // - INCOMPATIBLE_FORMAT: the shard was written by a newer version, or it is in the legacy format
   //   and its vector fields differ from those in `options`.
@@ -107,9 +108,9 @@ class Shard : public consensus::StateMachine {
   // DEADLINE_EXCEEDED, CANCELLED, or RESPONSE_TOO_LARGE as soon as the records read exceed
   // `limits`.
 
-  // Returns hits best first, with ties broken by id. The store is read, and `version` is set, only
-  // if `select` requests something. Returns INVALID_ARGUMENT for an invalid query. If `explanation`
-  // is not null, it receives the plan and timings.
+  // Returns hits best first, with ties broken by id. Reads the store, and sets each hit's
+  // `version`, only if `select` requests payloads or vectors. Returns INVALID_ARGUMENT for an
+  // invalid query. If `explanation` is not null, it receives the plan and timings.
   StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
                                              const ReadLimits& limits = {},
                                              SearchExplanation* explanation = nullptr) const;
@@ -131,7 +132,8 @@ class Shard : public consensus::StateMachine {
   // A Search that selects neither payloads nor vectors sees no entry after it.
   LogIndex StoredIndex() const;
   // The shard's descriptor (vector configs and hash range) as of the last applied entry. Null for
-  // an uninitialized replica, which serves no reads.
+  // an uninitialized replica: one that has joined its Raft group but has not yet received the
+  // descriptor from the log or a snapshot. Such a replica serves no reads.
   ShardDescriptorPtr descriptor() const;
   // Checks the version of the hash range that a request was routed with. Returns STALE_EPOCH if it
   // is older than the shard's, and UNAVAILABLE if it is newer.
@@ -139,21 +141,22 @@ class Shard : public consensus::StateMachine {
   // The highest fence applied so far. A fence is the minimum cluster map version that a request
   // must be based on (model/fence.h).
   Fence fence() const;
-  // Returns true if the log is known to contain the descriptor. Until then, new entries should
-  // carry it for replicas that start from the log.
+  // Returns true if the log is known to contain the descriptor. While this is false, new
+  // entries should include the descriptor, because a new replica that receives no snapshot has no
+  // other way to learn it.
   bool IsDescriptorInLog() const;
 
   // Upper bound on the log index that any completed read has observed.
   LogIndex SeenIndex() const;
-  // Reads are served once this index is applied.
+  // Reads are served once the log has been applied up to this log index.
   LogIndex ServeableIndex() const;
   bool Serveable() const { return AppliedIndex() >= ServeableIndex(); }
 
   // --- admission of writes, before they are proposed ---
 
-  // Returns the backlog of unindexed vectors as a fraction of the limit implied by
-  // unindexed_scan_max, for the vector field with the highest fraction. The worker delays writes as
-  // this approaches 1 and rejects them once it reaches 1.
+  // A search scans the vectors that are not in the graph yet. Returns the estimated time of that
+  // scan divided by ShardOptions::unindexed_scan_max, for the vector field where it takes longest.
+  // The worker delays writes as this ratio approaches 1 and rejects them once it reaches 1.
   double IndexingBacklog() const;
   // Returns OK if the store accepts writes, otherwise the reason (such as DISK_FULL).
   Status StoreHealth() const;
@@ -165,8 +168,8 @@ class Shard : public consensus::StateMachine {
   // Inserts up to `count_max` unindexed vectors into the HNSW graphs and repairs the edges around
   // deleted vectors. Returns false if there was no work. May run on several threads concurrently.
   bool DoIndexWork(size_t count_max);
-  // Starts a checkpoint if one is due, or resumes the store after a full disk. Call about once a
-  // second.
+  // Starts a checkpoint if one is due. If a full disk has stopped the store's writes, tries to
+  // resume them. Call about once a second.
   void Tick();
   // Returns the amount of data that a Compaction would reclaim.
   GarbageStats garbage() const;
@@ -188,7 +191,9 @@ class Shard : public consensus::StateMachine {
   uint64_t CountUnindexedPayloads(const FilterRef& filter) const;
   // Rebuilds, in the background, the vector indexes whose settings differ from those in `desired`.
   // Call about once a second; it is cheap if the indexes are up to date.
-  void SyncVectorIndexes(const std::vector<VectorConfig>& desired) { rebuilder_.Sync(desired); }
+  void SyncVectorIndexes(const std::vector<VectorConfig>& desired) {
+    rebuilder_.Reconcile(desired);
+  }
   // Returns the number of vectors that these rebuilds have yet to index.
   uint64_t CountVectorsToRebuild(const std::vector<VectorConfig>& desired) const {
     return rebuilder_.CountRemaining(desired);
@@ -213,11 +218,11 @@ class Shard : public consensus::StateMachine {
   // Recomputes the hash from the stored data. Slow.
   StatusOr<StateHash> ComputeStateHash() const;
   // Reads all stored data and returns CORRUPTION if it does not match the maintained hash.
-  // Otherwise returns the hash as of `mark`. A mark is the log index of an entry, encoded with
-  // EncodeDescriptorCommand, at which every replica records its hash for comparison. Returns
-  // UNAVAILABLE if this replica has no hash for that entry: only the most recent hashes are kept,
-  // and none survive a restart. Calls `check_cancelled` every few points and stops if it returns an
-  // error.
+  // Otherwise returns the hash that this replica had at log index `mark`, for comparison with other
+  // replicas. Replicas record their hash only when they apply an entry created by
+  // EncodeDescriptorCommand, so `mark` must refer to such an entry. Returns UNAVAILABLE if this
+  // replica has no hash for that entry: only the most recent hashes are kept, and none survive a
+  // restart. Calls `check_cancelled` every few points and stops if it returns an error.
   StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& check_cancelled) const;
 
   // For metrics.
@@ -257,9 +262,10 @@ class Shard : public consensus::StateMachine {
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
       ShardDescriptorPtr* required_descriptor) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
-  // Keeps the `on_disk` vectors that `stage` replaces readable for concurrent searches.
+  // Searches read the vectors of `on_disk` vector fields from the store. If `stage` overwrites such
+  // vectors, this keeps the old values readable for concurrent searches.
   static Status RetainVectors(ShardState& state, const WriteStage& stage);
-  // Returns MEMORY_FULL if the sparse vectors in `stage` would take the process over its limit.
+  // Returns MEMORY_FULL if the sparse vectors in `stage` would exceed the process's memory limit.
   Status CheckSparseMemory(const ShardState& state, const WriteStage& stage) const;
   Status ApplyToIndex(ShardState& state, const WriteStage& stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());

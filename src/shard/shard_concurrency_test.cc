@@ -68,7 +68,7 @@ TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
     const auto x = static_cast<float>(i % 5);
     ASSERT_TRUE(Upsert({{hot, {{"", Vector(x)}}, "{\"v\":1}"}}).ok());
     if (i % 3 == 0) {
-      // Delete and insert ids so that their key pool entries are reused.
+      // Delete one string id and insert another, so that the memory of deleted ids is reused.
       const PointId id("other-" + std::to_string(10 + i % 50));
       ASSERT_TRUE(Write(DeletePoints{{id}}).ok());
       ASSERT_TRUE(Upsert({{PointId("new-" + std::to_string(i)), {{"", Vector(900)}}, ""}}).ok());
@@ -154,6 +154,8 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
   EXPECT_EQ(unsorted_count, 0u);
 }
 
+// Get must see all log entries up to StoredIndex() and none after SeenIndex(). A search that
+// returns only ids and scores must see no entry after StoredIndex().
 TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   Start();
   // Each write moves point 0 to a position that encodes the write's log index.
@@ -170,9 +172,9 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
     SearchQuery query;
     query.vector = Vector(0);
     const auto found = shard_->Search(query, {});
-    const LogIndex seen = shard_->StoredIndex();
+    const LogIndex stored = shard_->StoredIndex();
     if (!found.ok() || found->empty()) return;
-    too_new_count += index_of(found->front().score) > seen ? 1 : 0;
+    too_new_count += index_of(found->front().score) > stored ? 1 : 0;
     ++read_count;
   });
   Spawn("get", [&] {
@@ -192,7 +194,8 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   EXPECT_EQ(shard_->SeenIndex(), last());
 }
 
-// Reads wait for payload index builds, and background threads can starve on a busy machine.
+// Reads wait for payload index builds. A build must therefore not run on the background pool, whose
+// threads can starve on a busy machine.
 TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());

@@ -20,11 +20,13 @@ StatusOr<pb::ShardDescriptor> Parse(std::string_view bytes) {
   return Corruption("cannot parse shard descriptor");
 }
 
-// Stored in place of the `added_version` of an orphaned vector field (see IsOrphaned).
+// The `added_version` of an orphaned vector field. A field is orphaned if the shard still has it,
+// but the cluster metadata (the catalog) lost it in an unsafe recovery from quorum loss.
 constexpr uint64_t kOrphanedVersion = UINT64_MAX;
 
-// Returns the placeholder config for an unused field number. It is sparse, because an empty sparse
-// index is cheap. No real vector field can have this name.
+// Returns the placeholder for an unused position (field number) in ShardDescriptor::vectors. The
+// placeholder is a sparse vector field, because an empty sparse index is cheap. No real vector
+// field can be named "/".
 VectorConfig VacantConfig() {
   return {.name = "/", .metric = Metric::kDot, .kind = VectorKind::kSparse};
 }
@@ -136,12 +138,13 @@ StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(const pb::DesiredVector
 
 bool IsOrphaned(const VectorConfig& vector) { return vector.added_version == kOrphanedVersion; }
 
-ShardDescriptor WithDesiredVectors(ShardDescriptor current,
-                                   const std::vector<VectorConfig>& desired,
-                                   uint64_t applied_version, uint64_t desired_version,
-                                   uint64_t index) {
+ShardDescriptor WithDesiredVectorFields(ShardDescriptor current,
+                                        const std::vector<VectorConfig>& desired,
+                                        uint64_t applied_version, uint64_t desired_version,
+                                        uint64_t index) {
   // After an unsafe recovery of the placement driver, a vector field that is missing from `desired`
   // was not necessarily removed: the recovered catalog may date from before the field was added.
+  // Each such recovery raises the cluster map version by kRecoveryVersionGap.
   const bool was_recovered =
       desired_version / kRecoveryVersionGap != applied_version / kRecoveryVersionGap;
   std::vector<VectorConfig>& vectors = current.vectors;
@@ -154,19 +157,20 @@ ShardDescriptor WithDesiredVectors(ShardDescriptor current,
     const VectorConfig* const desired_config = FindVectorField(desired, existing.name);
     const bool is_same_space =
         desired_config != nullptr && IsSameVectorSpace(*desired_config, existing);
-    // Compare `added_version` with that of the existing field too, because a replica that was
-    // created from a recent cluster map already has the added field.
-    const bool is_added = desired_config != nullptr &&
-                          desired_config->added_version > applied_version &&
-                          desired_config->added_version != existing.added_version;
+    // True if the desired field is a newer field with the same name as `existing`. Being added
+    // after `applied_version` is not enough: if this replica was created from a recent cluster map,
+    // `existing` may already be that new field.
+    const bool is_recreated = desired_config != nullptr &&
+                              desired_config->added_version > applied_version &&
+                              desired_config->added_version != existing.added_version;
     if (IsOrphaned(existing)) {
-      if (!is_same_space && !is_added) continue;
-    } else if (is_same_space && (!is_added || was_recovered)) {
+      if (!is_same_space && !is_recreated) continue;
+    } else if (is_same_space && (!is_recreated || was_recovered)) {
       continue;
     }
     if (IsOrphaned(existing) && is_same_space) {
       existing.added_version = desired_config->added_version;
-    } else if (was_recovered && !is_added) {
+    } else if (was_recovered && !is_recreated) {
       existing.added_version = kOrphanedVersion;
     } else {
       existing = VacantConfig();
@@ -179,7 +183,8 @@ ShardDescriptor WithDesiredVectors(ShardDescriptor current,
     size_t field_number = 0;
     while (field_number < field_states.size() && !field_states[field_number].is_vacant)
       ++field_number;
-    if (field_number == kVectorFieldsMax) break;  // Orphaned fields use up the field numbers.
+    // The field numbers can run out, because orphaned fields keep theirs.
+    if (field_number == kVectorFieldsMax) break;
     vectors.resize(std::max(vectors.size(), field_number + 1));
     field_states.resize(vectors.size());
     vectors[field_number] = vector;
@@ -190,7 +195,8 @@ ShardDescriptor WithDesiredVectors(ShardDescriptor current,
   return current;
 }
 
-bool HasExactVectors(const ShardDescriptor& descriptor, const std::vector<VectorConfig>& vectors) {
+bool MatchesVectorFields(const ShardDescriptor& descriptor,
+                         const std::vector<VectorConfig>& vectors) {
   size_t count = 0;
   for (size_t field_number = 0; field_number < descriptor.vectors.size(); ++field_number) {
     if (!descriptor.field_states.empty() && descriptor.field_states[field_number].is_vacant)
@@ -206,7 +212,7 @@ bool HasExactVectors(const ShardDescriptor& descriptor, const std::vector<Vector
   return count == vectors.size();
 }
 
-bool HasSameVectors(const ShardDescriptor& a, const ShardDescriptor& b) {
+bool HasSameVectorFields(const ShardDescriptor& a, const ShardDescriptor& b) {
   const auto is_same = [](const VectorConfig& x, const VectorConfig& y) {
     return IsSameVectorSpace(x, y) && x.added_version == y.added_version;
   };

@@ -21,9 +21,10 @@ class ShardMemoryTest : public ShardFixture {
     environment.memory = &memory_;
     shard_ = Shard::Open(options_, environment).value();
   }
-  ~ShardMemoryTest() override { Kill(); }  // The shard uses memory_.
+  // The shard uses memory_, so it must be destroyed first.
+  ~ShardMemoryTest() override { Kill(); }
 
-  // Stores points with ids from 0 and vectors of 4 KiB.
+  // Stores points with ids 0 to count - 1, each with a vector of 4 KiB.
   std::vector<PointId> StoreDense(uint64_t count) {
     Random random(1);
     std::vector<PointId> ids;
@@ -42,6 +43,8 @@ class ShardMemoryTest : public ShardFixture {
   MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
 };
 
+// A restart loads the last checkpoint and replays the log, so it can need memory for points that
+// were deleted later. That memory counts as used until the shard writes a new checkpoint.
 TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
   const std::vector<PointId> ids = StoreDense(600);
   IndexAllVectors();
@@ -71,7 +74,7 @@ TEST_F(ShardMemoryTest, ApplyFailsWhileNewSparseTermsExceedMemory) {
   EXPECT_EQ(shard_->Stats().point_count, 0u);
   used_bytes_ = 0;
   ASSERT_TRUE(ApplyLog(1, 1).ok());
-  // The same terms need little memory the second time.
+  // The terms are now in the index, so a second point with the same terms needs little memory.
   used_bytes_ = kLimitBytes - (1 << 20);
   EXPECT_TRUE(Upsert({Point{PointId(2), {words}, ""}}).ok());
   EXPECT_EQ(shard_->Stats().point_count, 2u);

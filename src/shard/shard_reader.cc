@@ -25,8 +25,8 @@
 namespace vectron::shard {
 namespace {
 
-// Upper bound on k, so that the multiples of k that a search computes fit in 32 bits. More hits
-// would need a memory budget of tens of gigabytes.
+// Upper bound on k. A search multiplies k by small factors, and the products must fit in 32 bits.
+// The bound does not matter in practice, because this many hits need tens of gigabytes of memory.
 constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
 // Memory per search hit, summed over the representations of a hit that are alive at the same time.
 constexpr size_t kHitBytes =
@@ -38,7 +38,8 @@ bool PassesThreshold(Metric metric, float score, float threshold) {
   return !IsBetterScore(metric, threshold, score);
 }
 
-// Returns the metric that orders the scores. For example-based queries, higher is always better.
+// Returns the metric that orders the scores. A query that is given as positive and negative example
+// vectors always ranks higher scores first, as kDot does.
 Metric SortMetricOf(const SearchQuery& query, const VectorConfig& config) {
   return query.examples.has_value() ? Metric::kDot : config.metric;
 }
@@ -59,15 +60,16 @@ bool IsBetter(Metric metric, const ScoredRecord& a, const ScoredRecord& b) {
   return a.record.id < b.record.id;
 }
 
-// `default_ef` is ReadLimits::ef.
+// Returns the ef for the first page of results. `default_ef` is ReadLimits::ef, and is 0 if unset.
 uint32_t BaseEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
   if (query.params.ef() != 0) return query.params.ef();
   return default_ef != 0 ? default_ef : config.hnsw.ef_search;
 }
 
 // Each page of a result is a separate search, and searches with different ef values find different
-// hits, especially if ef is small. All pages after the first therefore use a large ef, rounded so
-// that consecutive pages use the same value.
+// hits, especially if ef is small. All pages after the first therefore use a large ef. With offset
+// pagination, ef grows with k and is rounded up to a power of two, so that consecutive pages
+// usually use the same value.
 uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
   constexpr uint32_t kPageEfMin = 256;
   const uint32_t ef = BaseEf(query, default_ef, config);
@@ -141,9 +143,10 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   options.rescore = !query.params.skip_rescoring();
   options.oversampling = std::max(query.params.oversampling(), 1.0f);
 
-  // A hit may be deleted or updated before its payload is read, and another point may then belong
-  // in the result. In that case the search is retried with extra hits. No retry is needed if the
-  // k-th remaining hit is no worse than the worst hit that the index returned.
+  // A point may be deleted or updated after the index returns it but before its record is read. If
+  // that removes the hit or worsens its score, a point that the index did not return may belong in
+  // the top k, so the search is retried with extra hits. No retry is needed if k hits remain that
+  // score at least as well as the last hit that the index returned.
   constexpr int kAttemptCountMax = 4;
   std::optional<PayloadIndexes::VersionSet> slots;
   PayloadIndexes::VersionSet selected;
@@ -165,7 +168,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(k, matching_count) * kHitBytes));
   const index::SearchTrace trace;
   for (int attempt = 1;; ++attempt) {
-    LogIndex searched_index =
+    LogIndex searched_log_index =
         filter_context != nullptr ? filter_context->view->applied : state.applied();
     const uint64_t relocations = filter_context != nullptr ? filter_context->relocations_ended
                                                            : state.relocations_ended.load();
@@ -192,12 +195,15 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
                                                                  page, options, find, comes_before)
                                                            : find(options));
     explainer->EndSearch(trace);
-    // A compaction may have moved any point to another slot, so treat all points as rewritten.
-    if (state.relocations_begun > relocations) searched_index = LogIndex();
-    // Points written after the read view was taken bypassed the filter and must be rechecked.
+    // If a compaction ran during the search, it may have moved any point to another slot (position
+    // in the vector index). Treat every point as if it had been written during the search.
+    if (state.relocations_begun > relocations) searched_log_index = LogIndex();
+    // Points written after `searched_log_index` were not tested against the filter, so FillRecords
+    // must recheck them. For a query by examples, it must also recompute their scores.
     const bool needs_recheck = (filter_context != nullptr || query.examples.has_value()) &&
-                               LogIndex(state.store_visible_max.load()) > searched_index;
-    // A rewritten point has a new slot that is not in `slots`, so the search may have missed it.
+                               LogIndex(state.store_visible_max.load()) > searched_log_index;
+    // A point that was overwritten after the filter was evaluated has a new slot that is not in
+    // `slots`, so the search may have missed it.
     std::vector<PointId> rewritten;
     if (needs_recheck && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
@@ -235,7 +241,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     if ((!select.includes_content() && !needs_recheck) || results.empty()) return results;
     VECTRON_ASSIGN_OR_RETURN(
         const bool complete,
-        FillRecords(state, query, searched_index, filter_context, select, limits, &results));
+        FillRecords(state, query, searched_log_index, filter_context, select, limits, &results));
     explainer->EndPhase("records");
     const bool has_enough =
         results.size() >= k && !IsBetterScore(metric, last_score, results[k - 1].score);
@@ -245,7 +251,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
 }
 
 StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQuery& query,
-                                        LogIndex searched_index,
+                                        LogIndex searched_log_index,
                                         const FilterContext* filter_context, const Select& select,
                                         const ReadLimits& limits,
                                         std::vector<ScoredRecord>* results) const {
@@ -254,8 +260,9 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
   const Metric metric = SortMetricOf(query, schema.vector(field_number));
   // Read records and their vectors from the same snapshot.
   const std::unique_ptr<storage::Snapshot> snapshot = state.store->database().NewSnapshot();
-  // Use the id sets as of this snapshot, not as of the start of the search. Otherwise a point that
-  // was removed from a set and then updated would expose its new contents to that set's filter.
+  // A filter can require that a point is in an id set (a named, stored set of point ids). Read the
+  // sets from this snapshot too. Otherwise, if a point was removed from a set and then updated
+  // during the search, a search that filters by that set could return the point's new contents.
   const IdSetReader id_sets(&state.store->database(), snapshot.get());
   ReadMeter meter(limits);
   std::vector<std::string> keys;
@@ -278,9 +285,10 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
       }
       ScoredRecord& result = (*results)[i];
       VECTRON_ASSIGN_OR_RETURN(const RecordView view, DecodeRecord(*record));
-      // The store is written before the index, so if the record's version is at most
-      // `searched_index`, the search scored the point's current vector. Otherwise rescore it.
-      if (view.header.version > searched_index.value()) {
+      // A record's version is the log index of its last write. If it is at most
+      // `searched_log_index`, the search scored the point's current vector. Otherwise the vector
+      // may have changed, so rescore the point.
+      if (view.header.version > searched_log_index.value()) {
         rescored = true;
         VECTRON_ASSIGN_OR_RETURN(const std::optional<float> score,
                                  ScoreStoredPoint(state, query, keys[i], view.header, *snapshot));
@@ -484,7 +492,8 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
             ? payload_indexes.InOrder(*query.order_by, selected, view, query.limit)
             : payload_indexes.Sample(*query.sample_seed, selected, query.limit));
     explainer->EndPhase("order");
-    // There is no next page, so exceeding the size limit is an error.
+    // An ordered scroll returns no cursor for a next page, so it cannot stop early at the response
+    // size limit. It fails instead.
     ReadMeter meter(limits);
     ScrollPage page;
     std::vector<std::string> keys;
@@ -588,7 +597,7 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
     VECTRON_RETURN_IF_ERROR(
         memory.Add(spec.indices.size() * sizeof(std::pair<AggregationValue, uint64_t>)));
     VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts term_counts,
-                             state.index->CountIndices(field_number, spec.indices, options));
+                             state.index->CountTerms(field_number, spec.indices, options));
     AggregationResult result;
     result.point_count = term_counts.live_count;
     for (size_t i = 0; i < spec.indices.size(); ++i) {

@@ -26,9 +26,10 @@ struct ShardState;
 
 // Executes a shard's reads: search, get, scroll, count and aggregation.
 //
-// Invariants: a read runs against one serveable ShardState, under an epoch guard that keeps it
-// alive. The score, vectors and payload of a returned point belong to the same version of it. A
-// read that finds corruption marks the state as corrupt.
+// Invariants: a read uses a single ShardState, which must have finished recovery. An epoch guard
+// (epoch-based reclamation) keeps that state alive during the read. The score, vectors and payload
+// of a returned point belong to the same version of the point. A read that finds corruption marks
+// the state as corrupt.
 //
 // Thread-safe, with no mutable state of its own. A read that needs no payload indexes takes none of
 // the shard's locks. Other reads first get a read view from PayloadIndexer, before they take the
@@ -53,7 +54,8 @@ class ShardReader {
 
  private:
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
-  // `filter` is empty. If `values_path` is not null, the field index for that path is prepared too.
+  // `filter` is empty. If `values_path` is not null, also prepares the payload index of that
+  // payload field, so that `read` can get the field's values from the index.
   template <typename Read>
   auto ReadFrom(const FilterRef& filter, Read&& read,
                 const PayloadPath* values_path = nullptr) const;
@@ -62,11 +64,12 @@ class ShardReader {
                                                const FilterContext* filter_context,
                                                const Select& select, const ReadLimits& limits,
                                                Explainer* explainer) const;
-  // Fills in the fields in `select` for the hits of a search that observed the log up to
-  // `searched_index`. Points written since then are rescored, so that each hit's score, vectors and
-  // payload belong to the same version. Returns false if any hit was dropped or now scores worse.
+  // Adds the payloads and vectors that `select` requests to the hits in `results`. The search that
+  // found the hits saw the log up to `searched_log_index`. Points written after that log index are
+  // rescored, so that each hit's score, vectors and payload belong to the same version. Returns
+  // false if any hit now scores worse, or was removed because it was deleted or no longer matches.
   StatusOr<bool> FillRecords(const ShardState& state, const SearchQuery& query,
-                             LogIndex searched_index, const FilterContext* filter_context,
+                             LogIndex searched_log_index, const FilterContext* filter_context,
                              const Select& select, const ReadLimits& limits,
                              std::vector<ScoredRecord>* results) const;
   // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.

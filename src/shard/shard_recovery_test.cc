@@ -18,6 +18,9 @@ namespace fs = std::filesystem;
 
 std::string ErrorText(const Status& status) { return std::string(status.message()); }
 
+// A shard consists of a store (RocksDB), which is flushed, and a vector index, which is saved in
+// checkpoints. The fixture keeps the Raft log, whose last log index is last(). It also keeps the
+// expected contents of the shard in a reference model, which ExpectEqualToModel compares against.
 class ShardRecoveryTest : public ShardFixture {
  protected:
   void WriteMany(int count, Random* random) {
@@ -125,7 +128,8 @@ TEST_F(ShardRecoveryTest, NothingIsDurableBeforeItIsFlushedAndCheckpointed) {
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(10));
 }
 
-TEST_F(ShardRecoveryTest, ReadsFailUntilIndexHasCaughtUp) {
+// After the restart, the store contains 30 log entries but the index checkpoint only 10.
+TEST_F(ShardRecoveryTest, ReadsFailUntilVectorIndexHasCaughtUpWithStore) {
   Random random(3);
   options_.checkpoint_changed_min = 1'000'000;  // prevents a second checkpoint
   Start();
@@ -151,7 +155,7 @@ TEST_F(ShardRecoveryTest, ReadsFailUntilIndexHasCaughtUp) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, OutdatedSmallCheckpointIsRebuiltInsteadOfReplayed) {
+TEST_F(ShardRecoveryTest, IndexIsRebuiltFromStoreIfCheckpointIsSmallAndFarBehind) {
   Random random(8);
   options_.checkpoint_changed_min = 1'000'000;
   Start();
@@ -242,7 +246,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   EXPECT_TRUE(scrub_all().ok());
   Kill();
   const fs::path blob = FilesWithSuffix(StateDir() + "/store", ".blob").front();
-  FlipByte(blob, 30 + 200);  // in the first value
+  FlipByte(blob, 30 + 200);  // in the first record, which follows the 30-byte file header
   Start();
   SearchQuery query;
   query.vector.assign(100, 0);
@@ -392,7 +396,8 @@ TEST_F(ShardRecoveryTest, NewerStoreFormatIsRejected) {
   EXPECT_THAT(ErrorText(status), HasSubstr(dir));
 }
 
-// The current cluster map may be newer or older than the shard's log.
+// The descriptor (the shard's schema and hash range) in the options comes from the cluster's
+// current metadata. It may be newer or older than the shard's data, so the stored one is used.
 TEST_F(ShardRecoveryTest, StoredDescriptorOverridesOptions) {
   Random random(6);
   Start();
@@ -441,7 +446,7 @@ TEST_F(ShardRecoveryTest, StoreFormatV1IsUpgraded) {
   options_ = original;
   options_.descriptor.vectors.pop_back();
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kIncompatibleFormat);
-  // The order in the options does not matter. The stored order is kept.
+  // The options may list the vector fields in any order. The stored order is kept.
   options_ = original;
   std::swap(options_.descriptor.vectors[0], options_.descriptor.vectors[1]);
   options_.descriptor.range = {0, 1000};
@@ -512,7 +517,7 @@ TEST_F(ShardRecoveryTest, RestoredSnapshotMatchesSource) {
   options.dir = dir_.Join("other");
   auto other = Shard::Open(options, Environment());
   ASSERT_TRUE(other.ok()) << other.status();
-  // Give the target some state for the snapshot to replace.
+  // Give the other shard some state for the snapshot to replace.
   const std::string command = log_[0].command;
   const consensus::CommittedEntry entry{LogIndex(1), Term(1), {}, command};
   ASSERT_TRUE((*other)->Apply({&entry, 1}).ok());
@@ -628,7 +633,7 @@ TEST_F(ShardRecoveryTest, ClosePersistsGraphChangesSinceCheckpoint) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, OldCheckpointsAreRemovedAndFewChangesDoNotTriggerOne) {
+TEST_F(ShardRecoveryTest, SmallChangeTriggersNoCheckpointAndOnlyLatestCheckpointIsKept) {
   Random random(11);
   options_.checkpoint_changed_min = 10;
   options_.checkpoint_changed_fraction = 0.5;

@@ -4,7 +4,9 @@
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 
-// Tests that replicas converge regardless of when they join.
+// Tests that the replicas of a shard reach the same state regardless of when they join its Raft
+// group. The shard's descriptor lists its vector fields and the range of point id hashes that it
+// owns. The descriptor's version is the version of that hash range.
 
 namespace vectron::shard {
 namespace {
@@ -13,8 +15,8 @@ class ShardReplicaTest : public ShardFixture {
  protected:
   ShardReplicaTest() { options_.descriptor.version = 3; }
 
-  // Opens a joining replica whose options do not match the log, as happens after the cluster map
-  // has changed.
+  // Opens a joining replica whose options have a different descriptor than the log. This happens if
+  // the cluster's metadata has changed since the log was started.
   std::shared_ptr<Shard> OpenJoining() {
     ShardOptions options = options_;
     options.dir = dir_.Join("joining");
@@ -60,7 +62,7 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromLog) {
   EXPECT_EQ(ReasonOf(early_read.status()), Reason::kUnavailable) << early_read.status();
   ASSERT_EQ(ApplyUpTo(other.get(), 2), OkStatus());
   other->RequestFlush();
-  // Restart the replica while it is uninitialized, and again just after it is initialized.
+  // Restart the replica before it has applied the descriptor (entry 3), and again just after.
   for (const uint64_t last : {2, 3, 4}) {
     other.reset();
     other = OpenJoining();
@@ -84,7 +86,7 @@ TEST_F(ShardReplicaTest, DescriptorOnlyEntryInitializesReplica) {
   EXPECT_TRUE(found->empty());
 }
 
-// Logs from earlier versions contain no descriptor.
+// Logs written by older releases contain no descriptor.
 TEST_F(ShardReplicaTest, LogWithoutDescriptorFallsBackToOptions) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", std::vector<float>(8, 1)}}, ""}}).ok());
@@ -124,7 +126,8 @@ TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
   ASSERT_TRUE(applied.ok()) << applied.status();
   EXPECT_EQ(ReasonOf((*applied)[0].status()), Reason::kStaleEpoch);
   EXPECT_EQ(ReasonOf((*applied)[1].status()), Reason::kUnavailable);
-  // The rerouted write reuses the sequence number and is applied exactly once.
+  // All four entries have the same sequence number. The third has the correct range version and is
+  // applied. The fourth is a duplicate and gets the third's result.
   ASSERT_TRUE((*applied)[2].ok()) << (*applied)[2].status();
   EXPECT_EQ(*DecodeWriteResult(*(*applied)[3]), 1u);
   EXPECT_EQ(shard_->Get(std::vector<PointId>{PointId(1)}, {})->front().version, 3u);
@@ -132,7 +135,9 @@ TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
   EXPECT_EQ(ReasonOf(shard_->CheckRoute(2)), Reason::kStaleEpoch);
 }
 
-// A fence is the minimum cluster map version that a request must be based on (model/fence.h).
+// Each write carries the version of the cluster metadata in which its collection was looked up, and
+// whether an alias was used. A fence is the pair of minimum versions that the shard accepts:
+// {for a lookup by name, for a lookup by alias}. See model/fence.h.
 TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
   Start();
   const auto write = [&](uint64_t id, CatalogStamp stamp) {

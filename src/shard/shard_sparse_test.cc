@@ -9,8 +9,9 @@
 #include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
-// Tests specific to sparse vectors. Every test that compares a shard with the reference model also
-// covers search, storage, replay and snapshots of sparse vectors.
+// Tests specific to sparse vectors. The other shard tests also cover search, storage, log replay
+// and snapshots of sparse vectors, whenever they compare a shard with ShardFixture's reference
+// model.
 
 namespace vectron::shard {
 namespace {
@@ -60,7 +61,7 @@ TEST_F(ShardSparseTest, RanksByDotProductAndOmitsDisjointVectors) {
   EXPECT_TRUE(Search(QueryFor({}, {})).empty());
 }
 
-TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
+TEST_F(ShardSparseTest, SearchAndTermCountsApplyFiltersAndHitsIncludeVectors) {
   Start();
   Random random(1);
   std::vector<Point> points;
@@ -155,7 +156,7 @@ TEST_F(ShardSparseTest, CorruptCheckpointIsRebuiltFromStore) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardSparseTest, InvalidSparseVectorIsApplicationError) {
+TEST_F(ShardSparseTest, RejectsInvalidSparseVectors) {
   Start();
   const std::vector<std::pair<Point, std::string>> invalid_cases = {
       {MakeSparsePoint(1, {1, 2}, {1}), "has 2 indices and 1 values"},

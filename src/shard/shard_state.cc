@@ -14,8 +14,9 @@
 namespace vectron::shard {
 namespace {
 
-// Number of recent hashes kept for Shard::Verify. A consistency check requests its hash soon after
-// proposing its marker entry, but several checks may run concurrently.
+// Number of recent state hashes kept for consistency checks (Shard::Verify). A check appends a
+// marker entry to the Raft log, and each replica records the hash of its state at that entry. The
+// check fetches the hash soon afterward, but several checks may run concurrently.
 constexpr size_t kRecordedHashesMax = 16;
 
 }  // namespace
@@ -56,9 +57,9 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
 }
 
 bool ShardState::DoIndexWork(size_t count_max) const {
-  const bool made_progress = index->DoWork(count_max);
-  // Even a call that reports no progress may have freed deleted vectors or replaced quantized
-  // codes.
+  const bool made_progress = index->DoBackgroundWork(count_max);
+  // The index's memory usage can change even if the call reports no progress, because the call may
+  // have freed deleted vectors or replaced quantized codes.
   restart_reservation.SetIndexBytes(index->MemoryBytes());
   return made_progress;
 }
@@ -95,7 +96,8 @@ void ShardState::MarkCorrupt(const Status& corruption) const {
   is_corrupt_.store(true, std::memory_order_release);
   const std::string message(corruption.message().data(), corruption.message().size());
   VECTRON_LOG_ERROR("{}; the shard has stopped serving", message);
-  // Open normally verifies only what it reads. The marker file makes it verify everything.
+  // ShardState::Open normally verifies only the data that it reads. This marker file makes the next
+  // Open verify all of the store's files.
   const Status marker_status = WriteFileAtomically(CorruptionMarkerPath(), message + "\n");
   if (!marker_status.ok()) VECTRON_LOG_WARN("{}", marker_status.ToString());
 }
@@ -144,8 +146,8 @@ std::optional<StateHash> ShardState::HashAt(LogIndex mark) const {
 Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now) {
   VECTRON_ASSIGN_OR_RETURN(
       auto loaded, checkpoints.Load(store->schema(), epochs, resources, store_state.applied()));
-  // If the checkpoint has only a small fraction of the points, as one from early in a bulk load
-  // does, rebuilding the index from the store is faster than replaying the rest of the log.
+  // A checkpoint may hold only a small fraction of the points, for example if it was taken early in
+  // a bulk load. Rebuilding the index from the store is then faster than replaying the Raft log.
   constexpr uint64_t kRebuildGrowthFactor = 8;
   if (!loaded.has_value() ||
       loaded->index->Counts().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
@@ -155,8 +157,8 @@ Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources
   index = std::move(loaded->index);
   index_applied.store(loaded->applied.value());
   checkpoint_applied.store(loaded->applied.value());
-  // If a new checkpoint would be much smaller, do not tell the policy about the loaded one. The
-  // policy then asks for a new checkpoint even if nothing changes.
+  // If the loaded checkpoint is much larger than a new one would be, do not register it with
+  // checkpoint_policy. The policy then schedules a new checkpoint even if nothing changes.
   if (!index->HasOversizedCheckpoint()) checkpoint_policy.SetCheckpoint(index->Counts(), now);
   return OkStatus();
 }

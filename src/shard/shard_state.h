@@ -32,14 +32,14 @@
 
 namespace vectron::shard {
 
-// Snapshot file that holds the index's memory size in bytes, as a decimal number.
+// A file in a shard snapshot. It holds the vector index's memory use in bytes, as a decimal number.
 inline constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
 
 // Marker file that is written when corruption is detected. It makes the next Open verify all files.
 inline constexpr char kCorruptionMarkerFile[] = "/DAMAGED";
 
-// The part of a shard that a snapshot restore replaces: the store, the vector index, the payload
-// indexes and their progress. Used only within src/shard.
+// The part of a shard that a snapshot restore replaces: the store (the points in RocksDB), the
+// vector index, the payload indexes, and the applied log positions. Used only within src/shard.
 //
 // Thread safety: stated for each group of members.
 struct ShardState {
@@ -68,7 +68,7 @@ struct ShardState {
                            options.checkpoint_changed_min, options.checkpoint_wait_max},
                           now),
         restart_reservation(memory) {}
-  // Removes the directory if this state was replaced.
+  // Removes the directory `path` if `replaced` is set.
   ~ShardState();
 
   LogIndex applied() const {
@@ -77,9 +77,11 @@ struct ShardState {
   }
   LogIndex stored() const { return LogIndex(store_applied.load(std::memory_order_acquire)); }
   bool serveable() const { return applied() >= serveable_from && !is_uninitialized(); }
-  // An uninitialized state has no descriptor yet and cannot hold points.
+  // An uninitialized state has no descriptor (the shard's vector fields and hash range) yet and
+  // cannot hold points.
   bool is_uninitialized() const { return store->descriptor() == nullptr; }
-  // See Shard::DoIndexWork. Keeps `restart_reservation` up to date.
+  // Does background work on the vector index (see Shard::DoIndexWork), and reports the new size of
+  // the index to `restart_reservation`.
   bool DoIndexWork(size_t count_max) const;
   // Returns the first corruption detected, or OK. The OK case is cheap.
   Status CorruptionStatus() const;
@@ -90,8 +92,8 @@ struct ShardState {
   Status RecordIfCorrupt(Status status) const;
   // Returns CORRUPTION once corruption has been detected, and UNAVAILABLE unless serveable().
   Status CheckServeable() const;
-  // Makes `state` (applied index, hash, counts and fence) visible to other threads, and appends
-  // `new_hashes` to `recorded_hashes`.
+  // Copies the values in `state` to the members that other threads read, such as `store_applied`
+  // and `point_count`. Also appends `new_hashes` to `recorded_hashes`.
   void Publish(const StoreState& state, std::span<const StateHash> new_hashes = {});
   StateHash hash() const {
     MutexLock lock(hash_mutex);
@@ -125,7 +127,8 @@ struct ShardState {
   // until the shard is reopened, which repairs it.
   Status failure;
 
-  IdSetVersions id_sets;  // Refers to the version numbers in `payload_indexes`.
+  // Caches each stored set of point ids as a bitmap that filters can use with `payload_indexes`.
+  IdSetVersions id_sets;
 
   // The next key that IndexRebuilder copies, or nullopt if it has copied all keys. Guarded by
   // StateHolder::apply_mutex().
@@ -138,14 +141,16 @@ struct ShardState {
   std::atomic<uint64_t> store_visible_max{0};
   std::atomic<uint64_t> index_applied{0};
   std::atomic<uint64_t> point_count{0};
-  // The two fields of the applied Fence (model/fence.h). They are written in this order and read in
-  // the opposite order, so a reader never pairs `fence_by_alias` with an older `fence_by_name`.
+  // The oldest metadata versions that the shard accepts from requests that address the collection
+  // by name and by alias (see model/fence.h). They are written in this order and read in the
+  // opposite order, so a reader never pairs `fence_by_alias` with an older `fence_by_name`.
   std::atomic<uint64_t> fence_by_name{0};
   std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
-  // Number of batches of vectors that compaction has started and finished moving to other slots.
-  // These moves do not advance the log index. A search overlapped a move if `relocations_begun`,
-  // read after the search, exceeds `relocations_ended`, read before the search.
+  // Compaction moves vectors to other slots of the vector index in batches, without advancing the
+  // log index. These two members count the batches that have begun and ended.
+  // To detect a concurrent move, a search reads `relocations_ended` before it starts and
+  // `relocations_begun` after it ends. It overlapped a move if the second value is larger.
   std::atomic<uint64_t> relocations_begun{0};
   std::atomic<uint64_t> relocations_ended{0};
   // True if an entry applied since Open carried the descriptor.
@@ -168,8 +173,8 @@ struct ShardState {
   // True while missing columns (the in-memory indexes of single payload fields) are being built.
   bool is_building_columns ABSL_GUARDED_BY(payload_indexes_mutex) = false;
   CondVar columns_built;
-  // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current
-  // `payload_indexes`.
+  // PayloadIndexer::SyncPayloadIndexes takes a filter that names the payload fields to index. This
+  // is the filter of the last call that finished. It is reset when `payload_indexes` is discarded.
   FilterRef prepared_filter ABSL_GUARDED_BY(payload_indexes_mutex);
 
   // Guarded by Checkpointer's mutex.
@@ -177,7 +182,8 @@ struct ShardState {
   // Written under Checkpointer's mutex. May be read without it.
   std::atomic<uint64_t> checkpoint_applied{0};
   CheckpointPolicy checkpoint_policy;
-  mutable RestartReservation restart_reservation;  // Thread-safe.
+  // Reserves the memory that the vector index would need to recover from a crash. Thread-safe.
+  mutable RestartReservation restart_reservation;
 
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.

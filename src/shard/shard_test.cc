@@ -25,6 +25,7 @@ std::string Message(const Status& status) { return std::string(status.message())
 NamedVector DefaultVector(float x, float y = 0) { return {"", {x, y, 0, 0, 0, 0, 0, 0}}; }
 NamedVector SmallVector(float x, float y, float z) { return {"small", {x, y, z}}; }
 
+// ExpectEqualToModel compares the shard with a simple in-memory reference implementation.
 class ShardTest : public ShardFixture {
  protected:
   ShardTest() { Start(); }
@@ -52,7 +53,7 @@ class ShardTest : public ShardFixture {
   }
 };
 
-TEST_F(ShardTest, PointRoundTripsBitExactAndIsSearchable) {
+TEST_F(ShardTest, PointIsReadBackBitForBitAndIsSearchable) {
   Point point{PointId(7), {DefaultVector(-0.0f, 1e-42f), SmallVector(1, 2, 3)}, "{ \"a\" : 1.50 }"};
   point.vectors[0].values[2] = std::numeric_limits<float>::denorm_min();
   EXPECT_EQ(*Upsert({point}), 1u);
@@ -110,7 +111,7 @@ TEST_F(ShardTest, ScoresFollowMetricAndTiesBreakById) {
 }
 
 TEST_F(ShardTest, TiesReturnLowestIdsForAnyLimit) {
-  // More than one page of ties, inserted in descending id order. Only some are indexed.
+  // Insert many points with equal scores, in descending id order. Only some are added to the graph.
   constexpr uint64_t kCount = 600;
   for (uint64_t id = kCount; id > 0; id -= 100) {
     std::vector<Point> points;
@@ -271,7 +272,7 @@ TEST_F(ShardTest, SettingKeyToNullRemovesItExceptInOldEntryFormat) {
 
   vectron::internal::ShardCommand entry;
   ASSERT_TRUE(entry.ParseFromString(EncodeCommand(SetPayload{{ids[1]}, R"({"a":null})"})));
-  entry.set_format(3);
+  entry.set_format(3);  // The last format in which null is stored as a value.
   log_.push_back({{}, entry.SerializeAsString()});
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
   EXPECT_EQ(GetOne(ids[1]).payload, R"({"a":null})");
@@ -332,7 +333,7 @@ TEST_F(ShardTest, PayloadLimitComesFromLogEntry) {
   EXPECT_EQ(GetOne(ids[0]).payload, text('b', 900));
 }
 
-TEST_F(ShardTest, EntriesAppliedTogetherSeeEachOther) {
+TEST_F(ShardTest, EntryInBatchSeesEffectsOfEarlierEntries) {
   const auto outcomes = WriteInOneBatch({
       SetPayload{{PointId(1)}, "{\"early\":1}"},
       UpsertPoints{
@@ -413,7 +414,7 @@ TEST_F(ShardTest, PointsWithoutVectorsAreKeptAndCounted) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, InvalidVectorInLogEntryIsApplicationError) {
+TEST_F(ShardTest, InvalidVectorInLogEntryFailsWriteButNotApply) {
   const auto write_invalid = [&](std::vector<NamedVector> vectors) {
     log_.push_back({{},
                     EncodeCommand(UpsertPoints{{{PointId(1), {DefaultVector(1)}, ""},
@@ -455,7 +456,8 @@ TEST_F(ShardTest, MalformedLogEntryFailsApplyWithoutChanges) {
   ExpectEqualToModel();
 }
 
-// Uses one positive and one negative example. Higher scores are better for every metric.
+// A recommendation query: a point scores higher the closer it is to the positive example vector and
+// the farther it is from the negative one. Higher scores are better, whatever the metric.
 TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 20; ++id) {
@@ -471,7 +473,7 @@ TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   query.examples->negatives.push_back({DefaultVector(2).values});
   query.params.set_explain(true);
   SearchExplanation explanation;
-  // (x - 2)^2 - (x - 12)^2 = 20 x - 140.
+  // The point with id x scores (x - 2)^2 - (x - 12)^2 = 20 x - 140.
   auto found = shard_->Search(query, {.payload = true}, {}, &explanation);
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_THAT(Ids(*found), ElementsAre(19, 17, 15));
@@ -500,14 +502,14 @@ TEST_F(ShardTest, EmptyEntriesAdvanceAppliedIndex) {
   MakeDurable();
   log_.resize(5);
   ASSERT_TRUE(ApplyLog(4, 5).ok());
-  MakeDurable();  // only updates the log index of the unchanged checkpoint
+  MakeDurable();  // The data is unchanged, so this only advances the checkpoint's log index.
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(5));
   Kill();
   Start();
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(5));
 }
 
-TEST_F(ShardTest, WriteSkipsPointsModifiedAfterItsMaxModIndex) {
+TEST_F(ShardTest, ConditionalWriteSkipsPointsModifiedAfterGivenLogIndex) {
   Random random(1);
   for (uint64_t id = 1; id <= 3; ++id) {
     ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random)}).ok());
@@ -529,8 +531,9 @@ TEST_F(ShardTest, WriteSkipsPointsModifiedAfterItsMaxModIndex) {
   EXPECT_EQ(write(DeletePoints{{PointId(3)}}), 1u);
 }
 
-// A mark is the log index of an entry at which every replica records its hash.
-TEST_F(ShardTest, VerifyReturnsHashAtMark) {
+// When a replica applies an entry made by EncodeDescriptorCommand, it records the hash of its data,
+// so that replicas can be compared at the same log index. `mark` is the index of such an entry.
+TEST_F(ShardTest, VerifyReturnsHashRecordedAtGivenLogIndex) {
   const auto check_cancelled = [] { return OkStatus(); };
   Random random(1);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random), MakePoint(PointId(2), &random)}).ok());
@@ -573,8 +576,8 @@ TEST_F(ShardTest, VerifyDetectsModifiedRecord) {
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
   const auto corrupted = shard_->Verify(last(), [] { return OkStatus(); });
   EXPECT_EQ(ReasonOf(corrupted.status()), Reason::kCorruption) << corrupted.status();
-  // The mismatch is only reported. The shard keeps serving, as other replicas may have the same
-  // data.
+  // Verify reports the mismatch but does not take this replica out of service, because the other
+  // replicas may have the same mismatch.
   EXPECT_TRUE(shard_->CorruptionStatus().ok());
 }
 

@@ -16,18 +16,19 @@
 namespace vectron::shard {
 namespace {
 
-// Highest log index accepted in an imported snapshot, low enough that later entries cannot
-// overflow.
+// Highest Raft log index accepted in an imported snapshot. It is low enough that the index cannot
+// overflow as more entries are appended.
 constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
 // Imported payloads are checked against the highest limits that a server can be configured with.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
 bool MatchesCollection(const ShardDescriptor& stored, const ShardDescriptor& expected) {
-  return HasExactVectors(stored, expected.vectors) && stored.range == expected.range &&
+  return MatchesVectorFields(stored, expected.vectors) && stored.range == expected.range &&
          stored.version == expected.version;
 }
 
-// Code that reads a shard relies on its vectors having been validated when they were written.
+// The read path assumes that stored vectors are valid, because the write path validates them.
+// Imported vectors bypass the write path, so they are validated here.
 Status CheckStoredVectors(const Store& store) {
   storage::IterateOptions options;
   options.read.fill_cache = false;
@@ -77,8 +78,8 @@ Status SnapshotStore::PrepareForImport() {
     return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
   }
   for (const FieldNumberState& field_state : store_->descriptor()->field_states) {
-    // A new descriptor is stored just before the entry that introduces it is applied, so `since`
-    // may exceed the applied index by one.
+    // `since` is the index of the log entry that added or removed the vector field. The shard
+    // stores that change just before it applies the entry, so `since` may be the applied index + 1.
     if (field_state.since > state.applied().value() + 1) {
       return Corruption("a vector field was added or removed at an invalid log index");
     }
@@ -104,8 +105,8 @@ Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) co
   return ForEachRecord([&](PointId id, std::string_view key, const RecordView& record) -> Status {
     VECTRON_ASSIGN_OR_RETURN(std::vector<NamedVector> vectors,
                              store_->ReadVectors(key, record.header, {}, nullptr));
-    // Drop the vectors of orphaned fields (see IsOrphaned). The target collection does not have
-    // these fields and would reject the point.
+    // Drop the vectors of orphaned fields, which the shard still stores but its collection no
+    // longer lists. The collection being restored lacks these fields and would reject the point.
     std::erase_if(vectors, [&](const NamedVector& vector) {
       return IsOrphaned(*FindVectorField(store_->descriptor()->vectors, vector.name));
     });

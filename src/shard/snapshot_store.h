@@ -15,8 +15,9 @@ namespace vectron::shard {
 class Store;
 struct RecordView;
 
-// The store of a snapshot (Shard::SaveSnapshot) that comes from a backup. Its contents are
-// untrusted, so every method may fail with CORRUPTION. Not thread-safe.
+// Gives access to the RocksDB database (the store) inside one shard snapshot from a backup. See
+// Shard::SaveSnapshot. The contents are untrusted, so every method may fail with CORRUPTION. Not
+// thread-safe.
 class SnapshotStore {
  public:
   // Whether Open needs the snapshot's file at this relative path.
@@ -28,20 +29,22 @@ class SnapshotStore {
       std::shared_ptr<storage::SharedResources> resources);
   ~SnapshotStore();
 
-  // Checks the points' ids, payloads and vectors, and then durably removes the fence
-  // (model/fence.h) and the write sessions, which have no meaning in another shard. The applied log
-  // index is kept, because point versions and id set generations are log indexes.
+  // Validates the points' ids, payloads and vectors. Then durably removes the state that applies
+  // only to the original shard: the minimum metadata version for requests (model/fence.h), and the
+  // sessions that deduplicate retried writes. Keeps the applied Raft log index, because the stored
+  // versions of points and id sets are log indexes, and later writes must get higher ones.
   Status PrepareForImport();
 
   // The ForEach methods stop at the first error that a callback returns.
   Status ForEachPoint(const std::function<Status(Point)>& visit) const;
-  // Calls `visit_set` for each id set, followed by `visit_id` for each of its ids.
+  // For each id set (a named set of point ids), calls `visit_set` and then `visit_id` for each id.
   Status ForEachIdSet(const std::function<Status(const std::string& name)>& visit_set,
                       const std::function<Status(PointId)>& visit_id) const;
 
  private:
   explicit SnapshotStore(std::unique_ptr<Store> store);
-  // Fails unless the ids are in the shard's range and their count matches the store's state.
+  // Fails if a point id is outside the shard's hash range, or if the number of records differs from
+  // the point count saved in the store.
   Status ForEachRecord(
       const std::function<Status(PointId, std::string_view key, const RecordView&)>& visit) const;
 

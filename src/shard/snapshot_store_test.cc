@@ -34,7 +34,7 @@ class SnapshotStoreTest : public ShardFixture {
   const std::string snapshot_ = dir_.Join("snapshot");
 };
 
-TEST_F(SnapshotStoreTest, APreparedSnapshotKeepsItsPoints) {
+TEST_F(SnapshotStoreTest, PrepareForImportKeepsAllPoints) {
   ASSERT_EQ(PrepareForImport(), OkStatus());
   ASSERT_EQ(shard_->RestoreSnapshot(snapshot_), OkStatus());
   ExpectEqualToModel();
@@ -63,7 +63,7 @@ TEST_F(SnapshotStoreTest, RejectsAStoredVectorThatIsNotFinite) {
   EXPECT_THAT(status.ToString(), ::testing::HasSubstr("not finite"));
 }
 
-TEST_F(SnapshotStoreTest, RejectsAPayloadThatIsDeeperThanAnyServerAccepts) {
+TEST_F(SnapshotStoreTest, RejectsAPayloadThatExceedsTheNestingLimit) {
   const std::string payload = "{\"a\":" + std::string(2 * kPayloadDepthMax, '[') +
                               std::string(2 * kPayloadDepthMax, ']') + "}";
   ASSERT_EQ(Upsert({{PointId(100), {}, payload}}).status(), OkStatus());

@@ -13,6 +13,8 @@
 namespace vectron::shard {
 namespace {
 
+// A shard keeps its data (its state) in the subdirectory state-N. The file CURRENT holds N, or 0 if
+// no state has been created yet.
 constexpr std::string_view kCurrentFile = "CURRENT";
 constexpr std::string_view kMagic = "VTRNSHRD";
 constexpr uint32_t kFormat = 1;
@@ -75,7 +77,8 @@ StatusOr<StateDirectory> StateDirectory::OpenWithoutCurrent(const std::string& d
     return Corruption(
         fmt::format("{} is missing, but the Raft log shows that the shard existed", path));
   }
-  // Record explicitly that there is no state yet, so that a lost state can be detected later.
+  // Write CURRENT before the first state is created. A state without CURRENT then always means that
+  // the file was lost.
   VECTRON_RETURN_IF_ERROR(WriteCurrent(dir, 0));
   return StateDirectory(dir, 0);
 }

@@ -6,12 +6,13 @@
 
 namespace vectron::shard {
 
-// Tracks which subdirectory of a shard holds its current state. Restoring a snapshot creates a new
-// subdirectory and switches to it with one atomic rename. Not thread-safe.
+// A shard keeps its data (its state) in a subdirectory named state-N, and the file CURRENT holds N.
+// This class manages that file and those subdirectories. Restoring a snapshot creates the next
+// subdirectory and switches to it by atomically replacing CURRENT. Not thread-safe.
 class StateDirectory {
  public:
   // Creates `dir` if it is missing, unless `must_exist` is set. Returns INCOMPATIBLE_FORMAT if a
-  // newer version wrote it, or CORRUPTION naming the corrupt or missing file.
+  // newer version of Vectron wrote CURRENT, or CORRUPTION naming the corrupt or missing file.
   static StatusOr<StateDirectory> Open(const std::string& dir, bool must_exist);
 
   // True if no state has been created yet.
@@ -22,11 +23,12 @@ class StateDirectory {
   StatusOr<std::string> PrepareNext() const;
   // Makes the next state current.
   Status SwitchToNext();
-  // Removes directories left by interrupted restores. Call only while the current state is open:
-  // its lock guarantees that no other process is using the shard.
+  // Removes directories left by interrupted restores. Call only while the database in current() is
+  // open, because the database's file lock guarantees that no other process is using the shard.
   Status RemoveStaleStates() const;
 
  private:
+  // Handles the case that the CURRENT file, at `path`, does not exist.
   static StatusOr<StateDirectory> OpenWithoutCurrent(const std::string& dir,
                                                      const std::string& path, bool must_exist);
   StateDirectory(std::string dir, uint64_t number) : dir_(std::move(dir)), number_(number) {}

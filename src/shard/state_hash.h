@@ -15,9 +15,9 @@ struct PointHash {
 // `record` is the stored form of the point (shard/record.h).
 PointHash HashPoint(std::string_view key, std::string_view record);
 
-// Hash of the id, version and content of all points. It is the sum of the per-point hashes, so it
-// is independent of order and can be updated in constant time. Replicas with equal hashes at the
-// same log index hold the same data.
+// A 128-bit hash of the id, version and content of all points in a shard. It is the sum of the
+// per-point hashes, so it is independent of order and can be updated in constant time. Replicas
+// with equal hashes at the same log index hold the same data.
 struct StateHash {
   LogIndex index;  // Applied index that the hash corresponds to.
   uint64_t point_count = 0;

@@ -29,7 +29,8 @@ void StateHolder::Set(std::shared_ptr<ShardState> state) {
 std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) {
   std::shared_ptr<ShardState> old = Shared();
   Set(std::move(next));
-  // After two epochs, no reader can still be using the old state.
+  // Epoch-based reclamation: once the epoch has advanced twice, no reader can still be using the
+  // old state.
   const uint64_t epoch = epochs_.Epoch();
   while (epochs_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kEpochPollPeriod);
   storage::Database& database = old->store->database();
@@ -69,7 +70,8 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
   next->checkpoint_applied = old->checkpoint_applied.load();
   next->is_descriptor_in_log = old->is_descriptor_in_log.load();
   next->checkpoint_policy.Request();
-  // Until the next checkpoint, a restart may need the memory of the previous indexes.
+  // Until the next checkpoint, a restart may load the previous indexes again, so keep enough memory
+  // reserved for them.
   next->restart_reservation.SetIndexBytes(old->index->MemoryBytes());
   const Status superseded =
       MakeError(Reason::kUnavailable, "the shard's vector fields changed during the operation");

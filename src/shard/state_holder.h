@@ -11,9 +11,10 @@ namespace vectron::shard {
 
 struct ShardState;
 
-// Owns a shard's current ShardState and synchronizes access to it. A read uses Current() under an
-// epoch guard, which takes no lock. A long-running operation holds a reference from Shared(), which
-// keeps the state alive even if it is replaced. A writer also holds apply_mutex().
+// Owns a shard's current ShardState and synchronizes access to it. Reads are lock-free: they call
+// Current() while holding a guard from Enter() (epoch-based reclamation). A long-running operation
+// instead holds a reference from Shared(), which keeps the state alive even if it is replaced. A
+// writer must hold apply_mutex().
 //
 // Invariants: after Set there is always a state, and Current() and Shared() refer to the same one.
 // A replaced state is freed only after all guards acquired before the replacement are released.
@@ -35,10 +36,11 @@ class StateHolder {
   std::shared_ptr<ShardState> Swap(std::shared_ptr<ShardState> next)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
-  // Installs a state with the same data and a new descriptor, and stores that descriptor. The
-  // indexes of unchanged vector fields are reused. Operations that still hold the previous state
-  // fail with UNAVAILABLE. Changes nothing on failure. The vector index must have applied the same
-  // log entries as the store.
+  // Installs a state with the same data and a new descriptor (the shard's vector fields and hash
+  // range), and persists that descriptor. The indexes of unchanged vector fields are reused.
+  // Operations that still hold the previous state fail with UNAVAILABLE. If this method fails, it
+  // changes nothing. Precondition: the vector index and the RocksDB store have applied the same log
+  // entries.
   Status ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardOptions& options,
                           const ShardEnvironment& environment)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
@@ -46,7 +48,7 @@ class StateHolder {
   // Held by Apply, and briefly by checkpoints, snapshots, compactions and filtered reads to get a
   // consistent view.
   Mutex& apply_mutex() const ABSL_LOCK_RETURNED(apply_mutex_) { return apply_mutex_; }
-  // For creating a PointIndex, which uses the same epochs.
+  // Passed to the shard's PointIndex, so that the guards from Enter also protect its point ids.
   ReadEpochs* epochs() { return &epochs_; }
 
  private:

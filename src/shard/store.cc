@@ -17,7 +17,8 @@ namespace {
 
 // Increment when the meaning of stored data changes, so that older versions reject the store.
 constexpr uint64_t kStoreFormat = 3;
-constexpr uint64_t kFirstStoreFormat = 1;  // stored only part of the descriptor
+// Format 1 stored only part of the ShardDescriptor (the shard's vector fields and hash range).
+constexpr uint64_t kFirstStoreFormat = 1;
 
 constexpr std::string_view kFormatKey = "format";
 constexpr std::string_view kDescriptorKey = "schema";
@@ -46,7 +47,8 @@ StatusOr<std::array<uint64_t, kCount>> DecodeNumbers(std::string_view value,
 
 StatusOr<StoreState> DecodeState(std::string_view value, const std::string& dir) {
   std::string padded(value);
-  // Formats 1 and 2 had no fence.
+  // Formats 1 and 2 lack the last two numbers, which hold the fence (the minimum metadata version
+  // that the shard accepts in a request). They default to 0.
   if (padded.size() == 5 * sizeof(uint64_t)) padded.resize(7 * sizeof(uint64_t));
   VECTRON_ASSIGN_OR_RETURN(const auto numbers, DecodeNumbers<7>(padded, dir));
   StoreState state;
@@ -102,7 +104,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
   VECTRON_ASSIGN_OR_RETURN(const auto format, database_->Get(kMeta, kFormatKey));
   VECTRON_ASSIGN_OR_RETURN(const auto state, database_->Get(kMeta, kStateKey));
   if (!format.has_value() && !options.create_if_missing) {
-    return Corruption("the shard's format is missing");
+    return Corruption("the shard's format version is missing");
   }
   descriptor_ = options.descriptor;
   bool is_current_format = false;
@@ -132,7 +134,8 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     PutState(initial, &batch);
   }
   VECTRON_RETURN_IF_ERROR(database_->Write(batch));
-  // Persist the descriptor now, because the keys written later contain its field numbers.
+  // Persist the descriptor now. It assigns a number to each vector field, and the keys of stored
+  // vectors contain these numbers, so they cannot be interpreted without the descriptor.
   return database_->Flush();
 }
 
@@ -168,7 +171,8 @@ StatusOr<StoreState> Store::ReadState() const {
   VECTRON_ASSIGN_OR_RETURN(const auto value, database_->Get(kMeta, kStateKey));
   VECTRON_ASSIGN_OR_RETURN(StoreState state, DecodeState(value.value_or(""), database_->dir()));
   VECTRON_ASSIGN_OR_RETURN(const auto garbage, database_->Get(kMeta, kGarbageKey));
-  // Earlier versions did not count garbage: assume some, so that the store is compacted once.
+  // The garbage counters measure the data deleted or overwritten since the last compaction. A store
+  // written by an earlier version has none. Default them to 1, so that such a store is compacted.
   VECTRON_ASSIGN_OR_RETURN(
       const auto counts,
       DecodeNumbers<2>(garbage.value_or(EncodeNumbers({{1, 1}})), database_->dir()));
@@ -224,8 +228,8 @@ void Store::DeleteSessions(storage::WriteBatch* batch) {
 
 LogIndex Store::DurableApplied() const {
   MutexLock lock(durable_mutex_);
-  // Get the flush count before reading the state, so that a concurrent flush makes the next call
-  // read again.
+  // The result is cached until the flush count changes. Get the count before reading the state, so
+  // that a flush between the two steps invalidates the cached result.
   const uint64_t flush_count = database_->flush_count();
   if (flush_count == durable_flush_count_) return durable_applied_;
   const auto value = database_->Get(kMeta, kStateKey, {.durable_only = true});
@@ -312,7 +316,8 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check
     VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                              ReadVectors(it->key(), view->header, {}, snapshot.get()));
     RecordHeader header = view->header;
-    // The stored hash cannot be recomputed if it includes the vector of a removed field.
+    // Recompute the hash of the point's vectors, unless one of them belonged to a vector field that
+    // has been removed. That vector no longer exists, so the stored hash is used as is.
     if (LiveHeader(header, schema_).vector_mask == header.vector_mask) {
       header.vectors_hash = HashVectors(vectors);
     }

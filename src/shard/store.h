@@ -29,8 +29,8 @@ struct StoreState {
   StateHash hash;  // Includes the applied index and the point count.
   // Number of points without any vector. They appear in no index.
   uint64_t vectorless_count = 0;
-  GarbageStats garbage;
-  Fence fence;
+  GarbageStats garbage;  // Data deleted or overwritten since the last compaction.
+  Fence fence;           // Requests routed with older cluster metadata than this are rejected.
 
   LogIndex applied() const { return hash.index; }
 };
@@ -50,16 +50,18 @@ class Store {
 
   struct Options {
     std::string dir;
-    // Used for a new store (where it may be null) and to complete a legacy descriptor. Otherwise
-    // the stored descriptor is used.
+    // The shard's vector fields and hash range. A new store saves this descriptor; it may be null
+    // if the replica will receive it through Raft. An existing store uses its saved descriptor
+    // instead. Only the oldest on-disk format, which saved an incomplete descriptor, takes the
+    // missing parts from this one.
     ShardDescriptorPtr descriptor;
     size_t write_buffer_bytes = 0;  // For the vectors column family.
     bool create_if_missing = false;
     LogIndex applied;  // Initial applied index of a new store.
   };
 
-  // Returns CORRUPTION (including for a missing store without `create_if_missing`),
-  // INCOMPATIBLE_FORMAT or UNAVAILABLE on failure.
+  // Fails with CORRUPTION, INCOMPATIBLE_FORMAT or UNAVAILABLE. A missing store counts as CORRUPTION
+  // unless `create_if_missing` is set.
   static StatusOr<std::unique_ptr<Store>> Open(const Options& options,
                                                std::shared_ptr<storage::SharedResources> resources);
 
@@ -78,6 +80,7 @@ class Store {
   StatusOr<StoreState> ReadState() const;
   static void PutState(const StoreState& state, storage::WriteBatch* batch);
 
+  // Client sessions, which are used to detect retried writes.
   StatusOr<consensus::SessionTable> ReadSessions() const;
   static void PutSessionChanges(std::span<const consensus::SessionChange> changes,
                                 storage::WriteBatch* batch);
@@ -97,13 +100,12 @@ class Store {
   StatusOr<Record> MakeRecord(PointId id, std::string_view key, std::string_view record,
                               const Select& select, const storage::Snapshot* snapshot) const;
 
-  // Result of CheckHash: the stored hash and the hash recomputed from all points in the same
-  // snapshot. CheckHash is slow. It calls `check_cancelled` every few points and stops if that
-  // returns an error.
   struct HashCheck {
     StateHash stored;
     StateHash computed;
   };
+  // Reads the stored hash and recomputes the hash from all points, both in one RocksDB snapshot.
+  // This is slow, so it calls `check_cancelled` every few points and stops at the first error.
   StatusOr<HashCheck> CheckHash(const std::function<Status()>& check_cancelled) const;
 
  private:

@@ -18,8 +18,8 @@ StatusOr<bool> StoredVectors::Read(std::optional<uint64_t> label, uint64_t finge
                              ReadAt(KeyOf(keys_->Resolve(*label)), nullptr, fingerprint, vector));
     if (is_current) return true;
   }
-  // Retain is called before the store is written, so a vector that was replaced before the read
-  // above is already in `retained_`.
+  // The vector may have been replaced or deleted in the store. The writer calls Retain before it
+  // changes the store, so the old vector can be read from a store snapshot in `retained_`.
   RetainedVector retained;
   {
     MutexLock lock(mutex_);
@@ -54,8 +54,9 @@ void StoredVectors::Reclaim(ReadEpochs& epochs) {
     closed_batches_.push_back(std::exchange(open_batch_, {}));
   }
   if (closed_batches_.empty()) return;
-  // Advance the epoch twice, so that the snapshots are released immediately if there are no
-  // readers.
+  // Epoch-based reclamation: no reader can need a batch once the epoch has advanced twice since the
+  // batch was closed. Try both advances now, so that the batch's snapshot is released immediately
+  // if there are no readers.
   epochs.TryAdvance();
   const uint64_t epoch = epochs.TryAdvance();
   for (; !closed_batches_.empty() && closed_batches_.front().epoch + 2 <= epoch;
@@ -63,7 +64,7 @@ void StoredVectors::Reclaim(ReadEpochs& epochs) {
     const Batch& batch = closed_batches_.front();
     MutexLock lock(mutex_);
     for (const uint64_t fingerprint : batch.fingerprints) {
-      // A later batch may have retained an equal vector.
+      // Keep the entry if a later batch has retained a vector with the same fingerprint.
       const auto it = retained_.find(fingerprint);
       if (it != retained_.end() && it->second.snapshot == batch.snapshot) retained_.erase(it);
     }

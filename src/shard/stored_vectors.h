@@ -26,12 +26,14 @@ class Snapshot;
 
 namespace vectron::shard {
 
-// Lets the index of an `on_disk` vector field read the unquantized vectors from the store, which
-// has the only copy (ADR 70). A vector is identified by its fingerprint, a hash of its values.
+// Lets the index of an `on_disk` vector field read the unquantized vectors from the shard's store
+// (RocksDB), which has the only copy of them (ADR 70). A vector is identified by its fingerprint, a
+// hash of its values.
 //
-// A write changes the store before the index, and a search may still rescore a vector after the
-// index has deleted it. The writer therefore retains each vector that it is about to replace, in a
-// store snapshot, until those searches have finished.
+// A search may need a vector that has already been replaced in the store, for two reasons. A write
+// updates the store before it updates the index. Also, a running search may rescore a vector after
+// the vector was deleted from the index. The writer therefore takes a store snapshot before it
+// replaces a vector, and keeps the snapshot until no search can need the old vector.
 //
 // Thread safety: only the writer may call Retain and Reclaim. Any other thread may call Read while
 // it holds a ReadEpochs::Guard.
@@ -47,11 +49,11 @@ class StoredVectors final : public index::VectorSource {
                       std::span<float> vector) const override;
 
   // Keeps the currently stored vector of point `id` readable by `fingerprint` after it is replaced.
-  // All calls between two calls to Reclaim share a snapshot, so they must precede any write of
-  // these vectors.
+  // The first Retain after a Reclaim takes a snapshot, and later Retain calls reuse that snapshot.
+  // The point's vector must not have been overwritten since the snapshot was taken.
   void Retain(const PointId& id, uint64_t fingerprint);
-  // Releases the retained vectors that no reader can need any more. Vectors that were replaced or
-  // deleted in the store must already have been deleted from the index.
+  // Releases the retained vectors that no reader can need any more. Call it only after the vectors
+  // that were replaced or deleted in the store have also been deleted from the index.
   void Reclaim(ReadEpochs& epochs);
 
  private:

@@ -1,3 +1,6 @@
+// Tests adding, removing and reconfiguring a shard's vector fields (the named vectors in the
+// collection's schema). The shard's copy of the schema is called its descriptor.
+
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -31,8 +34,8 @@ class VectorChangeTest : public ShardFixture {
     EXPECT_TRUE(results.ok()) << results.status();
     return results.ok() ? results->front() : consensus::ApplyResult(results.status());
   }
-  // Applies a fence entry (model/fence.h), which tells the shard that `desired_` lists the
-  // collection's vector fields as of this cluster map version.
+  // Applies a fence (model/fence.h), the log entry that announces a metadata change. It tells the
+  // shard that `desired_` lists the vector fields as of version `map_version` of the cluster map.
   void CommitFence(uint64_t map_version) {
     EXPECT_TRUE(
         Append(EncodeFenceCommand({map_version, map_version}, *shard_->descriptor(), &desired_))
@@ -68,7 +71,7 @@ TEST_F(VectorChangeTest, RecreatedFieldStartsEmpty) {
   ASSERT_TRUE(Put(0, 10, {"a", "b"}));
   ASSERT_TRUE(Put(10, 15, {"b"}));
   MakeDurable();
-  // The shard sees the removal and the addition as one change.
+  // Simulate removing "b" and adding it again. The shard sees only the new `added_version`.
   desired_[1].added_version = 7;
   CommitFence(7);
   EXPECT_EQ(HitCount("b"), 0);
@@ -92,7 +95,7 @@ TEST_F(VectorChangeTest, RecreatedFieldStartsEmpty) {
   Start();
   check();
   EXPECT_TRUE(shard_->CurrentStateHash() == hash);
-  // The snapshot flushes the store, which leaves it ahead of the old index checkpoint.
+  // SaveSnapshot flushes the point store, so the store is then newer than the index checkpoint.
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
   Kill();
   Start();
@@ -101,7 +104,7 @@ TEST_F(VectorChangeTest, RecreatedFieldStartsEmpty) {
   check();
 }
 
-TEST_F(VectorChangeTest, FieldNumbersAreReusedAndOldFencesAreIgnored) {
+TEST_F(VectorChangeTest, FieldCanBeReplacedRepeatedlyAndOldFencesAreIgnored) {
   Start();
   for (uint64_t version = 1; version <= 2 * kVectorFieldsMax; ++version) {
     const std::string previous = desired_[1].name;
@@ -147,7 +150,7 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterAFieldIsRemoved) {
   EXPECT_TRUE((*store)->PrepareForImport().ok());  // fails if vectors of the removed field remain
 }
 
-TEST_F(VectorChangeTest, ReplicaCreatedFromANewerClusterMapUsesTheLoggedDescriptor) {
+TEST_F(VectorChangeTest, DescriptorInTheLogOverridesTheOneThatTheReplicaWasCreatedWith) {
   const auto original = std::make_shared<const ShardDescriptor>(options_.descriptor);
   options_.descriptor.vectors.pop_back();
   Start();
@@ -175,14 +178,15 @@ TEST_F(VectorChangeTest, FenceWithoutFieldChangesKeepsTheDescriptor) {
 }
 
 // A jump of kRecoveryVersionGap in the cluster map version simulates an unsafe recovery of the
-// placement driver, which may restore an outdated catalog.
+// placement driver (the metadata service). Such a recovery may restore an outdated catalog of
+// collections and their vector fields.
 TEST_F(VectorChangeTest, KeepsAddedFieldMissingFromRecoveredCatalog) {
   Start();
   desired_.push_back({.name = "c", .dimension = 2, .added_version = 5});
   CommitFence(5);
   ASSERT_TRUE(Put(0, 10, {"a", "c"}));
   desired_.pop_back();
-  EXPECT_FALSE(HasExactVectors(*shard_->descriptor(), desired_));
+  EXPECT_FALSE(MatchesVectorFields(*shard_->descriptor(), desired_));
   CommitFence(kRecoveryVersionGap + 4);
   CommitFence(kRecoveryVersionGap + 5);
   LosePower();
@@ -208,7 +212,7 @@ TEST_F(VectorChangeTest, KeepsAddedFieldMissingFromRecoveredCatalog) {
   ExpectHashIsValid();
 }
 
-TEST_F(VectorChangeTest, KeepsReplacedFieldMissingFromRecoveredCatalog) {
+TEST_F(VectorChangeTest, KeepsRecreatedFieldIfRecoveredCatalogHasItsOldDefinition) {
   options_.descriptor.vectors[1].dimension = 3;
   const std::vector<VectorConfig> recovered = options_.descriptor.vectors;
   Start();
@@ -219,7 +223,7 @@ TEST_F(VectorChangeTest, KeepsReplacedFieldMissingFromRecoveredCatalog) {
   CommitFence(kRecoveryVersionGap + 4);
   CommitFence(kRecoveryVersionGap + 5);
   EXPECT_EQ(HitCount("b"), 10);
-  EXPECT_FALSE(HasExactVectors(*shard_->descriptor(), desired_));
+  EXPECT_FALSE(MatchesVectorFields(*shard_->descriptor(), desired_));
 }
 
 TEST_F(VectorChangeTest, ReadsSucceedWhileAFieldIsRemoved) {
@@ -240,7 +244,7 @@ TEST_F(VectorChangeTest, ReadsSucceedWhileAFieldIsRemoved) {
   reader.join();
 }
 
-TEST_F(VectorChangeTest, RebuildKeepsConcurrentWrites) {
+TEST_F(VectorChangeTest, IndexRebuildKeepsConcurrentWrites) {
   Start();
   ASSERT_TRUE(Put(0, 500, {"a", "b"}));
   desired_[0].hnsw.m = 4;

@@ -36,7 +36,8 @@ class VectorsOnDiskTest : public ShardFixture {
     UpsertPoints op;
     for (uint64_t number = first; number < first + count; ++number) {
       std::vector<float> values(kDimension);
-      // Use a low intrinsic dimension so that the graph is built on quantized codes, which is fast.
+      // Repeat four random components. Quantized codes are accurate for such simple data, so the
+      // index builds its graph from the codes instead of reading from disk, which is faster.
       for (size_t d = 0; d < kDimension; ++d) {
         values[d] = d < 4 ? static_cast<float>(random_.Uniform()) : values[d - 4];
       }
@@ -85,7 +86,8 @@ TEST_F(VectorsOnDiskTest, AreStoredOnceAndNotWrittenAtStartup) {
   Close();
   EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 3 / 2);
   {
-    // The limit still allows the files that RocksDB writes when it opens.
+    // The limit is too small for a copy of the vectors, but large enough for the files that RocksDB
+    // writes when it opens.
     const testing::ScopedFileSizeLimit limit(kFloatBytes / 16);
     Start();
     EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
@@ -115,7 +117,8 @@ TEST_F(VectorsOnDiskTest, SurviveRestartWithAndWithoutCheckpoint) {
   ExpectEqualToModel();
 }
 
-// The outdated checkpoint refers to vectors that the store has replaced or deleted.
+// The checkpoint (the saved vector index) is older than the RocksDB store, so it refers to vectors
+// that have since been replaced or deleted in the store.
 TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
   Start();
   const UpsertPoints original = MakeUpsert(0, kCount);
@@ -214,7 +217,8 @@ TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
   MakeDurable();
   ASSERT_TRUE(is_in_a_file());
   {
-    // A running search makes the shard retain the replaced vector, and no later write releases it.
+    // Simulate a search that runs during the overwrite, so that the shard keeps the old vector
+    // readable. The next write would release it, but there is none, so the compaction must do so.
     const auto search_guard = shard_->compaction_dependencies().states->Enter();
     ASSERT_TRUE(Write(MakeUpsert(7, 1)).ok());
   }
@@ -223,8 +227,8 @@ TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
   ExpectEqualToModel();
 }
 
-// All versions of a point's vector have the same distance from the query, so any other score means
-// that the wrong vector was read.
+// The query is the zero vector, so a point's score is the length of its vector. Each point has its
+// own length, which overwrites preserve. Any other score means that the wrong vector was read.
 TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
   const auto length_of = [](uint64_t number) { return 1 + static_cast<float>(number) / kCount; };
   std::map<PointId, float> lengths;

@@ -7,11 +7,16 @@
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"
 
+// Tests the limits that a log entry carries with it. The work budget (`work_max`) limits the CPU
+// cost of applying the entry, in deterministic units. `change_bytes_max` limits the total size of
+// the payloads that the entry writes.
+
 namespace vectron::shard {
 namespace {
 
 class WriteBudgetTest : public ShardFixture {
  protected:
+  // Whether FitsBudget applies its two log entries in separate batches or in one.
   enum class Batching { kSeparate, kTogether };
 
   WriteBudgetTest() { Start(); }
@@ -66,8 +71,9 @@ class WriteBudgetTest : public ShardFixture {
   }
 };
 
-// These costs decide the outcome of entries in existing logs. If one changes, replicas of different
-// versions diverge: introduce a new command format instead of updating the number.
+// These costs decide whether entries in existing Raft logs succeed or are rejected. If a cost
+// changed, replicas that run different releases would diverge. Do not update the expected numbers.
+// Introduce a new command format for the new costs instead.
 TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
   const std::vector<PointId> ids = {PointId(1), PointId(2)};
   const std::vector<std::string> conditions = {
@@ -127,7 +133,8 @@ TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {
 class ChangeSizeLimitTest : public WriteBudgetTest {
  protected:
   // Stores two points with payloads of 16 bytes, and applies `op` with a total limit of 10 bytes.
-  // If `format` is nonzero, the entry is marked with that older command format.
+  // With `skips_missing`, the write skips points that do not exist instead of failing. If `format`
+  // is nonzero, the entry is marked with that older command format.
   Reason Apply(const WriteOp& op, bool skips_missing, uint32_t format = 0) {
     EXPECT_TRUE(Upsert(TwoPoints(R"({"k":"12345678"})", 1)).ok());
     vectron::internal::ShardCommand command;
@@ -139,6 +146,7 @@ class ChangeSizeLimitTest : public WriteBudgetTest {
   }
 };
 
+// The limit does not apply to a write that changes only one point. Point 9 does not exist.
 TEST_F(ChangeSizeLimitTest, SkippedPointsDoNotCountExceptInOldEntries) {
   const std::vector<PointId> ids = {PointId(9), PointId(1)};
   EXPECT_EQ(Apply(SetPayload{ids, "{}"}, true), Reason::kNone);
@@ -147,7 +155,7 @@ TEST_F(ChangeSizeLimitTest, SkippedPointsDoNotCountExceptInOldEntries) {
   EXPECT_EQ(Apply(SetPayload{{PointId(2), PointId(1)}, "{}"}, true), Reason::kLimitExceeded);
 }
 
-TEST_F(ChangeSizeLimitTest, VectorChangesUseTheLoggedLimitExceptInOldEntries) {
+TEST_F(ChangeSizeLimitTest, LimitAppliesToVectorChangesExceptInOldEntries) {
   for (const WriteOp& op : {WriteOp(UpdateVectors{TwoPoints("", 2)}),
                             WriteOp(DeleteVectors{{PointId(1), PointId(2)}, {""}})}) {
     EXPECT_EQ(Apply(op, false), Reason::kLimitExceeded);

@@ -34,8 +34,9 @@ void EraseVector(std::string_view name, std::vector<NamedVector>* vectors) {
   std::erase_if(*vectors, [&](const NamedVector& vector) { return vector.name == name; });
 }
 
-// Id set lookups for a write's condition. Keeps storage errors separate from errors in the
-// condition.
+// Looks up the id sets (named sets of point ids) that the filter of a conditional write refers to.
+// Storage errors are recorded in failure(), so that the caller can tell them from errors in the
+// filter, which only reject the write.
 class ConditionIdSets final : public IdSets {
  public:
   explicit ConditionIdSets(const Store& store) : reader_(&store.database()) {}
@@ -75,7 +76,8 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   null_member_ = command.null_member;
   filter_version_ = command.header.filter_version;
   json_condition_ = std::move(command.json_condition);
-  // The budget has no deadline or memory pool, because every replica must reach the same result.
+  // The budget limits only the amount of work. A time or memory limit would not be deterministic,
+  // and every replica must reach the same result.
   Budget budget({.work_max = command.header.work_max});
   Status status;
   {
@@ -116,8 +118,9 @@ Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
 
 bool WriteStage::MayBeStored(const StagedPoint& point) const {
   if (point.record.is_loaded) return point.record.exists && !point.record.changed;
-  // The index contains every stored point that has a vector. Points without a vector are counted in
-  // `vectorless_count`, except those whose vectors were all in fields that have since been removed.
+  // The index contains every stored point that has a vector. A point that is not in the index can
+  // still be in the store in two cases: it has no vectors (see `vectorless_count`), or a schema
+  // change has removed all of its vector fields.
   return state_.vectorless_count > 0 || store_.schema().has_changed() || index_.Contains(point.id);
 }
 
@@ -325,8 +328,9 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
 }
 
 Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* rejection) {
-  // Work units per vector byte, for reading, hashing and comparing it with the index. The work
-  // budget thereby also bounds the memory of the loaded vectors.
+  // Work charged per byte of a vector, for reading the vector, hashing it and comparing it with the
+  // copy in the index. Because the charge is per byte, the work budget also bounds the memory of
+  // the loaded vectors.
   constexpr uint64_t kWorkPerByte = 4;
   std::vector<std::pair<StagedPoint*, std::vector<NamedVector>>> loaded;
   for (const size_t position : positions) {
@@ -371,7 +375,8 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
     if (evaluation.passes[i] && !IsExcluded(points_[point_positions[i]].record))
       selected_positions.push_back(point_positions[i]);
   }
-  // Rewriting the records also rewrites their payloads.
+  // Changing a point's vectors rewrites its record, which includes its payload. The limit on the
+  // total payload bytes of a write therefore applies.
   const size_t written_count =
       counts_skipped_points_ ? point_positions.size() : selected_positions.size();
   if (written_count > 1 && evaluation.payload_bytes > change_bytes_max_) {
@@ -463,7 +468,8 @@ Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {
 
 Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
   VECTRON_CHECK(!id_set_change_.has_value() && points_.empty());
-  // An estimate: the size of a set that is replaced or dropped is not known here.
+  // Estimate the garbage that this change leaves in the store. The exact amount is not known here,
+  // because it depends on the size of the set that is replaced or dropped.
   if (op.kind != ChangeIdSet::Kind::kAdd) {
     state_.garbage.record_bytes += (op.ids.size() + 1) * sizeof(uint64_t);
   }
@@ -480,7 +486,7 @@ Status WriteStage::CheckPayload(std::string_view payload, std::string_view curre
                      fmt::format("the payload would have {} bytes, the limit is {}", payload.size(),
                                  payload_bytes_max_));
   }
-  // A single point may exceed the total limit, since the client cannot request less.
+  // The first point is exempt from the total limit, because a write to one point cannot be split.
   if (written_count == 0 || written_bytes + payload.size() <= change_bytes_max_) return OkStatus();
   return MakeError(
       Reason::kLimitExceeded,
@@ -493,8 +499,9 @@ template <typename NewPayload>
 Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
                                   const NewPayload& new_payload, Result* result) {
   const std::vector<size_t> point_positions = TrackPoints(ids);
-  // The new records may be many times larger than the entry, so each goes straight into the batch.
-  // If one is rejected, the earlier ones are rolled back.
+  // The new records may be many times larger than the log entry. To avoid holding a second copy,
+  // each record is added to the batch as soon as it is built. If a record is rejected, the earlier
+  // records are rolled back.
   batch_.SetSavePoint();
   const StoreState state_before = state_;
   std::vector<StagedRecord> before;

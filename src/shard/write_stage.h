@@ -20,12 +20,13 @@
 
 namespace vectron::shard {
 
-// Computes the effect of consecutive log entries on the store, as one write batch, and on the
-// PointIndex. Later entries see the changes staged by earlier ones. Nothing changes until the
-// caller writes the batch, and destroying the stage discards the batch.
+// A staging area for the effects of consecutive Raft log entries. It produces one write batch for
+// the store and a list of changed points for the PointIndex. Later entries see the changes staged
+// by earlier ones. Nothing changes until the caller writes the batch, and destroying the stage
+// discards the batch.
 //
-// Stored records are held in memory only while they are examined. New records are held once, in the
-// batch.
+// A point's record is its header and payload. Records read from the store stay in memory only while
+// they are examined. The only copy of each new record is in the batch.
 //
 // Used by the apply thread for a single batch. The PointIndex must have applied the same log
 // entries as the store, because points missing from the PointIndex are assumed not to exist.
@@ -51,7 +52,8 @@ class WriteStage {
     return batch_.size_bytes() + vector_bytes_ + points_.size() * kPointBytes;
   }
 
-  // Total work units used by the staged entries that have a work limit.
+  // Total CPU work of the staged entries, in the units of base/budget.h. Entries whose work budget
+  // is unlimited are not counted.
   uint64_t work_used() const { return work_used_; }
 
   // Before writing the batch, the caller adds state() and the client session changes to it.
@@ -60,13 +62,15 @@ class WriteStage {
   void SetApplied(LogIndex index) { state_.hash.index = index; }
   // Raises the minimum metadata version that the shard accepts in requests (see Fence).
   void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
-  // Records the state hash at this position in the log, for Shard::Verify.
+  // Records the current hash of the shard's data as the hash at log index `index`. Shard::Verify
+  // uses these hashes to compare replicas.
   void RecordHashAt(LogIndex index) {
     recorded_hashes_.push_back(state_.hash);
     recorded_hashes_.back().index = index;
   }
   const std::vector<StateHash>& recorded_hashes() const { return recorded_hashes_; }
-  // Set if the stage holds an id set change, which must be its only write.
+  // Set if the stage holds a change to an id set (a named set of point ids, used in filters). Such
+  // a change must be the only write in the stage.
   const std::optional<ChangeIdSet>& id_set_change() const { return id_set_change_; }
 
   // Visits the modified points in the order in which they were first touched.
@@ -120,7 +124,7 @@ class WriteStage {
   struct ConditionResult {
     std::vector<bool> passes;        // Per point: it exists and matches the condition.
     std::optional<PointId> missing;  // The first point that does not exist.
-    uint64_t payload_bytes = 0;      // Payload bytes of the matching points, for change_bytes_max_.
+    uint64_t payload_bytes = 0;      // Total payload size of the matching points.
     Status rejection;                // Set if the condition cannot be evaluated.
   };
   // Evaluates `condition` on the current state of the points, loading their records. An empty
@@ -129,11 +133,11 @@ class WriteStage {
                                               const FilterRef& condition);
   // Returns an error for the first point whose vectors do not match the schema.
   Status CheckVectors(std::span<const Point> points) const;
-  // Stages the current vectors of existing points. If loading them exceeds the entry's work budget,
-  // sets `rejection` and stages none.
+  // Loads the current vectors of existing points into their StagedPoints. If that exceeds the log
+  // entry's work budget, sets `rejection` and keeps none of the loaded vectors.
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
-  // `alter(StagedPoint&, RecordHeader*)` updates the point's vectors, its vector mask and the
-  // batch.
+  // `alter(StagedPoint&, RecordHeader*)` updates the point's vectors, the batch, and the header's
+  // bit mask of the vector fields that the point has.
   template <typename Alter>
   Status ChangeVectors(LogIndex index, std::span<const size_t> point_positions,
                        const FilterRef& condition, const Alter& alter, Result* result);
@@ -142,8 +146,9 @@ class WriteStage {
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,
                         Result* result);
 
-  // Returns LIMIT_EXCEEDED unless `payload` may replace `current`, given that the entry has already
-  // written `written_count` payloads with a total of `written_bytes`.
+  // Returns LIMIT_EXCEEDED if replacing `current` with `payload` would exceed the size limit for
+  // one payload or for all payloads of the log entry. The entry has already written `written_count`
+  // payloads with a total of `written_bytes`.
   Status CheckPayload(std::string_view payload, std::string_view current, size_t written_count,
                       uint64_t written_bytes) const;
 
@@ -180,7 +185,7 @@ class WriteStage {
   std::optional<ChangeIdSet> id_set_change_;
   storage::WriteBatch batch_;
   uint64_t work_used_ = 0;
-  // Parameters of the command being applied.
+  // Parameters of the command being applied. They are documented in shard/command.h.
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;
   uint64_t max_mod_index_ = 0;

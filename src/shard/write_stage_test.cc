@@ -14,7 +14,8 @@
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"
 
-// Tests the memory use of write batches, rollback of rejected writes, and full disks.
+// Tests WriteStage, which turns consecutive Raft log entries into one RocksDB write batch. Covers
+// conditional writes, size limits, rollback of rejected writes, full disks and memory use.
 
 namespace vectron::shard {
 namespace {
@@ -56,7 +57,8 @@ class WriteStageTest : public ShardFixture {
  protected:
   WriteStageTest() { Start(); }
 
-  // Applies one entry with the given limit on total payload size.
+  // Applies `op` as one log entry. `change_bytes_max` limits the total size of the payloads that
+  // the entry writes.
   Status Apply(const WriteOp& op, uint64_t change_bytes_max) {
     log_.push_back({{}, EncodeCommand(op, {1 << 20, change_bytes_max})});
     const auto applied = ApplyLog(last().value(), last().value());
@@ -70,7 +72,7 @@ class WriteStageTest : public ShardFixture {
   uint64_t PeakBytes(const WriteOp& op, uint64_t change_bytes_max) {
     log_.push_back({{}, EncodeCommand(op, {1 << 20, change_bytes_max})});
     malloc_trim(0);
-    std::ofstream("/proc/self/clear_refs") << "5" << std::flush;
+    std::ofstream("/proc/self/clear_refs") << "5" << std::flush;  // Resets VmHWM, the peak RSS.
     const uint64_t before = ProcessMemory("VmRSS");
     EXPECT_LT(ProcessMemory("VmHWM"), before + (16 << 20)) << "the peak was not reset";
     const auto applied = ApplyLog(last().value(), last().value());
@@ -80,7 +82,7 @@ class WriteStageTest : public ShardFixture {
   }
 
   // Stores and flushes points 1 to `count`, with payloads of nearly 1 MiB each.
-  void StoreLarge(uint64_t count) {
+  void StoreLargePayloads(uint64_t count) {
     for (uint64_t first = 1; first <= count; first += 16) {
       log_.push_back({{}, EncodeCommand(MakeUpsert(first, 16, PayloadWithString('a', 1'000'000)))});
       ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
@@ -90,6 +92,8 @@ class WriteStageTest : public ShardFixture {
   }
 };
 
+// The two integers below are equal as doubles. Filters now compare integers exactly, but filters in
+// log entries with command format 7 compare them as doubles.
 TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
   ASSERT_TRUE(Write(MakeUpsert(1, 1, R"({"t":1800000000000000001})")).ok());
   UpsertPoints update = MakeUpsert(1, 1, "{}");
@@ -184,7 +188,7 @@ TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
     EXPECT_EQ(*outcomes[i], changed[i]) << i;
   }
   ExpectEqualToModel();
-  // Repeat with records that must be read from the store.
+  // Also test a condition on points from an earlier batch, which must be read from RocksDB.
   EXPECT_EQ(*Write(UpsertPoints{MakeUpsert(1, 4, VersionPayload(0)).points, UpdateMode::kUpsert,
                                 OlderThan(5)}),
             3u);
@@ -217,7 +221,7 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
       UpsertPoints{{{ids[0], {big(1)}, VersionPayload(1)},
                     {ids[1], {}, VersionPayload(2)},
                     {ids[2], {big(3)}, ""}}},
-      // If a vector is given twice, the last value wins.
+      // If the same vector field of a point is given twice, the last value wins.
       UpdateVectors{{{ids[0], {small(2)}, ""}, {ids[1], {big(4)}, ""}, {ids[0], {small(3)}, ""}}},
       DeleteVectors{{ids[0], ids[2]}, {""}},
       UpdateVectors{{{ids[2], {big(5)}, ""}, {PointId(4), {big(5)}, ""}}},
@@ -231,7 +235,7 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
   EXPECT_EQ(ReasonOf(outcomes[4].status()), Reason::kPointNotFound);
   EXPECT_EQ(*outcomes[5], 1u);
   ExpectEqualToModel();
-  // Repeat with vectors read from the store, and check that they survive a crash.
+  // Also change points whose vectors must be read from RocksDB, and check the result after a crash.
   MakeDurable();
   ASSERT_TRUE(Write(DeleteVectors{ids, {"small"}}).ok());
   ASSERT_TRUE(Write(UpdateVectors{{{ids[2], {small(7)}, ""}}}).ok());
@@ -241,8 +245,9 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
   ExpectEqualToModel();
 }
 
+// Changing a point's vectors also rewrites its payload, so the payload counts toward the limit.
 TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
-  StoreLarge(80);
+  StoreLargePayloads(80);
   const UpdateVectors update_few{MakeUpsert(1, 20, "").points};
   const UpdateVectors update_all{MakeUpsert(1, 80, "").points};
   const DeleteVectors delete_all{Ids(80), {""}};
@@ -289,7 +294,8 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
   EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
   EXPECT_GE(shard_->AppliedIndex(), LogIndex(first));
   EXPECT_LT(shard_->AppliedIndex(), last());
-  // The results also survive a second failed attempt.
+  // Fail a second time. The final attempt below must still return the results of all six entries,
+  // including those that were applied before the first failure.
   EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
   disk_.SetFull(false);
   Mutex mutex;
@@ -309,17 +315,18 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
 #ifndef VECTRON_SANITIZED  // sanitizers distort memory usage
 
 TEST_F(WriteStageTest, DeleteDoesNotKeepPayloadsInMemory) {
-  StoreLarge(256);
+  StoreLargePayloads(256);
   EXPECT_LT(PeakBytes(DeletePoints{Ids(256)}, 0), 256u << 20);
   EXPECT_EQ(shard_->Stats().point_count, 0u);
 }
 
 // A log entry written by an older version has no size limit, so its payloads can be very large.
-// Only the write batch may hold a copy of them.
+// While the entry is applied, the new payloads must be held in the write batch and nowhere else.
 TEST_F(WriteStageTest, LargePayloadChangeKeepsOneCopyInMemory) {
   ASSERT_TRUE(Write(MakeUpsert(1, 128, "")).ok());
   MakeDurable();
-  // The batch is briefly duplicated when it grows and when it is written.
+  // The payloads total 128 MB. The bound is more than twice that, because the batch itself is
+  // briefly duplicated when its buffer grows and when RocksDB writes it.
   EXPECT_LT(PeakBytes(OverwritePayload{Ids(128), PayloadWithString('a', 1'000'000)}, kNoLimit),
             310u << 20);
 }

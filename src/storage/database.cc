@@ -36,7 +36,7 @@ uint64_t IntProperty(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* handle,
 
 }  // namespace
 
-// Receives events from RocksDB's background threads, which share ownership of it.
+// Receives events from RocksDB's background threads. RocksDB shares ownership of the listener.
 class Database::Listener : public rocksdb::EventListener {
  public:
   explicit Listener(std::string dir) : dir_(std::move(dir)) {}
@@ -99,7 +99,7 @@ class Database::Listener : public rocksdb::EventListener {
 
 Snapshot::~Snapshot() { db_->ReleaseSnapshot(snapshot_); }
 
-// RocksDB keeps pointers to the bounds.
+// Owns an iterator's key bounds, because RocksDB keeps only pointers to them.
 struct Iterator::Bounds {
   std::string lower;
   std::string upper;
@@ -194,8 +194,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
     const rocksdb::Status create_status = shared.env_->CreateDirIfMissing(options.dir);
     if (!create_status.ok()) return FromRocksStatus(create_status, options.dir);
   }
-  // Check first, because RocksDB would create the directory before noticing that there is no
-  // database.
+  // Check that the database exists before opening it. RocksDB would create the directory and only
+  // then notice that there is no database.
   if (!options.create_if_missing &&
       shared.env_->FileExists(options.dir + "/CURRENT").IsNotFound()) {
     return absl::NotFoundError(fmt::format("{}/CURRENT is missing", options.dir));
@@ -207,7 +207,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
     VECTRON_RETURN_IF_ERROR(database->CheckFiles());
     return database;
   }
-  shared.open_files_->Remove(nullptr);
+  shared.open_files_->Remove(nullptr);  // Undoes Reserve.
   if (opened.IsInvalidArgument()) {
     const bool missing = opened.ToString().find("does not exist") != std::string::npos;
     return missing ? Status(absl::StatusCode::kNotFound,
@@ -215,7 +215,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
                    : MakeError(Reason::kIncompatibleFormat,
                                fmt::format("database {}: {}", options.dir, opened.ToString()));
   }
-  // A file referenced by another file is missing. RocksDB's message includes its name.
+  // One of the database's files is missing. RocksDB's message names the file.
   if (opened.IsPathNotFound()) {
     return Corruption(
         fmt::format("database {}: a file is missing: {}", options.dir, opened.ToString()));
@@ -223,8 +223,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   const Status status = FromRocksStatus(opened, options.dir);
   if (ReasonOf(status) != Reason::kCorruption) return status;
   std::string message(status.message());
-  // When a table is missing, RocksDB last tries LevelDB's ".ldb" extension and reports that name.
-  // Replace it with the real extension, ".sst".
+  // When an ".sst" file is missing, RocksDB also tries LevelDB's extension, ".ldb", and reports
+  // that name. Put the real extension back into the message.
   for (size_t at; (at = message.find(".ldb")) != std::string::npos;) message.replace(at, 4, ".sst");
   return Corruption(message + DescribeUnreadableTables(options.dir, shared.env_));
 }
@@ -293,8 +293,8 @@ Status Database::CreateMissingFamilies() {
   }
   std::vector<rocksdb::ColumnFamilyHandle*> new_handles;
   const rocksdb::Status status = db_->CreateColumnFamilies(descriptors, &new_handles);
-  SetHandles(missing,
-             new_handles);  // After an error, `new_handles` holds the families created before it.
+  // Even after an error, `new_handles` holds the handles of the families that were created.
+  SetHandles(missing, new_handles);
   return FromRocks(status);
 }
 
@@ -434,8 +434,8 @@ StatusOr<std::vector<StoredFile>> Database::ListFiles() const {
 
 namespace {
 
-// Disables file deletion while in scope, so that listed files continue to exist. A compaction,
-// which may start as soon as the database opens, can still make them obsolete.
+// Keeps RocksDB from deleting files while this object exists. Otherwise a compaction, which can
+// start as soon as the database is open, could delete a file that ListFiles has just returned.
 class DeletionPause {
  public:
   explicit DeletionPause(rocksdb::DB* db) : db_(db), status_(db->DisableFileDeletions()) {}
@@ -493,9 +493,10 @@ Status Database::Flush() {
 }
 
 Status Database::FlushFamilies() {
-  // RocksDB 7.8 queues a flush even after an error. If that flush writes its files between two
-  // recovery attempts, the files are never recorded in the manifest, the memtables are never freed,
-  // and recovery never ends.
+  // Do not request a flush during a background error. RocksDB 7.8 would queue the flush anyway. If
+  // the flush then wrote its files between two of RocksDB's attempts to recover from the error, the
+  // files would never be recorded in the manifest, the memtables would never be freed, and the
+  // recovery would never end.
   VECTRON_RETURN_IF_ERROR(listener_->error());
   rocksdb::FlushOptions options;
   options.wait = true;
@@ -552,7 +553,9 @@ Status Database::CompactRange(Family family, std::string_view begin, std::string
 }
 
 Status Database::PurgeDeletedValues(Family family, std::atomic<bool>* cancelled) {
-  VECTRON_RETURN_IF_ERROR(listener_->error());  // A compaction flushes first. See FlushFamilies.
+  // The purge runs a compaction, which starts with a flush. Flushing is unsafe during a background
+  // error (see FlushFamilies).
+  VECTRON_RETURN_IF_ERROR(listener_->error());
   rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   return handle == nullptr ? OkStatus() : PurgeFamily(db_.get(), handle, cancelled);
 }

@@ -63,7 +63,7 @@ enum class Durability {
   // A write is durable once it has been synced (Sync::kYes).
   kWriteAheadLog,
   // There is no write-ahead log, and a write is durable once it has been flushed. All families are
-  // flushed atomically, so a crash leaves the state as of some earlier write.
+  // flushed atomically, so a crash loses the latest writes but never part of a batch.
   kFlush,
 };
 
@@ -77,8 +77,8 @@ struct DatabaseOptions {
   std::string dir;
   std::vector<FamilyOptions> families;  // The first is stored as RocksDB's "default" family.
   // If true, a new database has only the first family until CreateMissingFamilies() is called. The
-  // others read as empty and must not be written. This saves about 45 KB of memory per unused
-  // family.
+  // other families appear empty to reads and must not be written until then. This saves about 45 KB
+  // of memory per unused family.
   bool create_families_lazily = false;
   Durability durability = Durability::kWriteAheadLog;
   WalRecovery wal_recovery = WalRecovery::kPointInTime;
@@ -274,14 +274,14 @@ class Database {
   Status Checkpoint(const std::string& dir);
 
   // Deletes the files that contain only keys in [begin, end), which frees disk space immediately.
-  // Other keys in the range may remain and must be deleted with a batch.
+  // Keys of the range that are in other files or in memtables remain. Delete them with a batch.
   Status DropFilesInRange(Family family, std::string_view begin, std::string_view end);
   // Compacts the range [begin, end). An empty key means unbounded.
   Status CompactRange(Family family, std::string_view begin, std::string_view end);
   // Removes the family's deleted and overwritten values from its files, except those still visible
   // to a snapshot. Slow, so call it from a background thread. Setting `cancelled` aborts it. Works
   // in steps, so it needs at most about 400 MiB of free space whatever the family's size. Returns
-  // DISK_FULL, before filling the disk, if a step does not fit.
+  // DISK_FULL without starting a step if there is too little free space for that step.
   Status PurgeDeletedValues(Family family, std::atomic<bool>* cancelled);
   // Returns the latest sequence number, which increases with every write.
   uint64_t LatestSequence() const;
@@ -344,7 +344,8 @@ class Database {
   std::vector<std::atomic<rocksdb::ColumnFamilyHandle*>> handles_;
 
   mutable Mutex stats_mutex_;
-  // The file change count and the sequence number at which `stats_` was computed.
+  // The number of changes to the database's files, and LatestSequence(), at the time when `stats_`
+  // was computed. `stats_` is out of date once either differs.
   mutable std::pair<uint64_t, uint64_t> stats_as_of_ ABSL_GUARDED_BY(stats_mutex_);
   mutable std::optional<DatabaseStats> stats_ ABSL_GUARDED_BY(stats_mutex_);
 };

@@ -29,21 +29,25 @@ rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options) {
   rocks.create_missing_column_families = true;
   rocks.wal_recovery_mode = ToRocks(options.wal_recovery);
   rocks.max_total_wal_size = options.wal_bytes_max;
-  // The default preallocates 4 MiB per database, but a shard needs only a few kilobytes.
+  // By default, RocksDB preallocates 4 MiB for the MANIFEST file. Each collection shard has its own
+  // database, whose MANIFEST needs only a few kilobytes.
   rocks.manifest_preallocation_size = 64 << 10;
-  // Use 4 table cache shards, because the default 64 take 24 KB even when empty. Fewer shards add
-  // little lock contention: RocksDB pins the table readers of the first files that it opens, so
-  // lookups in those files bypass this cache.
+  // Split the table cache into 4 partitions, because the default 64 take 24 KB even when empty.
+  // Using fewer partitions barely increases lock contention: RocksDB pins the table readers of the
+  // first files that it opens, so lookups in those files bypass this cache.
   rocks.table_cache_numshardbits = 2;
   rocks.atomic_flush = options.durability == Durability::kFlush;
-  // The caller decides whether to flush before closing. See ~Database.
+  // Closing a database never flushes its memtables. With Durability::kFlush (no WAL), the owner of
+  // the database must flush first if it wants to keep the latest writes.
   rocks.avoid_flush_during_shutdown = options.durability == Durability::kFlush;
-  // Sync large sequential writes incrementally, so that they do not delay the fsync of a log.
+  // Sync large sequential writes incrementally, so that they do not delay a WAL or Raft log fsync.
   rocks.bytes_per_sync = 1 << 20;
   // Let the kernel detect the access pattern. With a random access hint, an iterator over uncached
   // files would need a separate disk read for each value.
   rocks.advise_random_on_open = false;
-  rocks.max_background_jobs = 4;  // The thread pools of SharedResources are the effective limit.
+  // All databases share the thread pools in SharedResources, which limit the total number of
+  // concurrent flushes and compactions.
+  rocks.max_background_jobs = 4;
   rocks.enable_pipelined_write = false;
   rocks.file_checksum_gen_factory = rocksdb::GetFileChecksumGenCrc32cFactory();
   rocks.info_log = MakeRocksLogger(options.dir);
@@ -86,7 +90,7 @@ rocksdb::ColumnFamilyOptions ToRocksOptions(const FamilyOptions& family,
       rocks.blob_compression_type = rocksdb::kLZ4Compression;
       break;
     case FamilyProfile::kVectors:
-      // With blob files, the tables hold only keys and small references.
+      // With blob files, the SST files hold only keys and references to the blobs.
       table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
       break;
   }

@@ -9,7 +9,7 @@
 
 namespace vectron::storage {
 
-// Maximum input size of one SST compaction, which is also the temporary disk space that it needs.
+// Maximum input size of one SST compaction. A compaction temporarily needs that much disk space.
 // RocksDB's default of 800 MiB would exceed the free disk space that a node keeps in reserve.
 inline constexpr uint64_t kCompactionBytesMax = 128 << 20;
 

@@ -306,14 +306,15 @@ TEST_F(DatabaseTest, CorruptionErrorIncludesDirectory) {
   EXPECT_THAT(std::string(status.message()), HasSubstr(dir_.Join("db")));
 }
 
-// Open starts compacting the files from the previous run while it is still checking them.
+// RocksDB starts background compactions during Open, so a compaction can delete a table file while
+// Open is checking the file's size. The hook delays each check to provoke this race.
 TEST_F(DatabaseTest, OpenToleratesConcurrentCompaction) {
   disk_.SetGetFileSizeHook([opener = std::this_thread::get_id()](const std::string& path) {
     if (std::this_thread::get_id() != opener || !path.ends_with(".sst")) return;
     for (int i = 0; i < 10 && std::filesystem::exists(path); ++i) Wait(10ms);
   });
   for (int i = 0; i < 6; ++i) {
-    auto db = Open(Durability::kWriteAheadLog);  // Recovery flushes the log into a table.
+    auto db = Open(Durability::kWriteAheadLog);  // Open flushes the WAL into a table file.
     ASSERT_NE(db, nullptr) << "start " << i;
     for (const char* key : {"a", "b"}) ASSERT_TRUE(Put(*db, kRecords, key, "value").ok());
   }
@@ -335,7 +336,7 @@ TEST_F(DatabaseTest, FullDiskRejectsWritesButServesReadsAndResumes) {
   EXPECT_EQ(*db->FreeBytes(), 0u);
 
   disk_.SetFull(false);
-  // Resume reports busy while RocksDB's automatic recovery runs, which is brief.
+  // Resume fails while RocksDB's automatic recovery is running, so retry it.
   Status resumed;
   for (int i = 0; i < 2000 && !(resumed = db->Resume()).ok(); ++i) Wait(10ms);
   ASSERT_TRUE(resumed.ok()) << resumed;
@@ -428,7 +429,8 @@ class PurgeTest : public DatabaseTest {
     ASSERT_TRUE(db_->Write(batch).ok());
   }
 
-  // Returns the number of the current files that a purge replaces.
+  // Runs PurgeDeletedValues and returns how many blob files (if `is_blob`) or table files it
+  // replaced.
   int CountFilesReplacedByPurge(bool is_blob) {
     std::set<uint64_t> numbers;
     const std::vector<StoredFile> before = db_->ListFiles().value();
@@ -447,6 +449,7 @@ class PurgeTest : public DatabaseTest {
 TEST_F(PurgeTest, SkipsFilesWithoutGarbage) {
   EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/false), 0);
   DeleteOneFrom(1);
+  // RocksDB collects blob files oldest first, so file 0 is rewritten along with file 1.
   EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/true), 2);
   EXPECT_EQ(db_->Stats().blob_garbage_bytes, 0u);
 }
@@ -464,7 +467,7 @@ TEST_F(PurgeTest, NeedsSpaceForOneBlobFileOnly) {
   ASSERT_TRUE(db_->Flush().ok());
   disk_.SetFreeBytesHook([] { return uint64_t{90'000}; });
   EXPECT_EQ(ReasonOf(db_->PurgeDeletedValues(kVectors, nullptr)), Reason::kDiskFull);
-  // The free space is checked before each step.
+  // The purge rewrites the blob files one at a time, and checks the free space before each.
   const auto check_count = std::make_shared<std::atomic<int>>(0);
   disk_.SetFreeBytesHook([check_count] {
     ++*check_count;

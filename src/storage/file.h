@@ -10,11 +10,12 @@
 
 namespace vectron::storage {
 
-// An open regular file. Errors are DISK_FULL or INTERNAL, and include the path. Thread-safe.
+// An open regular file. Errors are DISK_FULL or INTERNAL unless noted, and their messages include
+// the path. Thread-safe.
 class File {
  public:
-  // Refuses symbolic links and special files. Returns NOT_FOUND with Reason::kNone if the
-  // file does not exist.
+  // Rejects symbolic links and special files. If the file does not exist, returns a plain NOT_FOUND
+  // status, with no error reason attached.
   static StatusOr<File> OpenForReading(const std::string& path);
   // Creates the file if it is missing, and keeps its contents otherwise.
   static StatusOr<File> OpenForWriting(const std::string& path);

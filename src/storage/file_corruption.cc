@@ -55,7 +55,7 @@ std::string DescribeTableCorruption(const StoredFile& file, rocksdb::Env* env) {
   rocksdb::SstFileReader reader(options);
   rocksdb::Status status = reader.Open(file.path);
   if (status.ok()) status = reader.VerifyChecksum();
-  return status.ok() ? "outside of its blocks" : status.ToString();
+  return status.ok() ? "the corruption is outside the checksummed blocks" : status.ToString();
 }
 
 std::string DescribeBlobCorruption(const StoredFile& file, rocksdb::Env* env) {
@@ -93,7 +93,7 @@ std::string DescribeBlobCorruption(const StoredFile& file, rocksdb::Env* env) {
     }
     offset = body + key_bytes + value_bytes;
   }
-  return "outside of its values";
+  return "the corruption is outside the checksummed records";
 }
 
 }  // namespace

@@ -14,8 +14,8 @@ struct StoredFile;
 // message, such as "in the value at offset 4711".
 std::string DescribeCorruption(const StoredFile& file, rocksdb::Env* env);
 
-// Lists the tables in `dir` that cannot be opened, or returns "" if there are none. Used when a
-// database fails to open, because RocksDB reports any corrupt table as a manifest error.
+// Lists the SST files in `dir` that cannot be opened, or returns "" if there are none. Call it when
+// a database fails to open: RocksDB's own error blames the MANIFEST even if an SST file is corrupt.
 std::string DescribeUnreadableTables(const std::string& dir, rocksdb::Env* env);
 
 }  // namespace vectron::storage

@@ -80,6 +80,7 @@ StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> FileScrub::OpenFile() const
   }
   if (opened.ok()) return file;
   if (!IsMissing(opened)) return database_.FromRocks(opened);
+  // A compaction may have deleted the file since the scrub began. If so, return null to skip it.
   VECTRON_ASSIGN_OR_RETURN(const std::vector<StoredFile> live_files, database_.ListFiles());
   const bool is_in_use =
       std::any_of(live_files.begin(), live_files.end(),

@@ -143,7 +143,7 @@ TEST_F(FileScrubTest, ReportsOffsetOfCorruption) {
   }
 }
 
-TEST_F(FileScrubTest, OnlyReadsOfCorruptDataFail) {
+TEST_F(FileScrubTest, GetFailsForCorruptValuesButNotForIntactOnes) {
   const StoredFile blob = BlobFile();
   FlipByte(blob.path, 30 + 100);  // Within the first value.
   ASSERT_TRUE(TryOpen().ok());

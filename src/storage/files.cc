@@ -62,7 +62,7 @@ Status RemoveTree(const std::string& path) {
 }
 
 Status CloneTree(const std::string& from, const std::string& to,
-                 bool (*name_is_mutable)(const std::string& name)) {
+                 bool (*must_copy)(const std::string& name)) {
   std::error_code error;
   if (!fs::is_directory(from, error)) {
     return Internal(fmt::format("{} is not a directory", from));
@@ -76,8 +76,8 @@ Status CloneTree(const std::string& from, const std::string& to,
     const std::string target = to + "/" + name;
     const bool is_directory = fs::is_directory(source, error);
     if (error) return ErrorAt("stat", source, error);
-    VECTRON_RETURN_IF_ERROR(is_directory ? CloneTree(source, target, name_is_mutable)
-                                         : CloneFile(source, target, name_is_mutable(name)));
+    VECTRON_RETURN_IF_ERROR(is_directory ? CloneTree(source, target, must_copy)
+                                         : CloneFile(source, target, must_copy(name)));
   }
   return SyncDirectory(to);
 }

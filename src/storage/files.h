@@ -18,10 +18,10 @@ StatusOr<std::vector<std::string>> ListDirectory(const std::string& dir);
 Status RemoveTree(const std::string& path);
 
 // Recursively hard-links the files in `from` into the new directory `to`. A file is copied instead
-// if linking fails (for example, across file systems) or if `name_is_mutable` reports that it is
-// modified in place. Copies and directories are synced.
+// if linking fails (for example, across file systems), or if `must_copy` returns true for its name.
+// Use `must_copy` for files that are modified in place. Copies and directories are synced.
 Status CloneTree(const std::string& from, const std::string& to,
-                 bool (*name_is_mutable)(const std::string& name));
+                 bool (*must_copy)(const std::string& name));
 
 // Renames `from` to `to` within one file system, and syncs the parent directory of `to`.
 Status RenameDurably(const std::string& from, const std::string& to);

@@ -11,8 +11,9 @@
 namespace vectron::storage {
 namespace {
 
-// The process's open file limit is always divided into at least this many shares, so that opening
-// the first few databases does not change the max_open_files of any database.
+// The process's open file limit is divided into equal shares, and each database uses one share as
+// its max_open_files. There are always at least this many shares, so that opening the first few
+// databases does not change the size of a share.
 constexpr size_t kDatabasesMin = 8;
 // Upper bound on one database's max_open_files, because each open table reader uses memory.
 constexpr int kShareMax = 4096;
@@ -56,7 +57,8 @@ void OpenFileShares::Remove(rocksdb::DB* database) {
   MutexLock lock(mutex_);
   if (database != nullptr) std::erase(open_databases_, database);
   --database_count_;
-  // Raise the shares with hysteresis, so that opening the next database does not reduce them again.
+  // Compute the share for twice the current number of databases. Otherwise, opening the next
+  // database could immediately undo the increase.
   const int share = ShareOf(2 * database_count_);
   if (share > share_) SetShare(share);
 }

@@ -12,9 +12,11 @@ class DB;
 namespace vectron::storage {
 
 // Divides the process's budget of open files evenly among its databases. A database's share is its
-// RocksDB max_open_files option. Keeping table and blob files open matters, because opening one
-// costs more than reading from it. Shares change only when the number of databases doubles or
-// halves, because every change is written to disk. Thread-safe.
+// RocksDB max_open_files option. A larger share makes reads faster, because reopening an SST or
+// blob file costs more than reading from it.
+//
+// Changing a share is expensive, because RocksDB rewrites the database's OPTIONS file. Shares
+// therefore change only when the number of databases doubles or halves. Thread-safe.
 class OpenFileShares {
  public:
   // The lowest max_open_files that RocksDB accepts.
@@ -22,12 +24,12 @@ class OpenFileShares {
 
   explicit OpenFileShares(int files_max) : files_max_(files_max) {}
 
-  // Reserves a share for one more database and returns it. Reduces the other shares first if
-  // necessary.
+  // Reserves a share for one more database and returns the share. Reduces the other shares first
+  // if necessary.
   int Reserve();
   // Registers a database that was opened with the `share` returned by Reserve.
   void Add(rocksdb::DB* database, int share);
-  // Releases a share before `database` is closed. Pass null if it failed to open.
+  // Releases a share before `database` is closed. Pass null if the database failed to open.
   void Remove(rocksdb::DB* database);
 
  private:

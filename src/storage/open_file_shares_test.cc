@@ -10,6 +10,8 @@
 
 #include "base/testing/temp_dir.h"
 
+// A database's share is its part of the process's open file limit: its max_open_files option.
+
 namespace vectron::storage {
 namespace {
 
@@ -65,7 +67,8 @@ TEST_F(OpenFileSharesTest, TotalStaysWithinOpenFileLimit) {
 TEST_F(OpenFileSharesTest, SharesGrowAfterDatabasesClose) {
   for (int i = 0; i < 9; ++i) OpenOne();
   CloseLast();
-  EXPECT_EQ(Limits().front(), kFiles / 16);  // Unchanged, because of hysteresis.
+  // The shares do not grow yet, because opening one more database would shrink them again.
+  EXPECT_EQ(Limits().front(), kFiles / 16);
   while (databases_.size() > 4) CloseLast();
   EXPECT_EQ(Limits(), std::vector<int>(4, kFiles / 8));
 }

@@ -18,11 +18,12 @@ namespace {
 // each of which skips the files that it does not need to rewrite:
 //
 // 1. Merge all levels into the last, so that tombstones are compacted with the values they delete.
-// 2. Rewrite the tables that may still hold obsolete values that a snapshot used to pin.
+// 2. Rewrite the tables (SST files) that may still hold obsolete values. Earlier compactions kept
+//    such values if a snapshot was open at the time.
 // 3. Move the live values out of the blob files with garbage, processing as many files at a time
 //    as the free disk space allows.
 //
-// Every step is a complete RocksDB compaction, so a purge that fails keeps the space that it freed.
+// Every step is a complete RocksDB compaction, so the space freed before a failure stays free.
 class Purger {
  public:
   Purger(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family, std::atomic<bool>* cancelled)
@@ -80,8 +81,9 @@ class Purger {
       return blobs[i].total_blob_bytes - blobs[i].garbage_blob_bytes;
     };
     VECTRON_ASSIGN_OR_RETURN(const uint64_t spare_bytes, SpareBytes(files, live_bytes(0)));
-    // RocksDB's age cutoff is a fraction of the number of blob files. That number grows during the
-    // step, so the compaction can rewrite about twice as many bytes as planned.
+    // Plan to use only a third of the spare space. RocksDB selects the files to collect as a
+    // fraction (the age cutoff) of all blob files. The compactions create new blob files, so that
+    // fraction covers more and more files, and about twice the planned bytes can be rewritten.
     uint64_t budget_bytes = spare_bytes / 3;
     size_t count = 1;
     while (count < count_max && live_bytes(count) <= budget_bytes)

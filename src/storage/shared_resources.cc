@@ -15,8 +15,8 @@
 namespace vectron::storage {
 namespace {
 
-// Shrinks the write buffers of the manifest and the write-ahead log. Every open database keeps both
-// files open, although they are usually idle, and RocksDB would allocate 64 KB for each.
+// Shrinks the file I/O buffers of RocksDB's MANIFEST and write-ahead log. Every open database keeps
+// both files open, even while it is idle, and by default RocksDB allocates 64 KB for each file.
 class SmallLogBuffers : public rocksdb::FileSystemWrapper {
  public:
   using FileSystemWrapper::FileSystemWrapper;
@@ -47,8 +47,8 @@ SharedResources::SharedResources(const Options& options)
       env_(own_env_.get()),
       open_files_(std::make_unique<OpenFileShares>(options.open_files_max)),
       block_cache_(rocksdb::NewLRUCache(options.block_cache_bytes)),
-      // Memtables are not charged to the block cache. Stalling is disabled, because it would let
-      // one slow shard block the writes of all databases.
+      // Memtable memory does not count toward the block cache's capacity. The manager's allow_stall
+      // option stays off, because one slow database could otherwise block writes to all the others.
       write_buffers_(std::make_shared<rocksdb::WriteBufferManager>(options.write_buffer_bytes)),
       statistics_(rocksdb::CreateDBStatistics()) {
   if (options.background_bytes_per_second_max > 0) {

@@ -16,16 +16,16 @@ namespace vectron::storage {
 
 class OpenFileShares;
 
-// Resources shared by all databases in a process, which bound their combined memory, threads, open
-// files and disk bandwidth. Immutable and thread-safe.
+// Resources shared by all RocksDB databases in a process. Sharing them limits the databases' total
+// memory, threads, open files and disk bandwidth. Immutable and thread-safe.
 class SharedResources {
  public:
   struct Options {
     size_t block_cache_bytes = 32 << 20;
-    // The total size of all memtables. When it is exceeded, the largest is flushed.
+    // The limit on the total size of all memtables. Above it, the largest memtable is flushed.
     size_t write_buffer_bytes = 64 << 20;
     int background_thread_count = 2;  // Compaction threads. Flushes have a separate thread.
-    // The total number of open table and blob files.
+    // The limit on the total number of open SST and blob files.
     int open_files_max = 4096;
     // The combined rate limit for compactions and flushes. 0 means unlimited.
     uint64_t background_bytes_per_second_max = 0;

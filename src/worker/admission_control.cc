@@ -11,8 +11,8 @@
 namespace vectron::worker {
 namespace {
 
-// Inserts are delayed once a shard's unindexed vectors reach this fraction of their limit (see
-// Shard::IndexingBacklog).
+// A shard's backlog is its number of unindexed vectors divided by the maximum allowed (see
+// Shard::IndexingBacklog). Inserts are delayed once the backlog reaches this value.
 constexpr double kThrottleBacklogMin = 0.5;
 
 Status Overloaded(std::string_view message, std::chrono::milliseconds retry_after) {
@@ -22,6 +22,7 @@ Status Overloaded(std::string_view message, std::chrono::milliseconds retry_afte
 
 }  // namespace
 
+// Keeps a delayed write counted in delayed_count_ and delayed_bytes_ until it runs or is dropped.
 struct AdmissionControl::Reservation {
   Reservation(AdmissionControl* owner, size_t bytes_count) : admission(owner), bytes(bytes_count) {}
   ~Reservation() {
@@ -44,14 +45,15 @@ AdmissionControl::AdmissionControl(Options options, TimerQueue* timers, const Cl
 void AdmissionControl::RefreshDiskSpace() {
   std::error_code error;
   const std::filesystem::space_info space = std::filesystem::space(options_.dir, error);
-  if (error) return;  // keep the previous measurement
-  if (!disk_space_.Update(space.available)) return;
-  const Status growth = disk_space_.Check(DiskSpaceUse::kGrowth);
-  if (growth.ok()) {
+  if (error) return;                                 // keep the previous measurement
+  if (!disk_space_.Update(space.available)) return;  // the same writes are accepted as before
+  const Status can_add = disk_space_.Check(DiskSpaceUse::kGrowth);
+  if (can_add.ok()) {
     VECTRON_LOG_WARN("worker: disk space is available again; accepting writes");
   } else {
-    const Status removal = disk_space_.Check(DiskSpaceUse::kRemoval);
-    VECTRON_LOG_ERROR("worker: {}", std::string((removal.ok() ? growth : removal).message()));
+    const Status can_delete = disk_space_.Check(DiskSpaceUse::kRemoval);
+    const Status& rejection = can_delete.ok() ? can_add : can_delete;
+    VECTRON_LOG_ERROR("worker: {}", std::string(rejection.message()));
   }
 }
 

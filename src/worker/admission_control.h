@@ -16,8 +16,8 @@ namespace vectron::worker {
 
 // Admission control for writes. It runs before a write is proposed, because a write cannot be
 // rejected for lack of resources once it is in the Raft log. Rejects writes while the disk is
-// nearly full. Delays, and eventually rejects, inserts while a shard has more unindexed vectors
-// than searches can afford to scan. Thread-safe.
+// nearly full. Also limits a shard's unindexed vectors, which every search must scan by brute
+// force: inserts are delayed as the shard nears that limit, and rejected at the limit. Thread-safe.
 class AdmissionControl {
  public:
   struct Options {
@@ -38,8 +38,8 @@ class AdmissionControl {
   // Returns DISK_FULL if there is not enough free space for this kind of write.
   Status CheckDiskSpace(DiskSpaceUse use) const { return disk_space_.Check(use); }
 
-  // Returns the delay for an insert. `backlog` is the shard's unindexed vectors as a fraction of
-  // their limit (Shard::IndexingBacklog). The delay is zero up to a backlog of 0.5 and then grows
+  // Returns the delay for an insert. `backlog` is the shard's number of unindexed vectors divided
+  // by the limit (Shard::IndexingBacklog). The delay is zero up to a backlog of 0.5 and then grows
   // linearly to delay_max. Returns OVERLOADED if the backlog is at least 1, or if the delay would
   // exceed `deadline`.
   StatusOr<Duration> DelayOf(double backlog, Deadline deadline) const;

@@ -20,7 +20,9 @@ class AdmissionControlTest : public ::testing::Test {
   TimerQueue timers_{"test-timers", SystemClock()};
 };
 
-TEST_F(AdmissionControlTest, DelaysBeforeRejecting) {
+// The first argument of DelayOf is the indexing backlog: the number of unindexed vectors as a
+// fraction of the limit.
+TEST_F(AdmissionControlTest, GrowingBacklogFirstDelaysAndThenRejectsWrites) {
   AdmissionControl admission({.dir = ::testing::TempDir(), .delay_max = milliseconds(200)},
                              &timers_, &SystemClock());
   EXPECT_EQ(*admission.DelayOf(0, kNoDeadline), Duration::zero());
@@ -53,6 +55,7 @@ TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {
 TEST_F(AdmissionControlTest, RejectsWhileDiskIsNearlyFull) {
   AdmissionControl full({.dir = ::testing::TempDir(), .disk_reserve_bytes = uint64_t{1} << 62},
                         &timers_, &SystemClock());
+  // Writes are accepted until the free space has been measured for the first time.
   EXPECT_TRUE(full.CheckDiskSpace(DiskSpaceUse::kGrowth).ok());
   full.RefreshDiskSpace();
   EXPECT_EQ(ReasonOf(full.CheckDiskSpace(DiskSpaceUse::kGrowth)), Reason::kDiskFull);

@@ -15,12 +15,12 @@ constexpr std::chrono::seconds kCallTimeout{5};
 constexpr std::chrono::seconds kWatchTimeout{30};
 constexpr std::chrono::milliseconds kRetryBackoffMin{20};
 constexpr std::chrono::milliseconds kRetryBackoffMax{1000};
-// Membership changes require a cluster map that the placement driver has confirmed as current
-// within this many heartbeat intervals.
+// The worker changes a shard's Raft membership only if the placement driver has confirmed, within
+// this many heartbeat intervals, that the worker's cluster map is current.
 constexpr int kMapFreshnessHeartbeats = 3;
-// Inspecting all replicas is expensive. While nothing changes, the poll interval is longer and
-// grows with the number of replicas.
-constexpr std::chrono::milliseconds kIdlePoll{200};
+// Polling all local replicas is expensive. So while nothing changes, the worker polls less often,
+// at an interval that is proportional to the number of replicas, within these bounds.
+constexpr std::chrono::milliseconds kIdlePollMin{200};
 constexpr std::chrono::milliseconds kIdlePollMax{1000};
 constexpr std::chrono::milliseconds kIdlePollPerReplica{2};
 
@@ -98,7 +98,7 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
   cluster_id_ = response->cluster_id;
   acked_generation_ = sent_generation.number;
   if (environment_.on_generation) environment_.on_generation(sent_generation);
-  // Fetch the map only after the first registration. After a later one, it is already watched.
+  // Fetch the map only on the first registration. On later ones, WatchMap is already running.
   if (environment_.lifecycle->map_version() == 0) FetchMap();
 }
 
@@ -121,8 +121,8 @@ void ClusterLink::WatchMap() {
   environment_.placement->WatchMap(
       environment_.lifecycle->map_version(), environment_.clock->Now() + kWatchTimeout,
       OnTimerThread([](ClusterLink& self, const auto& map) {
-        // Back off after an error, which may be returned immediately. An unchanged map needs no
-        // backoff, because it is returned only at the deadline.
+        // Back off after an error, because a watch that fails immediately would cause a busy loop.
+        // An unchanged map needs no backoff, because the watch returns it only at the deadline.
         const Duration delay =
             self.ApplyMap(map) || map.ok() ? Duration::zero() : kRetryBackoffMax / 4;
         self.ScheduleAfter(delay, &ClusterLink::WatchMap);
@@ -162,17 +162,18 @@ void ClusterLink::ScheduleReplicaCheck() {
   });
 }
 
+// A shard's fence is the minimum cluster map version that the shard accepts in a request.
 void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
   const shard::ShardDescriptorPtr descriptor = hosted.shard->descriptor();
   if (descriptor == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
   // Adding or removing a vector field raises the fence, so the fence command also carries the
-  // collection's vector fields. They are sent even if they match the shard's descriptor, because
-  // the log may hold a change that this replica has not applied yet.
-  const bool has_vector_changes =
-      IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
+  // collection's vector fields. They are sent even if the shard already has the same fields,
+  // because the Raft log may hold a change to the fields that this replica has not applied yet.
+  const bool supports_vector_field_changes =
+      IsEnabled(feature::kVectorFieldChanges, environment_.lifecycle->cluster_version());
   const std::vector<VectorConfig>* const vectors =
-      has_vector_changes ? &hosted.collection->vectors : nullptr;
+      supports_vector_field_changes ? &hosted.collection->vectors : nullptr;
   environment_.host->Propose(
       hosted.group(),
       {{},
@@ -213,7 +214,7 @@ Duration ClusterLink::CheckReplicas() {
   const bool is_idle = all_have_leader && !has_changes && counts.opening == 0 &&
                        counts.destroying == 0 && environment_.reconciler->IsIdle();
   const auto idle_poll =
-      std::clamp(static_cast<int>(replica_count) * kIdlePollPerReplica, kIdlePoll, kIdlePollMax);
+      std::clamp(static_cast<int>(replica_count) * kIdlePollPerReplica, kIdlePollMin, kIdlePollMax);
   return is_idle ? std::max(options_.poll, idle_poll) : options_.poll;
 }
 
@@ -257,7 +258,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   request.versions = options_.self.versions;
   request.has_resource_alarm = environment_.is_full();
   // Read the map version before the shard table, so that the heartbeat does not report replicas
-  // that have a tombstone in this version of the map.
+  // that this version of the map marks as removed.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto previous = summary.find(hosted->info.id);
@@ -297,7 +298,8 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
         self->map_is_fresh_until_ =
             self->heartbeat_sent_at_ + kMapFreshnessHeartbeats * self->options_.heartbeat;
       } else if (local_version != 0 && local_version < previous_newest_version) {
-        // The watch is stale: its server may have been removed from the placement group.
+        // The watch still has not delivered the version that the previous heartbeat response
+        // reported. The node that serves the watch may have been removed from the placement group.
         self->FetchMissedMap();
       }
       for (const cluster::LeaderTransfer& transfer : response->transfers) {

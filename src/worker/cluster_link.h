@@ -20,16 +20,18 @@
 namespace vectron::worker {
 
 // The worker's connection to the placement driver. Registers the node, watches the cluster map and
-// sends heartbeats. Heartbeats are sent periodically, and immediately when a shard starts or stops
-// serving, its leader or members change, or a replica is destroyed. All work runs on the timer
-// thread and is retried until Stop. Thread-safe.
+// sends heartbeats. (The cluster map lists the nodes, the collections and each shard's replicas.)
+// Heartbeats are sent periodically, and immediately when a shard starts or stops serving, its
+// leader or members change, or a replica is destroyed. All work runs on the thread of
+// Environment::timers (the timer thread) and is retried until Stop. Thread-safe.
 class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
  public:
   struct Options {
     // This node's identity. The cluster id may be empty; see WorkerOptions.
     cluster::RegisterRequest self;
     std::chrono::milliseconds heartbeat{1000};  // Interval between periodic heartbeats.
-    std::chrono::milliseconds poll{20};         // Interval between replica checks, unless idle.
+    // Interval between checks of the local replicas. A longer one is used while nothing changes.
+    std::chrono::milliseconds poll{20};
   };
   struct Environment {
     const Clock* clock = nullptr;
@@ -39,7 +41,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     ShardTable* table = nullptr;
     std::shared_ptr<ShardLifecycle> lifecycle;
     std::shared_ptr<MembershipReconciler> reconciler;
-    // See WorkerEnvironment.
+    // The next four callbacks are documented in WorkerEnvironment (worker/worker.h).
     std::function<void(const cluster::ClusterMapPtr&)> on_map;
     std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
     std::function<cluster::StoreGeneration()> generation;
@@ -52,8 +54,8 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void Start();
   void Stop() { stopped_ = true; }
 
-  // Returns OK once registered, otherwise the last error. INVALID_ARGUMENT, which may also occur
-  // after registration, means that the placement driver has permanently rejected this node.
+  // Returns OK once registered, otherwise the last error. INVALID_ARGUMENT means that the placement
+  // driver has permanently rejected this node, which can happen even after it has registered.
   Status RegistrationStatus() const;
   // Returns the heartbeat reports of the serving replicas.
   std::vector<cluster::ReplicaReport> Replicas() const;
@@ -64,8 +66,8 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     bool is_leader = false;
     Term term;
     uint64_t conf_version = 0;
-    bool is_stalled = false;
-    uint64_t fence_version = 0;
+    bool is_stalled = false;     // A Raft log write has been pending for seconds.
+    uint64_t fence_version = 0;  // See CommitFence.
     bool operator==(const ReplicaSummary&) const = default;
   };
   static ReplicaSummary SummaryOf(const HostedShard& hosted, const consensus::GroupStatus& status);
@@ -82,22 +84,24 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   cluster::StoreGeneration Generation() const;
   void FetchMap();
   void WatchMap();
-  // Fetches the map directly when the watch has missed a version that the placement leader
-  // reported.
+  // Fetches the map directly. Used when a heartbeat response has reported a map version that the
+  // watch has not delivered.
   void FetchMissedMap();
-  // Applies the map. Returns false on an error, or if the map is from another cluster or is not
-  // new.
+  // Applies the map. Returns false if `map` holds an error, is from another cluster, or is not
+  // newer than the current map.
   bool ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map);
   void Poll();
-  // Reconciles the replicas and sends a heartbeat if one is due. Returns the time until the next
-  // poll.
+  // Moves each shard's Raft membership toward the one in the cluster map, and sends a heartbeat if
+  // one is due. Returns the time until the next poll.
   Duration CheckReplicas();
   // Schedules CheckReplicas without waiting for the next poll. Calls are coalesced.
   void ScheduleReplicaCheck();
-  // Proposes the fence in the cluster map (the minimum metadata version that requests must carry)
-  // to a shard that this node leads, unless the shard has already applied that fence.
+  // A shard's fence is the minimum cluster map version that its requests must carry. If the map
+  // specifies a higher fence than the shard has applied, proposes a Raft entry that raises the
+  // fence. Called only on the shard's leader.
   void CommitFence(const HostedShard& hosted);
-  // Returns the tombstones whose replicas have been completely removed from this node.
+  // A tombstone in the cluster map tells a node to delete a replica. Returns the tombstones of the
+  // replicas that this node has finished deleting.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;
   void SendHeartbeat(std::map<ShardId, ReplicaSummary> summary);
   void OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& response);

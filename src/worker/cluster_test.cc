@@ -76,26 +76,26 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   const NodeId restarted(2);
   Kill(restarted);
   Start(restarted);
-  EXPECT_FALSE(WorkerOf(restarted).ReadyOrBlocked().ok());
+  EXPECT_FALSE(WorkerOf(restarted).StartupComplete().ok());
   WorkerOf(restarted).Resume(cached_map);
-  EXPECT_TRUE(WaitUntil([&] { return WorkerOf(restarted).ReadyOrBlocked().ok(); }));
+  EXPECT_TRUE(WaitUntil([&] { return WorkerOf(restarted).StartupComplete().ok(); }));
   Kill(NodeId(3));
   ASSERT_TRUE(Upsert(kShard, {MakePoint(2)}).ok());
   EXPECT_EQ(PointCountAt(restarted, kShard), 2);
 
-  // A replica that lost its data must not be recreated from the cached map: it may have been
-  // removed from its group since then, and must not vote.
+  // A replica that lost its data must not be recreated from the cached cluster map. The replica may
+  // have been removed from its Raft group after the map was cached, so it must not vote.
   std::filesystem::remove_all(DirOf(NodeId(3)));
   Start(NodeId(3));
   WorkerOf(NodeId(3)).Resume(cached_map);
-  EXPECT_TRUE(WorkerOf(NodeId(3)).ReadyOrBlocked().ok());
+  EXPECT_TRUE(WorkerOf(NodeId(3)).StartupComplete().ok());
   EXPECT_EQ(ReasonOf(Count(NodeId(3), kShard).status()), Reason::kUnavailable);
   EXPECT_FALSE(HasReplicaDir(NodeId(3), 103));
 
   placement_.SetDown(false);
   placement_.SetCollections({});
   EXPECT_TRUE(WaitUntil([&] { return !HasReplicaDir(restarted, 102); }))
-      << "the worker should follow the map again";
+      << "the worker should apply cluster map updates again";
 }
 
 TEST_F(ClusterTest, ReplicasAreAddedAndRemovedToMatchMap) {

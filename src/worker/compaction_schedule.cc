@@ -6,22 +6,26 @@
 namespace vectron::worker {
 namespace {
 
-// An urgent compaction (defined below) starts once the garbage has not grown for kQuietTime, or for
-// kQuietTimeWhenFull if memory is full, so that a series of deletes can finish first. It waits at
-// most kBaseCompactionDelay. Other compactions wait at least kBaseCompactionDelay.
-constexpr std::chrono::seconds kQuietTime{10};
-constexpr std::chrono::seconds kQuietTimeWhenFull{1};
-constexpr std::chrono::seconds kBaseCompactionDelay{60};
-// A non-urgent compaction waits for the store's size divided by this rate, up to `delay_max`. This
-// bounds the average disk write rate caused by occasional deletes.
-constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
-// A compaction is urgent if memory is full, or if the store has at least kUrgentStoreBytesMin and a
-// garbage fraction of at least kUrgentGarbageFraction.
+// Compaction removes a replica's garbage: deleted or overwritten vectors and records. It is urgent
+// in either of two cases:
+// - The node's memory is full.
+// - The replica's on-disk store has at least kUrgentStoreBytesMin bytes, and GarbageFraction is at
+//   least kUrgentGarbageFraction.
 constexpr uint64_t kUrgentStoreBytesMin = 4 << 20;
-
 constexpr double kUrgentGarbageFraction = 0.2;
+// An urgent compaction starts once the amount of garbage has been stable for this long, so that a
+// series of deletes can finish first.
+constexpr std::chrono::seconds kGarbageStableTime{10};
+constexpr std::chrono::seconds kGarbageStableTimeWhenMemoryFull{1};
+// The longest delay of an urgent compaction, and the shortest delay of a non-urgent one. Delays are
+// measured from when garbage first appears, and are capped by the `delay_max` argument of IsDue.
+constexpr std::chrono::seconds kBaseCompactionDelay{60};
+// A non-urgent compaction is also delayed for as long as rewriting the whole store at this rate
+// would take. This bounds the average disk write rate caused by occasional deletes.
+constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
 
-// Returns the garbage fraction of the vectors or of the store, whichever is larger.
+// Returns the fraction of the vectors that are garbage, or the fraction of the store's bytes that
+// are garbage, whichever is larger.
 double GarbageFraction(const CompactionSchedule::ReplicaStats& replica) {
   const auto fraction = [](uint64_t part, uint64_t total) {
     return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(total, 1));
@@ -42,8 +46,9 @@ bool CompactionSchedule::IsDue(const ReplicaStats& replica, TimePoint now, Durat
   const bool has_high_garbage_ratio = replica.store_bytes >= kUrgentStoreBytesMin &&
                                       GarbageFraction(replica) >= kUrgentGarbageFraction;
   if (replica.is_memory_full || has_high_garbage_ratio) {
-    const Duration quiet_time = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
-    return now - last_grown_ >= quiet_time || waited >= kBaseCompactionDelay;
+    const Duration stable_time =
+        replica.is_memory_full ? kGarbageStableTimeWhenMemoryFull : kGarbageStableTime;
+    return now - last_grown_ >= stable_time || waited >= kBaseCompactionDelay;
   }
   const std::chrono::seconds rewrite_time(replica.store_bytes / kRewrittenBytesPerSecond);
   return waited >= kBaseCompactionDelay && waited >= rewrite_time;

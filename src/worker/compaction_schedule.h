@@ -7,9 +7,10 @@
 
 namespace vectron::worker {
 
-// Decides when a replica is due for compaction. A compaction may rewrite the whole replica, so it
-// runs promptly only if it frees a lot of space, and otherwise after a delay that grows with the
-// replica's size, up to a limit. Not thread-safe.
+// Decides when a replica is due for compaction, which removes garbage (deleted and overwritten
+// data). A compaction may rewrite the whole replica, so it runs promptly only if it would free a
+// lot of space or if the node's memory is full. Otherwise it runs after a delay that grows with the
+// replica's size. Not thread-safe.
 class CompactionSchedule {
  public:
   struct ReplicaStats {
@@ -20,14 +21,14 @@ class CompactionSchedule {
   };
 
   // Returns true if the replica should be compacted now. A compaction is due no later than
-  // `delay_max` after garbage was first seen. Call every few seconds. Use a new schedule after each
-  // compaction.
+  // `delay_max` after garbage was first seen. Call every few seconds. After each compaction,
+  // replace this object with a new one.
   bool IsDue(const ReplicaStats& replica, TimePoint now, Duration delay_max);
 
  private:
   shard::GarbageStats garbage_;
-  TimePoint first_seen_;
-  TimePoint last_grown_;
+  TimePoint first_seen_;  // When garbage first appeared.
+  TimePoint last_grown_;  // When the amount of garbage last changed.
 };
 
 }  // namespace vectron::worker

@@ -5,8 +5,8 @@
 namespace vectron::worker {
 namespace {
 
-// Returns the seconds until a replica with a million vectors is due, or -1 if that takes more than
-// a day.
+// Simulates a replica with a million live vectors and `deleted` deleted vectors (its garbage).
+// Returns the number of seconds until a compaction is due, or -1 if none is due within a day.
 int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memory_full = false,
                     uint64_t store_bytes = 1 << 30, Duration delay_max = std::chrono::minutes(5)) {
   CompactionSchedule schedule;
@@ -20,24 +20,27 @@ int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memor
   return -1;
 }
 
-TEST(CompactionSchedule, NothingIsDueWithoutGarbage) { EXPECT_EQ(SecondsUntilDue(0, 0, true), -1); }
+TEST(CompactionSchedule, NeverCompactsWithoutGarbage) {
+  EXPECT_EQ(SecondsUntilDue(0, 0, /*is_memory_full=*/true), -1);
+}
 
-TEST(CompactionSchedule, HighGarbageRatioIsDueSoonEvenIfDeletesContinue) {
+TEST(CompactionSchedule, CompactsSoonAtHighGarbageRatioEvenIfDeletesContinue) {
   EXPECT_EQ(SecondsUntilDue(300'000, 0), 10);
   EXPECT_EQ(SecondsUntilDue(300'000, 1), 60);
 }
 
-TEST(CompactionSchedule, AnyGarbageIsDueWithinTheMaximumDelay) {
+TEST(CompactionSchedule, CompactsAnyAmountOfGarbageWithinTheMaximumDelay) {
   for (const uint64_t deleted : {1, 10'000, 111'111}) {
     EXPECT_EQ(SecondsUntilDue(deleted, 1, false, uint64_t{100} << 30), 300);
   }
   EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 30, std::chrono::seconds(5)), 5);
 }
 
-TEST(CompactionSchedule, OneDeleteWaitsUnlessMemoryIsFull) {
+TEST(CompactionSchedule, DelaysCompactionAfterOneDeleteUnlessMemoryIsFull) {
+  // The delay is one second per MiB of the store's size, and at least a minute.
   EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 20), 60);
   EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 30, std::chrono::hours(1)), 1024);
-  EXPECT_EQ(SecondsUntilDue(1, 0, true), 1);
+  EXPECT_EQ(SecondsUntilDue(1, 0, /*is_memory_full=*/true), 1);
 }
 
 }  // namespace

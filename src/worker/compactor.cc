@@ -14,24 +14,25 @@
 namespace vectron::worker {
 namespace {
 
-// An automatic run (RunDueCompactions) keeps starting compactions for this long. It then purges the
-// Raft log once for all of them, which removes the truncated entries from the log files.
+// An automatic run (RunDueCompactions) compacts one shard after another for this long. Each
+// compaction truncates its shard's Raft log. The run then purges the log, that is, rewrites the log
+// files, which all shards share, without the truncated entries.
 constexpr std::chrono::seconds kAutomaticRunTimeMax{10};
-// After an automatic run, the thread pauses for as long as the run took, up to this limit, unless
-// memory is full.
+// The pause between two automatic runs is as long as the first one took, up to this limit. There is
+// no pause while the process is near its memory limit.
 constexpr Duration kPauseMax = std::chrono::minutes(1);
-// Delays purging the log entries of destroyed groups, so that all shards of a dropped collection
-// share one purge.
+// How long to wait before purging discarded log entries, such as those of a deleted Raft group. The
+// delay lets one purge cover all shards of a dropped collection.
 constexpr std::chrono::seconds kDiscardedEntriesPurgeDelay{10};
-// How long a compaction waits for lagging replicas and snapshot transfers before the Raft log can
-// be truncated. An interrupted snapshot transfer blocks truncation for up to one minute, so the
-// timeout for a client-requested compaction is longer than that.
-constexpr std::chrono::seconds kAutomaticLogTimeout{10};
-constexpr std::chrono::seconds kRequestedLogTimeout{90};
+// How long a compaction waits for the Raft log to be truncated. Lagging replicas and snapshot
+// transfers delay the truncation. An interrupted snapshot transfer can delay it by one minute, so a
+// compaction that a client requested waits longer than that.
+constexpr std::chrono::seconds kAutomaticTruncationTimeout{10};
+constexpr std::chrono::seconds kRequestedTruncationTimeout{90};
 constexpr std::chrono::milliseconds kPollPeriod{50};
 
-// All shards share the block cache, so it is cleared only if it may hold this many bytes of deleted
-// records.
+// Deleted records can remain in RocksDB's block cache. Clearing the cache slows down all shards, so
+// compactions clear it only if they removed at least this many bytes of records.
 constexpr uint64_t kStaleCacheBytes = 16 << 20;
 
 prometheus::Counter& CompactionCounter(MetricsRegistry* metrics, const char* outcome) {
@@ -64,7 +65,7 @@ Compactor::Compactor(const Environment& environment, Duration delay_max)
                                .Register(*environment.metrics)
                                .Add({})),
       log_clean_at_(environment.clock->Now()),
-      thread_({.name = "compactor", .queue_count_max = 64}) {}
+      thread_({.name = "compactor", .queue_length_max = 64}) {}
 
 Compactor::~Compactor() { Stop(); }
 
@@ -89,8 +90,9 @@ bool Compactor::IsMemoryFull() const {
          environment_.memory->Pressure() != MemoryPressure::kNormal;
 }
 
-// While memory is full, all writes wait for the compaction, so it must not yield to other work.
-// Each task gets its own thread, because an unprivileged thread cannot raise its priority again.
+// A task usually runs at background priority. While memory is full, it runs at normal priority,
+// because writes depend on the memory that it frees. Each task gets a new thread, because an
+// unprivileged thread that has lowered its priority cannot raise it again.
 bool Compactor::TrySubmit(std::function<void()> task) {
   return thread_.TrySubmit([this, task = std::move(task)] {
     Thread("compaction", IsMemoryFull() ? ThreadPriority::kNormal : ThreadPriority::kBackground,
@@ -151,12 +153,12 @@ void Compactor::RunDueCompactions() {
   while (!stopping_ && environment_.clock->Now() - begin < kAutomaticRunTimeMax) {
     const std::optional<ShardId> shard = TakeDueShard();
     if (!shard) break;
-    jobs.push_back(Begin(*shard, {}, kAutomaticLogTimeout));
+    jobs.push_back(Begin(*shard, {}, kAutomaticTruncationTimeout));
   }
   Finish(jobs);
   const TimePoint end = environment_.clock->Now();
   MutexLock lock(mutex_);
-  log_clean_at_ = end;  // also delays the retry of a purge that failed
+  log_clean_at_ = end;  // Set even if the purge failed, so that it is not retried immediately.
   next_run_ = end + std::min(end - begin, kPauseMax);
 }
 
@@ -165,7 +167,7 @@ void Compactor::Compact(ShardId shard, const cluster::ReadOptions& read,
   auto responder = std::make_shared<Responder<cluster::CompactResult>>(std::move(done));
   const bool queued = TrySubmit([this, shard, read, responder] {
     std::vector<std::unique_ptr<Job>> jobs;
-    const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedLogTimeout));
+    const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedTruncationTimeout));
     Finish(jobs);
     if (!job.status.ok()) return (*responder)(job.status);
     (*responder)(cluster::CompactResult{job.hosted->shard->Stats().store_bytes});
@@ -191,13 +193,14 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
   }
   job->status = job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run();
   if (!job->status.ok()) {
-    // Release the compaction now, because it may keep alive a shard state that a snapshot replaced.
+    // Destroy the compaction now. If a snapshot has replaced the shard's data, the compaction's
+    // reference would keep the old data from being freed.
     job->compaction.reset();
     return job;
   }
   const Deadline deadline = environment_.clock->Now() + log_timeout;
   while (true) {
-    job->status = environment_.host->ReleaseLog(GroupOf(shard), job->compaction->index());
+    job->status = environment_.host->RequestLogTruncation(GroupOf(shard), job->compaction->index());
     if (ReasonOf(job->status) != Reason::kUnavailable || job->cancelled ||
         environment_.clock->Now() >= deadline) {
       return job;

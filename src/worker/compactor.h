@@ -18,9 +18,11 @@
 
 namespace vectron::worker {
 
-// Reclaims the disk space and memory of deleted data (ADR 54). Compacts replicas when they are due
-// or on an operator's request, and then purges the shared Raft log. Processes one replica at a time
-// in the background, at low priority unless memory is full. Thread-safe.
+// Reclaims the disk space and memory of deleted data (ADR 54). Compacts a replica when its
+// CompactionSchedule says it is due, or on an operator's request, and truncates its Raft log. Then
+// purges the Raft log files, which all replicas share: it rewrites them without the truncated
+// entries. Processes one replica at a time in the background, at low priority unless memory is
+// full. Thread-safe.
 class Compactor {
  public:
   // The pointers are not owned. Only `memory` may be null.
@@ -33,14 +35,15 @@ class Compactor {
     MetricsRegistry* metrics = nullptr;
   };
 
-  // See CompactionSchedule::IsDue for `delay_max`.
+  // A replica is due for compaction at most `delay_max` after deleted data is first seen in it.
   Compactor(const Environment& environment, Duration delay_max);
   ~Compactor();
 
   // Starts compactions that are due and cancels those no longer needed. Call about once a second.
   void Tick();
-  // Queues a compaction of everything that the replica has applied. Fails with OVERLOADED or any
-  // error of shard::Compaction::Run, Host::ReleaseLog or Host::PurgeLog.
+  // Queues a compaction of the local replica of `shard`. `read` supplies the deadline and the
+  // cancellation flag. Fails with OVERLOADED or any error of shard::Compaction::Run,
+  // Host::RequestLogTruncation or Host::PurgeLog.
   void Compact(ShardId shard, const cluster::ReadOptions& read,
                Callback<cluster::CompactResult> done);
   // Cancels all work and joins the thread. Idempotent.
@@ -57,7 +60,8 @@ class Compactor {
   std::optional<ShardId> TakeDueShard();
   // Compacts the replica and truncates its log. Stores the outcome in the job's status.
   std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout);
-  // Purges the log once for all jobs, and commits the successful ones.
+  // Purges the Raft log files once for all jobs. Then, for each successful job, subtracts the
+  // reclaimed data from the replica's garbage counters.
   void Finish(const std::vector<std::unique_ptr<Job>>& jobs);
   bool ShouldRun(const Job& job) const;
 
@@ -75,9 +79,10 @@ class Compactor {
   Mutex mutex_;
   std::map<ShardId, Replica> replicas_ ABSL_GUARDED_BY(mutex_);  // Replicas with garbage.
   std::set<Job*> jobs_ ABSL_GUARDED_BY(mutex_);                  // Jobs between Begin and Finish.
-  // When the Raft log files last had no discarded entries (see Host::HasDiscardedEntries).
+  // The last time at which the Raft log files had no entries of destroyed groups and no entries
+  // that a snapshot replaced.
   TimePoint log_clean_at_ ABSL_GUARDED_BY(mutex_);
-  // Earliest start of the next automatic run. TimePoint::max() while one is queued or running.
+  // Earliest start of the next RunDueCompactions. TimePoint::max() while it is queued or running.
   TimePoint next_run_ ABSL_GUARDED_BY(mutex_);
 
   ThreadPool thread_;  // Declared last because its tasks use the other members.

@@ -55,7 +55,7 @@ FileTransfers::FileTransfers(Options options, Environment environment)
       environment_(std::move(environment)),
       pool_({.name = "transfer",
              .thread_count = 2,
-             .queue_count_max = kTransferCountMax,
+             .queue_length_max = kTransferCountMax,
              .priority = ThreadPriority::kBackground}) {}
 
 Status FileTransfers::Start() { return storage::RemoveTree(options_.dir); }
@@ -103,7 +103,7 @@ Status FileTransfers::Run(const cluster::TransferRequest& request,
       if (request.step == TransferStep::kEnd) return OkStatus();
       if (request.step != TransferStep::kExport && request.step != TransferStep::kBeginImport) {
         return MakeError(Reason::kUnavailable,
-                         "the file transfer was lost, because the node restarted or it timed out");
+                         "the file transfer was lost, because it timed out or the node restarted");
       }
       if (transfers_.size() >= kTransferCountMax) {
         return MakeError(Reason::kOverloaded, "too many file transfers are in progress");
@@ -150,27 +150,28 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-    // This node's cluster map may be older or newer than the one that the backup uses, so compare
-    // the shard's vector fields with those in the request, not with those in the map.
+    // The exported shard must have the vector fields that the requesting backup job expects. Take
+    // them from the request, because this node's copy of the collection's schema may be older or
+    // newer than the job's copy.
     VECTRON_ASSIGN_OR_RETURN(const shard::ShardDescriptor expected,
                              shard::DecodeDescriptor(request.data));
     const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
-    if (descriptor == nullptr || !shard::HasExactVectors(*descriptor, expected.vectors)) {
+    if (descriptor == nullptr || !shard::MatchesVectorFields(*descriptor, expected.vectors)) {
       return MakeError(Reason::kUnavailable,
                        "the shard's vector fields differ from those of its collection");
     }
-    // The store's files are hard-linked, but the index is written in full.
+    // Only the vector indexes need disk space, because the export hard-links the RocksDB files.
     VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
         options_.dir, hosted->shard->Stats().index_bytes + options_.disk_reserve_bytes));
     VECTRON_ASSIGN_OR_RETURN(const shard::StateHash saved, hosted->shard->ExportSnapshot(dir));
     if (saved.index < request.read.min_index) {
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
     }
-    if (!shard::HasSameVectors(*descriptor, *hosted->shard->descriptor())) {
+    if (!shard::HasSameVectorFields(*descriptor, *hosted->shard->descriptor())) {
       return MakeError(Reason::kUnavailable, "the shard's vector fields changed during the export");
     }
     response->point_count = saved.point_count;
-    // Verify the store's checksums before hashing the files. Otherwise a corrupt file would get a
+    // Verify RocksDB's checksums before hashing the files. Otherwise a corrupt file would get a
     // valid SHA-256, and the corruption would be detected only by a restore.
     VECTRON_RETURN_IF_ERROR(hosted->shard->VerifyFiles([&] { return CheckActive(request); }));
   }

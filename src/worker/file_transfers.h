@@ -21,15 +21,15 @@
 namespace vectron::worker {
 
 // Serves WorkerApi::TransferFiles: exports snapshots of replicas for backups, and imports them for
-// restores (ADR 61). Each transfer has a temporary directory. It is removed when the caller ends
-// the transfer, when the transfer has been idle for a while, and at the next startup.
+// restores (ADR 61). Each transfer has a temporary directory. The directory is removed when the
+// transfer ends, fails or has been idle for `idle_timeout`, or else at the next startup.
 //
 // Thread-safe. The work runs on low-priority threads of its own.
 class FileTransfers {
  public:
   struct Options {
     std::string dir;  // On the replicas' file system, so that files can be hard-linked.
-    uint64_t disk_reserve_bytes = 0;
+    uint64_t disk_reserve_bytes = 0;  // Disk space that transfers must leave free.
     std::chrono::milliseconds idle_timeout{300'000};
   };
   // Raw pointers are not owned.

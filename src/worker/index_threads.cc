@@ -7,7 +7,8 @@ namespace {
 
 // Vectors per batch. A batch takes tens of milliseconds, after which the next shard gets a turn.
 constexpr size_t kVectorsPerBatch = 64;
-// Idle threads also poll, because followers apply entries without calling Notify.
+// Bounds for the sleep time of an idle thread. Idle threads must poll for work as well as wait for
+// Notify, because Raft followers apply log entries without calling Notify.
 constexpr std::chrono::milliseconds kSleepMin{5};
 constexpr std::chrono::milliseconds kSleepMax{500};
 

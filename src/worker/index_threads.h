@@ -37,7 +37,7 @@ class IndexThreads {
   CondVar wake_;
   uint64_t notify_count_ ABSL_GUARDED_BY(mutex_) = 0;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::atomic<bool> stop_{false};
+  std::atomic<bool> stop_{false};  // A copy of stopping_ that can be read without the mutex.
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 

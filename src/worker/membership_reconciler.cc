@@ -12,13 +12,14 @@ std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info) {
   std::vector<consensus::Member> members;
   for (const cluster::ShardReplica& replica : info.replicas) {
     if (replica.state == cluster::ReplicaState::kLeaving) continue;
-    members.push_back({replica.replica, replica.node, false});
+    members.push_back({replica.replica, replica.node, /*learner=*/false});
   }
   return members;
 }
 
 uint64_t ReachedConfVersion(const cluster::ShardInfo& info, const consensus::GroupStatus& status) {
-  const bool has_desired_members = status.is_leader && HasMembers(status, DesiredMembers(info));
+  const bool has_desired_members =
+      status.is_leader && HasDesiredMembers(status, DesiredMembers(info));
   return has_desired_members ? info.epoch.conf_version : 0;
 }
 
@@ -40,7 +41,8 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
     step_state.is_in_progress = true;
   }
   const Deadline deadline = now + options_.step_timeout;
-  // A joining replica must be able to read the shard's descriptor from the log.
+  // A new replica that receives no snapshot can learn the shard's descriptor (its configuration)
+  // only from the Raft log. If the log lacks the descriptor, propose it before changing members.
   const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
   if (descriptor != nullptr && !hosted->shard->IsDescriptorInLog()) {
     consensus::Proposal proposal;

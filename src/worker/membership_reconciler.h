@@ -15,15 +15,17 @@ namespace vectron::worker {
 // Returns the desired membership of the shard's Raft group.
 std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info);
 
-// Changes the membership of the Raft groups that this node leads to match the cluster map, one step
-// per shard at a time (consensus/membership_plan.h). It keeps no state that must survive a leader
-// change, so a new leader simply continues from the current membership.
+// For each Raft group whose leader is on this node, changes the membership to match the cluster map
+// (the cluster's metadata). Each group runs one step at a time (consensus/membership_plan.h).
+// This class keeps no state that must survive a leader change, so a new leader simply continues
+// from the current membership.
 //
 // Thread-safe.
 class MembershipReconciler : public std::enable_shared_from_this<MembershipReconciler> {
  public:
   struct Options {
-    // Timeout of one step, which waits for new members to catch up. The step is then replanned.
+    // Timeout of one step, including the wait for new members to catch up. After a timeout, the
+    // next step is planned from the current membership.
     std::chrono::milliseconds step_timeout{10'000};
     std::chrono::milliseconds retry_delay{200};
   };
@@ -40,7 +42,7 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
   bool IsIdle() const;
 
   // Performs a leadership transfer requested by the placement driver, unless the leader or term has
-  // changed.
+  // changed since the request was made.
   void TransferLeadership(const cluster::LeaderTransfer& transfer);
 
  private:
@@ -49,7 +51,7 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
     TimePoint not_before;
   };
 
-  // Called when a step completes. `step` describes it for logging.
+  // Called when a step completes. `step` is a description for the log message.
   void OnStepDone(ShardId shard, const char* step, const Status& status);
 
   const Options options_;
@@ -60,8 +62,8 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
   std::map<ShardId, StepState> steps_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Returns the conf_version in `info` if this node leads the group and the group has the desired
-// members, otherwise 0.
+// Returns `info.epoch.conf_version`, the version of the desired membership, if this node leads the
+// group and the group has reached that membership. Otherwise returns 0.
 uint64_t ReachedConfVersion(const cluster::ShardInfo& info, const consensus::GroupStatus& status);
 
 }  // namespace vectron::worker

@@ -19,8 +19,10 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kShardPrefix = "shard-";
 constexpr std::string_view kReplicaPrefix = "-r";
-// Earlier versions stored the node's identity here. It is now in the node's data directory.
+// Earlier versions stored the node's identity in this file, next to the replica directories. The
+// identity is now stored at the top level of the node's data directory.
 constexpr std::string_view kOldIdentityFile = "identity";
+// The header of a replica's CLUSTER file, which holds the id of the replica's cluster.
 constexpr std::string_view kClusterMagic = "VTRNRPLC";
 constexpr uint32_t kClusterFormat = 1;
 
@@ -38,6 +40,8 @@ std::optional<uint64_t> TakeNumber(std::string_view* text) {
   return value;
 }
 
+// Parses "shard-<shard id>-r<replica id>". Earlier versions used just "shard-<shard id>", which
+// yields replica id 0.
 std::optional<ReplicaKey> ParseReplicaDirName(std::string_view name) {
   if (!TakePrefix(kShardPrefix, &name)) return std::nullopt;
   const std::optional<uint64_t> shard = TakeNumber(&name);
@@ -83,7 +87,7 @@ bool ReplicaDirectories::Exists(const ReplicaKey& key) const {
 Status ReplicaDirectories::RenameFrom(const ReplicaKey& key, ReplicaId from) const {
   const ReplicaKey old{key.shard, from};
   if (!Exists(old)) return OkStatus();
-  if (from == ReplicaId()) {
+  if (from == ReplicaId()) {  // The directory was created by an earlier version.
     VECTRON_RETURN_IF_ERROR(storage::RemoveTree(fmt::format("{}/{}", dir_, kOldIdentityFile)));
   }
   return storage::RenameDurably(PathOf(old), PathOf(key));

@@ -17,28 +17,29 @@ struct ReplicaKey {
   auto operator<=>(const ReplicaKey&) const = default;
 };
 
-// Manages this node's replica directories. Each is named after both the shard and the replica,
-// because a new replica of a shard may be assigned before the old one has been deleted.
-// Immutable.
+// Manages this node's replica directories. Each directory's name contains both the shard id and the
+// replica id, because the node may be assigned a new replica of a shard before it has deleted its
+// old replica of that shard. The object has no mutable state.
 class ReplicaDirectories {
  public:
   explicit ReplicaDirectories(std::string dir) : dir_(std::move(dir)) {}
 
-  // Lists the replicas on disk. Replica id 0 denotes a legacy directory named after the shard
-  // alone; see RenameFrom. Returns INVALID_ARGUMENT for an unexpected subdirectory and INTERNAL for
-  // I/O errors.
+  // Lists the replicas on disk. Replica id 0 denotes a legacy directory, whose name contains only
+  // the shard id. Returns INVALID_ARGUMENT for an unexpected subdirectory and INTERNAL for I/O
+  // errors.
   StatusOr<std::vector<ReplicaKey>> List() const;
 
   std::string PathOf(const ReplicaKey& key) const;
   bool Exists(const ReplicaKey& key) const;
 
-  // Renames the directory of replica `from` of the same shard to that of `key`. Idempotent. The
-  // default for `from` is the legacy directory.
+  // Renames PathOf({key.shard, from}) to PathOf(key). Does nothing if the source does not exist. By
+  // default, the source is the shard's legacy directory (replica id 0).
   Status RenameFrom(const ReplicaKey& key, ReplicaId from = ReplicaId()) const;
 
-  // Returns the id of the cluster in which the replica joined its group, or "" if it has not
-  // joined. A replica that has joined must have a Raft log, or it could contradict its earlier
-  // votes. Fails with CORRUPTION or INCOMPATIBLE_FORMAT.
+  // Returns the cluster id that RecordCluster stored when the replica joined its Raft group, or ""
+  // if it has not joined. A replica that has joined must not restart with an empty Raft log,
+  // because it could then contradict its earlier votes. Fails with CORRUPTION or
+  // INCOMPATIBLE_FORMAT.
   StatusOr<std::string> ClusterOf(const ReplicaKey& key) const;
   Status RecordCluster(const ReplicaKey& key, const std::string& cluster_id) const;
 

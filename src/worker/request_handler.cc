@@ -18,7 +18,7 @@
 namespace vectron::worker {
 namespace {
 
-// Calls `visit` with every id that `op` touches until it returns false.
+// Calls `visit` with each point id in `op`. Stops and returns false if `visit` returns false.
 template <typename Visit>
 bool ForEachId(const WriteOp& op, const Visit& visit) {
   return std::visit(
@@ -64,11 +64,14 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
   return OkStatus();
 }
 
-// A fence is the minimum metadata version that a request must carry (model/fence.h). Returns
-// UNAVAILABLE if the fence in the cluster map rejects a write but the fence that the shard has
-// applied does not yet. The two differ briefly during a metadata change, and for longer on a full
-// disk or after an unsafe recovery. The error is retryable because an earlier attempt of the write
-// may have succeeded, which the shard can determine only when it applies the write.
+// A fence is the minimum metadata version that a request must carry (model/fence.h). A new fence
+// appears first in the cluster map, and the shard then commits it to its Raft log. That is normally
+// quick, but takes longer on a full disk or after an unsafe recovery.
+//
+// Returns UNAVAILABLE, so that the caller retries, if the cluster map's fence rejects a write that
+// the shard's fence still accepts. FencedError would be wrong here, because it guarantees that no
+// earlier attempt of the write was applied, and the shard can check that only when it applies the
+// write.
 Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
   if (hosted.info.fence.Admits(stamp) || !hosted.shard->fence().Admits(stamp)) return OkStatus();
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
@@ -78,7 +81,8 @@ Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
 // have different schemas, and either may reject a request that the gateway found valid. Makes such
 // an error retryable.
 Status MakeRetryableIfVectorsChanging(Status status, const HostedShard& hosted) {
-  if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectors()) return status;
+  if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectorFields())
+    return status;
   return MakeError(Reason::kUnavailable, "the shard is changing its vector fields");
 }
 
@@ -99,12 +103,12 @@ Status ValidateSearches(const CollectionConfig& config, const cluster::SearchReq
 }
 
 // Limits for a "small" read, which takes about a millisecond at most and may run on the caller's
-// thread. Larger reads must not, because there are few network threads, other requests wait for
-// them, and a thread that is searching cannot detect that its client has disconnected.
+// thread. The caller is often one of the few network threads. A larger read on such a thread would
+// delay other requests, and would keep the thread from noticing that the client has disconnected.
 constexpr uint64_t kSmallSearchCandidatesMax = 1'024;
 constexpr size_t kSmallReadPointsMax = 256;
-// Work budget of a small read. Large enough to scan a full backlog of unindexed vectors
-// (WorkerOptions::unindexed_scan_max).
+// Limit on the CPU work of a small read, in the units of base/budget.h. Large enough to scan a full
+// backlog of unindexed vectors (WorkerOptions::unindexed_scan_max).
 constexpr uint64_t kSmallReadWorkMax = 8'000'000;
 
 // Returns the search's ef: the query's own value if set, otherwise the vector field's default. The
@@ -144,19 +148,20 @@ bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
 }
 bool IsSmall(const cluster::AggregationRequest&, const CollectionConfig&) { return false; }
 
-// Returns the log index up to which this type of read currently reflects all entries. Reads by id
-// use only the store, so they need not wait for the vector index.
-LogIndex ServedIndex(const shard::Shard& shard, const cluster::GetRequest&) {
+// Returns the index of the last log entry that is fully visible to this type of read. An entry is
+// written to the shard's point store first (StoredIndex) and to the vector index afterwards
+// (AppliedIndex). Reads by id use only the point store, so they see an entry earlier.
+LogIndex VisibleLogIndex(const shard::Shard& shard, const cluster::GetRequest&) {
   return shard.StoredIndex();
 }
-LogIndex ServedIndex(const shard::Shard& shard, const cluster::ScrollRequest& request) {
+LogIndex VisibleLogIndex(const shard::Shard& shard, const cluster::ScrollRequest& request) {
   const ScrollQuery& query = request.query;
   const bool is_by_id =
       query.filter.empty() && !query.order_by.has_value() && !query.sample_seed.has_value();
   return is_by_id ? shard.StoredIndex() : shard.AppliedIndex();
 }
 template <typename Request>
-LogIndex ServedIndex(const shard::Shard& shard, const Request&) {
+LogIndex VisibleLogIndex(const shard::Shard& shard, const Request&) {
   return shard.AppliedIndex();
 }
 
@@ -174,12 +179,12 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
 
 // Estimates the extra memory needed to apply a write's points, assuming that each distinct sparse
 // dimension adds a new term to the inverted index. This can be many times the size of the log
-// entry, and the Raft host accounts only for the log entry.
+// entry, which is all that the Raft layer's own memory accounting covers.
 uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
   // The memory limit leaves enough headroom for this many points, so most writes reserve nothing.
   constexpr size_t kUncountedPoints = 1'024;
   uint64_t bytes = 0;
-  std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector name
+  std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector field name
   std::visit(
       [&](const auto& body) {
         if constexpr (requires { body.points; }) {
@@ -197,7 +202,7 @@ uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
   return bytes;
 }
 
-// Returns the approximate memory that a delayed write holds.
+// Returns the approximate memory that a write holds while admission control delays it.
 size_t BytesOf(const WriteOp& op) {
   size_t bytes = sizeof(op);
   std::visit(
@@ -231,7 +236,8 @@ struct RequestHandler::WriteCall {
   Responder<WriteResult> responder;
 };
 
-// The ticket is declared first so that it is released only after the response is sent.
+// `ticket` counts the request as in flight, so that shutdown waits for it. It is declared first so
+// that it is destroyed last, after the response is sent.
 template <typename Request, typename Response>
 struct RequestHandler::ReadCall {
   RequestTracker::Ticket ticket;
@@ -250,7 +256,8 @@ StatusOr<HostedShardPtr> RequestHandler::FindShard(const cluster::ShardRoute& ro
   HostedShardPtr hosted = environment_.table->Find(route.shard);
   if (hosted == nullptr) return environment_.lifecycle->NotServingError(route.shard);
   const Status routed = hosted->shard->CheckRoute(route.version);
-  // If the route is newer, this replica may just be lagging and can still catch up.
+  // Reject only a route that is older than the shard's hash range. If the route is newer, this
+  // replica may just be lagging and can still catch up.
   if (ReasonOf(routed) == Reason::kStaleEpoch) return routed;
   return hosted;
 }
@@ -335,15 +342,16 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
-  // Add the memory reserved for the other writes in flight, because the memory usage that the
+  // Propose checks that the voters have `expansion_bytes` of memory available to apply the write.
+  // Include the memory reserved for the other writes in flight, because the memory usage that the
   // followers last reported does not include those writes yet.
-  if (reserved_bytes > 0) proposal.expansion_bytes = expansion_bytes_ += reserved_bytes;
+  if (reserved_bytes > 0) proposal.expansion_bytes = total_reserved_bytes_ += reserved_bytes;
   environment_.host->Propose(call->hosted->group(), std::move(proposal), call->request.deadline,
                              [self = shared_from_this(), call,
                               reserved_bytes](StatusOr<consensus::ProposalResult> applied) {
                                if (reserved_bytes > 0) {
                                  self->environment_.memory->Unreserve(reserved_bytes);
-                                 self->expansion_bytes_ -= reserved_bytes;
+                                 self->total_reserved_bytes_ -= reserved_bytes;
                                }
                                if (!applied.ok()) {
                                  return call->responder(self->TranslateGroupError(
@@ -363,11 +371,11 @@ std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hoste
   if (request.read.consistency == Consistency::kLinearizable) {
     return environment_.host->TryReadIndex(hosted.group());
   }
-  const LogIndex served_index = ServedIndex(*hosted.shard, request);
-  if (request.read.consistency == Consistency::kSession && served_index < request.read.min_index) {
+  const LogIndex visible_index = VisibleLogIndex(*hosted.shard, request);
+  if (request.read.consistency == Consistency::kSession && visible_index < request.read.min_index) {
     return std::nullopt;
   }
-  return served_index;
+  return visible_index;
 }
 
 void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
@@ -380,8 +388,8 @@ void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::Re
   if (hosted.info.replicas.size() == 1) {
     return host->WaitApplied(group, read.min_index, read.deadline, std::move(done));
   }
-  // A read index is stronger than session consistency requires, but it fails fast if this replica
-  // is lagging or partitioned.
+  // Session consistency only requires waiting until `min_index` is applied. However, on a lagging
+  // or partitioned replica that wait could last until the deadline, whereas ReadIndex fails fast.
   host->ReadIndex(group, read.deadline,
                   [host, group, read, done = std::move(done)](StatusOr<LogIndex> index) mutable {
                     if (!index.ok() || *index >= read.min_index) return done(std::move(index));
@@ -409,8 +417,8 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
                              bool is_small) {
-  // The executor has one queue per tenant. A collection's small reads use a separate tenant, so
-  // that they do not wait behind its large reads.
+  // The executor has one queue for each Tenant value. Each collection uses two queues, so that its
+  // small reads do not wait behind its large reads.
   const Tenant tenant = TenantOf(call->hosted->collection->name) + (is_small ? 1 : 0);
   const bool queued = environment_.executor->TrySubmit(
       tenant,
@@ -463,8 +471,8 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   };
   bool is_small = IsSmall(request, *hosted->collection);
   const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
-  // Count also collects shard statistics, which take the payload index's lock. A slow filter may be
-  // holding that lock.
+  // A Count request may block: it also collects shard statistics, which requires the payload
+  // index's lock, and a slow filter may be holding that lock.
   constexpr bool kMayBlock = std::is_same_v<Request, cluster::CountRequest>;
   if (read_index.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
     // Fast path: no thread handoff and no call state to allocate.
@@ -615,10 +623,12 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
       Operation::kAggregate, std::move(request), std::move(done), validate, execute);
 }
 
+// Commits a marker entry to the shard's Raft log and returns its index. Verify and Compact requests
+// wait for that index, so that all replicas act on the same position in the log.
 void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool has_ticket = static_cast<bool>(ticket);
-  auto finish = WithMetrics(Operation::kMark, std::move(ticket), std::move(done));
+  auto finish = WithMetrics(Operation::kAppendMarker, std::move(ticket), std::move(done));
   if (!has_ticket) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());

@@ -28,13 +28,14 @@ Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 
 // The worker's data path: validates requests, then proposes writes or executes reads.
 //
-// A write is checked (shard, route, id range, contents), passes AdmissionControl, is appended to
-// the group's Raft log, and returns the result of applying it.
+// A write is validated, checked by AdmissionControl, and appended to the shard's Raft log. The
+// response is the result of applying the log entry.
 //
-// A read is checked, obtains a read index, and runs on the shard. It runs on the caller's thread if
-// it is small and the read index is available immediately. Otherwise it runs on the executor, never
-// on the Raft host's threads. A read that is estimated to be small first runs with a low work
-// budget. If it exceeds that budget, it restarts in the queue for its collection's large reads.
+// A read is validated, obtains a read index, and runs on the shard. It is classified as small or
+// large by its estimated cost. A small read runs on the caller's thread if the read index is
+// available immediately. All other reads run on the executor, never on the Raft threads. A small
+// read has a low work budget (a limit on CPU work). If it exceeds that budget, it restarts in the
+// executor's queue for the collection's large reads.
 //
 // Thread-safe. Requests in flight hold a shared_ptr to the handler.
 class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
@@ -65,7 +66,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Scroll(cluster::ScrollRequest request, Callback<cluster::ScrollResponse> done);
   void Count(cluster::CountRequest request, Callback<cluster::CountResponse> done);
   void Aggregate(cluster::AggregationRequest request, Callback<cluster::AggregationResponse> done);
-  // Commits a marker entry and returns its log index, which Compact and Verify requests refer to.
+  // Commits a marker entry to the Raft log and returns its log index. Compact and Verify requests
+  // carry this index, and the replica waits until it has applied the marker before it runs them.
   void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done);
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done);
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done);
@@ -90,8 +92,9 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   // Returns the shard if it is serving here and the route is not stale.
   StatusOr<HostedShardPtr> FindShard(const cluster::ShardRoute& route) const;
-  // Translates an error from a shard's group. A stopping group returns SHUTTING_DOWN. If only this
-  // shard is leaving the worker, the error is replaced so that the caller refreshes its map.
+  // A Raft group returns SHUTTING_DOWN whenever it stops, even if the worker keeps running. If the
+  // worker no longer serves `shard`, replaces that error with ShardLifecycle::NotServingError, so
+  // that the caller refreshes its cluster map. Returns other errors unchanged.
   Status TranslateGroupError(const Status& status, ShardId shard) const;
 
   void Propose(const std::shared_ptr<WriteCall>& call);
@@ -122,15 +125,16 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
                       Callback<LogIndex> done);
 
-  // Runs a verification. Called on a background thread.
+  // Computes the hash of the replica's contents for Verify. Called on a background thread.
   StatusOr<cluster::ContentHash> RunVerification(const VerifyCall& call) const;
+  // Returns the deadline by which the replica must apply the marker entry (see Mark).
   Deadline CatchUpDeadline(const cluster::ReadOptions& read) const;
 
   const Limits limits_;
   const Environment environment_;
   // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> is_verifying_{false};
-  std::atomic<uint64_t> expansion_bytes_{0};  // Memory reserved for the writes in flight.
+  std::atomic<uint64_t> total_reserved_bytes_{0};  // Memory reserved for the writes in flight.
 };
 
 }  // namespace vectron::worker

@@ -7,8 +7,9 @@
 namespace vectron::worker {
 namespace {
 
-// The size of a chunk is proportional to the time since the last tick. That time is capped at this
-// value, so that a process pause does not cause one long read.
+// Each tick verifies one chunk of a shard's files. To limit the read rate, the chunk's size is
+// proportional to the time since the last tick. That time is capped at this value, so that the
+// first chunk after a process pause is not huge.
 constexpr std::chrono::seconds kElapsedTimeMax{2};
 
 }  // namespace
@@ -47,8 +48,9 @@ HostedShardPtr Scrubber::PickNextShard(TimePoint now) {
                                           ? it->second
                                           : Schedule{now + options_.first_delay, {}, false, {}})
             .first->second;
-    // Finish a pass in progress before starting another.
     if (schedule.due > now || !hosted->shard->CorruptionStatus().ok()) continue;
+    // A pass verifies all files of one shard. Prefer a shard whose pass is in progress, and
+    // otherwise the shard with the earliest due time.
     if (best == nullptr || schedule.is_in_progress > best->is_in_progress ||
         (schedule.is_in_progress == best->is_in_progress && schedule.due < best->due)) {
       best = &schedule;
@@ -65,7 +67,7 @@ HostedShardPtr Scrubber::PickNextShard(TimePoint now) {
 
 void Scrubber::ScrubChunk(const HostedShardPtr& hosted, uint64_t bytes_max) {
   const auto progress = hosted->shard->Scrub(bytes_max);
-  // The shard has already logged any corruption.
+  // Corruption is not logged here, because the shard has already logged it.
   if (!progress.ok() && ReasonOf(progress.status()) != Reason::kCorruption) {
     VECTRON_LOG_WARN("shard {}: a file could not be verified: {}", hosted->info.id.value(),
                      progress.status().ToString());

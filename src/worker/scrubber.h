@@ -14,8 +14,8 @@ namespace vectron::worker {
 // scrubbed soon after it starts serving and then at long intervals. The work is rate-limited and
 // runs one chunk at a time at background priority. Progress is not preserved across restarts.
 //
-// Tick must be called by one thread; the other methods are thread-safe. The pool must be stopped
-// before this object is destroyed.
+// Tick must be called by one thread; the other methods are thread-safe. The `background` thread
+// pool must be stopped before this object is destroyed.
 class Scrubber {
  public:
   struct Options {
@@ -27,7 +27,8 @@ class Scrubber {
     uint64_t read_bytes = 0;
     uint64_t pass_count = 0;     // Completed passes over a shard.
     uint64_t failure_count = 0;  // Chunks that were unreadable or corrupt.
-    // Longest time since any shard completed its last pass, or 0 if no pass has completed yet.
+    // Time since a shard's last completed pass, as the maximum over all shards. Shards without a
+    // completed pass are ignored.
     std::chrono::seconds oldest_pass_age{0};
   };
 
@@ -47,7 +48,7 @@ class Scrubber {
     std::optional<TimePoint> last_completed;
   };
 
-  // Synchronizes schedules_ with the table. Returns the shard to scrub next, or null.
+  // Synchronizes schedules_ with table_. Returns the shard to scrub next, or null.
   HostedShardPtr PickNextShard(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void ScrubChunk(const HostedShardPtr& hosted, uint64_t bytes_max);
 

@@ -16,7 +16,8 @@ namespace {
 
 // How long to wait before checking again whether requests still hold a removed shard.
 constexpr std::chrono::milliseconds kInUseRetryDelay{20};
-constexpr size_t kTaskCountMax = 1 << 20;  // at most one per shard
+// Never reached in practice, because each shard has at most one queued task.
+constexpr size_t kTaskCountMax = 1 << 20;
 // Failed attempts before a replica is reported to the placement driver, which then replaces it.
 constexpr int kFailuresBeforeReport = 3;
 
@@ -42,7 +43,7 @@ ShardLifecycle::ShardLifecycle(Options options, const Environment& environment)
       directories_(options_.dir),
       pool_({.name = "shard-open",
              .thread_count = options_.thread_count,
-             .queue_count_max = kTaskCountMax}) {}
+             .queue_length_max = kTaskCountMax}) {}
 
 Status ShardLifecycle::Scan() {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<ReplicaKey> keys, directories_.List());
@@ -109,8 +110,9 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
       continue;
     tombstones_.push_back(tombstone);
     const ReplicaKey key{ShardId(tombstone.group.value()), tombstone.replica};
-    // A log may exist without a directory. It belongs to this replica unless this node has another
-    // replica of the shard.
+    // A Raft log may remain after its replica's directory was deleted. Logs are keyed by shard, so
+    // the log belongs to the tombstoned replica only if this node has no other replica of that
+    // shard.
     const bool has_log = !HasEntryOf(key.shard) && environment_.host->HasLog(GroupOf(key.shard));
     if (!has_log && !entries_.contains(key) && !entries_.contains({key.shard, ReplicaId()})) {
       continue;
@@ -122,6 +124,8 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
 }
 
 ShardLifecycle::Entry& ShardLifecycle::EntryOf(const ReplicaKey& key) {
+  // Older versions did not put the replica id in directory names. Such a directory has an entry
+  // with replica id 0, which is now moved to `key`.
   auto legacy = entries_.extract(ReplicaKey{key.shard, ReplicaId()});
   if (!legacy.empty() && !entries_.contains(key)) {
     legacy.key() = key;
@@ -171,6 +175,8 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     Submit([this, key] { Destroy(key); });
     return;
   }
+  // In unsafe recovery, a surviving replica's data is taken over by a new replica, its successor,
+  // which becomes the only member of the Raft group.
   if (entry->successor != ReplicaId()) {
     if (entry->state == State::kServing) RemoveFromTable(key);
     entry->state = State::kConverting;
@@ -275,8 +281,8 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
                         desired.info.epoch.version};
   options.is_joining = !is_initial_member;
   options.unindexed_scan_max = options_.unindexed_scan_max;
-  // The log is created last, and a tombstoned replica is never opened (see the class comment), so
-  // if the log exists, the shard's files must exist too.
+  // If the Raft log exists, the shard's files must exist too, because they are created before the
+  // log. Only a tombstoned replica can have a log without files, and it is never opened.
   options.must_exist = environment_.host->HasLog(GroupOf(key.shard));
   VECTRON_RETURN_IF_ERROR(CheckLocalState(key, desired, options.must_exist));
   // Creating a shard requires free disk space.
@@ -305,8 +311,8 @@ Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
   {
     MutexLock lock(mutex_);
     hosted = environment_.table->Find(shard);
-    // This must be the only replica the shard ever had, because any other replica would still have
-    // entries of the log that is about to be replaced.
+    // The import replaces the shard's Raft log. That is safe only if the shard never had another
+    // replica, because such a replica would still hold entries of the old log.
     if (hosted == nullptr || !IsStagingName(hosted->collection->name) ||
         hosted->info.epoch.conf_version != 1 || hosted->info.replicas.size() != 1) {
       return MakeError(Reason::kUnavailable, "the shard was moved or dropped during the restore");
@@ -327,7 +333,9 @@ Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
 Status ShardLifecycle::RestartFromSnapshot(const HostedShard& hosted, const std::string& dir) {
   VECTRON_RETURN_IF_ERROR(environment_.host->DestroyGroup(hosted.group()));
   VECTRON_RETURN_IF_ERROR(hosted.shard->RestoreSnapshot(dir));
-  if (!hosted.shard->Serveable()) return Corruption("the snapshot's index is older than its store");
+  if (!hosted.shard->Serveable()) {
+    return Corruption("the snapshot's vector index is older than its stored points");
+  }
   consensus::GroupOptions group;
   group.group = hosted.group();
   group.self = hosted.replica;
@@ -397,8 +405,8 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
       self->Submit([self, key] { self->DeleteFiles(key); });
     });
   }
-  // Deleting the log may block until there is disk space, so queue it behind the tasks that delete
-  // other replicas' files.
+  // Deleting the log requires a write, which blocks while the disk is full. Queue it as a separate
+  // task, so that the tasks that free space by deleting other replicas' files run first.
   Submit([this, key] { DeleteLog(key); });
 }
 
@@ -417,8 +425,8 @@ void ShardLifecycle::DeleteLog(const ReplicaKey& key) {
 }
 
 bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
-  const auto leaving = removed_shards_.find(key);
-  if (leaving != removed_shards_.end() && !leaving->second.expired()) return true;
+  const auto removed = removed_shards_.find(key);
+  if (removed != removed_shards_.end() && !removed->second.expired()) return true;
   removed_shards_.erase(key);
   return false;
 }
@@ -493,7 +501,7 @@ Status ShardLifecycle::NotServingError(ShardId shard) const {
 
 Status ShardLifecycle::Ready() const { return CheckAllServing(/*ignore_blocked=*/false); }
 
-Status ShardLifecycle::ReadyOrBlocked() const { return CheckAllServing(/*ignore_blocked=*/true); }
+Status ShardLifecycle::StartupComplete() const { return CheckAllServing(/*ignore_blocked=*/true); }
 
 Status ShardLifecycle::CheckAllServing(bool ignore_blocked) const {
   MutexLock lock(mutex_);
@@ -552,8 +560,6 @@ void ShardLifecycle::Stop(StopMode mode) {
     MutexLock lock(mutex_);
     if (std::exchange(stopping_, true)) return;
   }
-  // Queued tasks still run, and shards that they open are closed below. Tasks waiting on a timer
-  // are dropped and redone after the next startup.
   const auto warn = [](const HostedShard& hosted, const Status& status) {
     if (status.ok()) return;
     VECTRON_LOG_WARN("worker: closing shard {}: {}", hosted.info.id.value(), status.ToString());
@@ -568,6 +574,8 @@ void ShardLifecycle::Stop(StopMode mode) {
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     if (stop(hosted)) Submit([warn, hosted] { warn(*hosted, hosted->shard->Close()); });
   }
+  // This runs the queued tasks, which may open more shards. The loop below stops those shards.
+  // Tasks that are waiting on a timer are dropped, and their work is redone after the next startup.
   pool_.Stop();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     if (stop(hosted)) warn(*hosted, hosted->shard->Close());

@@ -21,21 +21,23 @@
 namespace vectron::worker {
 
 // Reconciles this node's replicas with the cluster map. Opens the replicas that the map assigns to
-// the node and destroys those with a tombstone. Replicas that the map does not mention are left
-// untouched. Runs at most one task per shard at a time, on its own thread pool.
+// the node, and destroys those that the map marks as removed with a tombstone. Replicas that the
+// map does not mention are left untouched. Replicas that can serve requests are listed in the
+// ShardTable ("the table"). Runs at most one task per shard at a time, on its own thread pool.
 //
 // Every step is safe to repeat after a crash. Opening creates the directory, then the store, then
-// the Raft group. Destroying deletes the directory before the log, because deleting the log is a
-// write, which a full disk blocks. The tombstone stays until both are gone. A new replica waits
-// until any other replica of the same shard has been removed from the node. A group member that has
-// lost its log or its directory is not recreated, because the group relies on its votes and
-// acknowledgments. It is reported to the placement driver (ReplicaReport::failure), which replaces
-// it.
+// the Raft group. Destroying deletes the directory first, to free disk space, and then the Raft
+// log, because deleting the log requires a disk write. The tombstone stays until both are gone. A
+// new replica waits until any other replica of the same shard has been removed from the node.
 //
-// In unsafe recovery, a surviving replica of a shard that has permanently lost its quorum is
-// converted into a successor, which keeps its data and is the only member
-// (cluster::ShardReplica::successor_of). The old replica stops, its directory is renamed, and the
-// successor's group takes over the log.
+// A group member that has lost its log or its directory is not recreated, because it would have
+// forgotten the votes it cast and the entries it acknowledged. The failure is reported to the
+// placement driver (ReplicaReport::failure), which replaces the replica.
+//
+// Unsafe recovery restores a shard that has permanently lost its quorum. One surviving replica is
+// converted into a successor: a new replica that has the same data and is the only member of the
+// Raft group (cluster::ShardReplica::successor_of). The old replica stops, its directory is
+// renamed, and the successor takes over its log.
 //
 // Thread-safe. Apply never blocks.
 class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
@@ -44,6 +46,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     NodeId node;
     std::string dir;
     int thread_count = 2;
+    // Maximum time a search should spend scanning vectors that are not in the graph index yet.
     std::chrono::microseconds unindexed_scan_max{5000};
     std::chrono::milliseconds retry_delay{2000};  // After a transient failure.
   };
@@ -67,12 +70,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Apply(const cluster::ClusterMapPtr& map);
   // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
-  // The cluster version in the last map, which determines the enabled features, or 0.
+  // Returns the cluster version, which determines the enabled features, or 0 before the first map.
   ClusterVersion cluster_version() const { return cluster_version_.load(); }
 
   // Opens the existing replicas using the map cached before a restart. Has no effect after the
-  // first Apply. The map may be stale, so nothing is created or destroyed: a group simply ignores a
-  // removed replica, but a recreated one could vote twice.
+  // first Apply. The map may be stale, so nothing is created or destroyed. Reopening a replica that
+  // has since been removed is harmless, because its group ignores it. Recreating a deleted replica
+  // is not, because it could vote twice in one term.
   void Resume(const cluster::ClusterMapPtr& map);
   bool HasResumed() const;
 
@@ -82,8 +86,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // crash, the replica stays failed until its collection is dropped. Must not overlap with Stop.
   Status Import(ShardId shard, const std::string& dir);
 
-  // Removes a serving shard from the table because it is corrupt or its group stopped. A corrupt
-  // shard stays failed until the next restart. After other errors, the shard is reopened.
+  // Removes a serving shard from the table because it is corrupt or its Raft group stopped. A
+  // corrupt shard stays failed until the next restart. After other errors, the shard is reopened.
   void Fail(ShardId shard, const Status& error);
 
   // Returns the error for a request to a shard that is not in the table.
@@ -92,7 +96,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Status Ready() const;
   // Like Ready, but ignores replicas that will not become ready on their own: those that need disk
   // space, and those returned by Failures(). The error is always UNAVAILABLE.
-  Status ReadyOrBlocked() const;
+  Status StartupComplete() const;
 
   // A replica that cannot serve. Transient failures are reported only after several attempts.
   struct Failure {
@@ -134,7 +138,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     State state = State::kIdle;
     bool exists = false;  // The replica may have data on disk or in the log.
     bool is_tombstoned = false;
-    bool logged_unassigned = false;  // Already logged that it is not in the map.
+    bool logged_unassigned = false;  // The replica's absence from the map has been logged.
     std::optional<DesiredState> desired;
     ReplicaId successor;  // The replica that takes over its data, or 0.
     Status failure;

@@ -17,13 +17,14 @@ using testing::MakePoint;
 
 class ShardLifecycleTest : public testing::WorkerFixture {};
 
-// The scrubber finds the corruption. Verifying all files at startup would take too long.
+// A worker does not verify all files at startup, so the corruption is found by the scrubber, which
+// verifies checksums in the background.
 TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
   const auto collections = {Collection("a", {16}), Collection("b", {17})};
   StartWith(collections);
   for (const uint64_t shard : {16, 17}) {
     Point point = MakePoint(1);
-    // large enough for a blob file
+    // The payload is large enough that RocksDB stores it in a blob file.
     point.payload = "{\"text\":\"" + std::string(10'000, 'x') + "\"}";
     ASSERT_TRUE(Upsert(shard, {point}).ok());
   }
@@ -33,6 +34,7 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
   for (const auto& file : std::filesystem::recursive_directory_iterator(ReplicaDirOf(16))) {
     if (file.path().extension() == ".blob") corrupted = file.path().string();
   }
+  // Overwrite part of the file's first record, which starts at offset 30.
   std::fstream(corrupted, std::ios::in | std::ios::out | std::ios::binary).seekp(60) << "broken";
 
   options_.scrub_first_delay = milliseconds(0);
@@ -70,7 +72,7 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
   EXPECT_TRUE(worker_->Ready().ok()) << worker_->Ready();
 }
 
-// Existing shards keep serving. A new shard waits for free space and uses none until then.
+// Existing shards keep serving. A new shard is not created until there is enough free space.
 TEST_F(ShardLifecycleTest, ShardWaitingForDiskSpaceDoesNotBlockOthers) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -78,8 +80,8 @@ TEST_F(ShardLifecycleTest, ShardWaitingForDiskSpaceDoesNotBlockOthers) {
   placement_.SetCollections({Collection("a", {16}), Collection("b", {17})});
   options_.disk_reserve_bytes = uint64_t{1} << 60;
   StartWorker();
-  ASSERT_TRUE(WaitUntil([&] { return worker_->ReadyOrBlocked().ok(); }))
-      << worker_->ReadyOrBlocked();
+  ASSERT_TRUE(WaitUntil([&] { return worker_->StartupComplete().ok(); }))
+      << worker_->StartupComplete();
   EXPECT_EQ(*Count(16), 1u);
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kDiskFull) << worker_->Ready();
   const Status waiting = Count(17).status();
@@ -150,7 +152,7 @@ TEST_F(ShardLifecycleTest, SuccessorIsCreatedAfterRestart) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
   Crash();
-  // Simulate a crash after the directory was renamed.
+  // For shard 17, simulate a crash just after the directory was renamed for the successor.
   std::filesystem::rename(ReplicaDirOf(17), options_.dir + "/shard-17-r217");
   placement_.SetCollections(
       {WithSuccessors(Collection("a", {16})), WithSuccessors(Collection("b", {17}))});
@@ -196,7 +198,8 @@ TEST_F(ShardLifecycleTest, DropInterruptedAfterLogRemovalIsCompleted) {
     consensus::FakeHost offline_host(kNode, disk_);
     ASSERT_TRUE(offline_host.DestroyGroup(GroupOf(ShardId(16))).ok());
   }
-  std::filesystem::remove_all(ReplicaDirOf(16) + "/CURRENT");  // some files were deleted too
+  // The interrupted drop had also deleted one of the replica's files.
+  std::filesystem::remove_all(ReplicaDirOf(16) + "/CURRENT");
   placement_.SetCollections({});
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
@@ -214,7 +217,8 @@ TEST_F(ShardLifecycleTest, InterruptedCreationIsCompleted) {
   EXPECT_EQ(*Count(16), 1u);
 }
 
-// Only a tombstone causes a replica to be destroyed.
+// A replica is destroyed only if the cluster map has a tombstone for it, not if the map merely does
+// not list its shard.
 TEST_F(ShardLifecycleTest, ShardMissingFromMapIsLeftUntouched) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -232,7 +236,8 @@ TEST_F(ShardLifecycleTest, ShardMissingFromMapIsLeftUntouched) {
   EXPECT_EQ(*Count(16), 1u);
 }
 
-TEST_F(ShardLifecycleTest, LegacyDirectoryIsAdopted) {
+// A legacy directory has no replica id in its name and no CLUSTER file.
+TEST_F(ShardLifecycleTest, LegacyDirectoryIsRenamedAndServed) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
@@ -303,6 +308,8 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
   EXPECT_TRUE(std::filesystem::exists(options_.dir + "/shard-16-r200"));
 }
 
+// The cluster map lists this node's replica as a member of a Raft group that already exists, but
+// the node has neither the replica's log nor its files.
 TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
   cluster::CollectionInfo collection = Collection("a", {16});
   collection.shards[0].epoch.conf_version = 2;
@@ -312,8 +319,8 @@ TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   // The node can still serve its other shards.
-  ASSERT_TRUE(WaitUntil([&] { return worker_->ReadyOrBlocked().ok(); }))
-      << worker_->ReadyOrBlocked();
+  ASSERT_TRUE(WaitUntil([&] { return worker_->StartupComplete().ok(); }))
+      << worker_->StartupComplete();
 }
 
 TEST_F(ShardLifecycleTest, UnexpectedDirectoryFailsStartup) {

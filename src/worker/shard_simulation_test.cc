@@ -127,9 +127,9 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     return std::make_shared<ShardReplica>(options, environment, std::move(disk));
   }
 
-  std::string MakeCommand(uint64_t /*number*/, LogIndex seen, Random* random) override {
-    std::string command = RandomCommand(seen, random);
-    while (!commands_.insert(command).second) command = RandomCommand(seen, random);
+  std::string MakeCommand(uint64_t /*number*/, LogIndex acked_index, Random* random) override {
+    std::string command = RandomCommand(acked_index, random);
+    while (!commands_.insert(command).second) command = RandomCommand(acked_index, random);
     return command;
   }
 
@@ -148,8 +148,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     return EncodeWriteResult(*changed_count);
   }
 
-  // A rerouted write reuses its sequence number, so routing errors are not cached for
-  // deduplication.
+  // Results are cached by sequence number to deduplicate retries. Routing errors are not cached,
+  // because the write is retried with the same sequence number and must then be applied.
   bool IsResultCached(const ApplyResult& result) const override {
     const Reason reason = ReasonOf(result.status());
     return reason != Reason::kStaleEpoch && reason != Reason::kUnavailable;
@@ -167,14 +167,15 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
   }
 
  private:
-  std::string RandomCommand(LogIndex seen, Random* random) const {
+  std::string RandomCommand(LogIndex acked_index, Random* random) const {
     const WriteOp op = RandomWrite(random);
     CommandHeader header;
     if (random->Below(3) == 0) header.range_version = 2 + random->Below(3);
     if (random->Below(2) == 0) header.descriptor = descriptor_;
-    const bool may_skip = !std::holds_alternative<UpsertPoints>(op) && seen.value() > 0;
-    if (may_skip && random->Below(3) == 0) {
-      header.max_mod_index = seen.value() - std::min(seen.value() - 1, random->Below(30));
+    const uint64_t acked = acked_index.value();
+    if (!std::holds_alternative<UpsertPoints>(op) && acked > 0 && random->Below(3) == 0) {
+      // The write will skip the points that were modified after this log index.
+      header.max_mod_index = acked - std::min(acked - 1, random->Below(30));
     }
     return EncodeCommand(op, header);
   }

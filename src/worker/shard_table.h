@@ -16,26 +16,29 @@
 
 namespace vectron::worker {
 
-// A replica that is serving on this node, as described by one version of the cluster map.
-// Immutable: a new epoch creates a new object for the same shard. Requests hold it while they run.
+// A shard replica that is serving on this node, with its metadata from one version of the cluster
+// map (the cluster's collections, shards and replica locations). Immutable: when that metadata
+// changes, a new HostedShard replaces the old one. A running request keeps its HostedShard alive.
 struct HostedShard {
-  cluster::ShardInfo info;  // For the hash range, the shard's own descriptor is authoritative.
+  // If `info.range` differs from the hash range in `shard->descriptor()`, use the descriptor's.
+  cluster::ShardInfo info;
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  // A filter that references every payload field with an index. It tells the shard which payload
-  // indexes the collection requires. Empty if no field has an index.
+  // Tells the shard which payload indexes the collection requires. The list of indexed payload
+  // fields is expressed as a filter that references each of them. Empty if no field has an index.
   FilterRef index_filter;
 
   GroupId group() const { return GroupOf(info.id); }
   // Returns true while a vector field is being added or removed, that is, while the cluster map and
   // the shard list different vector fields.
-  bool IsChangingVectors() const {
+  bool IsChangingVectorFields() const {
+    // The cluster map version of the last metadata change that the shard has applied.
     const uint64_t applied = shard->fence().version();
     const auto descriptor = shard->descriptor();
     return descriptor != nullptr && applied != info.fence.version() &&
-           WithDesiredVectors(*descriptor, collection->vectors, applied, info.fence.version(),
-                              UINT64_MAX) != *descriptor;
+           WithDesiredVectorFields(*descriptor, collection->vectors, applied, info.fence.version(),
+                                   UINT64_MAX) != *descriptor;
   }
 };
 using HostedShardPtr = std::shared_ptr<const HostedShard>;

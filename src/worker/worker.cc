@@ -28,7 +28,8 @@ namespace vectron::worker {
 namespace {
 
 constexpr std::chrono::seconds kMaintenancePeriod{1};
-// Maintaining even an idle shard has a cost, so the interval grows with the number of shards.
+// Maintaining even an idle shard has a cost, so the interval between calls to MaintainShards is
+// this much per shard, and at least kMaintenancePeriod.
 constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
 int ThreadCountOrDefault(int count) { return count > 0 ? count : UsableCores(); }
@@ -46,7 +47,7 @@ class WorkerImpl final : public Worker {
   std::vector<cluster::ReplicaReport> Replicas() const override { return link_->Replicas(); }
   void Resume(const cluster::ClusterMapPtr& map) override { lifecycle_->Resume(map); }
   Status Ready() const override;
-  Status ReadyOrBlocked() const override;
+  Status StartupComplete() const override;
   void Stop(Deadline deadline) override {
     Shutdown(deadline, ShardLifecycle::StopMode::kMakeDurable);
   }
@@ -70,6 +71,7 @@ class WorkerImpl final : public Worker {
                  Callback<cluster::AggregationResponse> done) override {
     handler_->Aggregate(std::move(request), std::move(done));
   }
+  // Appends a marker entry to a shard's log. Its index is the target of a later Compact or Verify.
   void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
     handler_->Mark(request, std::move(done));
   }
@@ -86,9 +88,10 @@ class WorkerImpl final : public Worker {
 
  private:
   void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
-  // Returns OK if the shard has finished replaying and its group has a leader.
+  // Returns OK if the shard has finished replaying its log and its Raft group has a leader.
   Status CheckServing(const HostedShard& hosted) const;
-  // Runs once a second. Checks the free disk space, and calls MaintainShards if that call is due.
+  // Runs once a second. Checks the free disk space, calls MaintainShards when due, and drives the
+  // scrubber and the file transfers.
   void RunMaintenance();
   // Starts the shards' background work and updates the gauges.
   void MaintainShards();
@@ -106,7 +109,7 @@ class WorkerImpl final : public Worker {
   Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
-  ThreadPool foreground_;  // Builds payload indexes.
+  ThreadPool foreground_;  // Builds payload indexes, at normal priority.
   WorkerMetrics metrics_;
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
   FairExecutor executor_;
@@ -152,9 +155,9 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           &table_, &background_, environment.clock),
       background_({.name = "shard-work",
                    .thread_count = 2,
-                   .queue_count_max = 1 << 16,
+                   .queue_length_max = 1 << 16,
                    .priority = ThreadPriority::kBackground}),
-      foreground_({.name = "payload-idx", .thread_count = 1, .queue_count_max = 1 << 16}),
+      foreground_({.name = "payload-idx", .thread_count = 1, .queue_length_max = 1 << 16}),
       metrics_(environment.metrics),
       executor_(
           {"search", ThreadCountOrDefault(options.search_concurrency), options.search_queue_max}),
@@ -216,6 +219,8 @@ Status WorkerImpl::MembershipStatus() const {
   if (stopped_) return MakeError(Reason::kShuttingDown, "the worker is shutting down");
   Status registered = link_->RegistrationStatus();
   const bool is_rejected = ReasonOf(registered) == Reason::kInvalidArgument;
+  // A worker that serves from a cached cluster map counts as a member even before it has
+  // registered, unless the placement driver rejects it.
   if (!is_rejected && lifecycle_->HasResumed()) return OkStatus();
   return registered;
 }
@@ -227,15 +232,15 @@ Status WorkerImpl::Ready() const {
   return OkStatus();
 }
 
-Status WorkerImpl::ReadyOrBlocked() const {
+Status WorkerImpl::StartupComplete() const {
   VECTRON_RETURN_IF_ERROR(MembershipStatus());
-  VECTRON_RETURN_IF_ERROR(lifecycle_->ReadyOrBlocked());
+  VECTRON_RETURN_IF_ERROR(lifecycle_->StartupComplete());
   for (const HostedShardPtr& hosted : table_.All()) {
     // Do not wait for replicated shards. Electing their leader needs a quorum, which depends on
     // other nodes.
     if (hosted->info.replicas.size() > 1) continue;
-    // Report every error as UNAVAILABLE so that the caller keeps waiting. A shard whose group has
-    // stopped is soon removed from the table and no longer checked here.
+    // Report every error as UNAVAILABLE so that the caller keeps waiting. A permanent error cannot
+    // block startup, because MaintainShards soon removes the failed shard from the table.
     const Status serving_status = CheckServing(*hosted);
     if (!serving_status.ok())
       return MakeError(Reason::kUnavailable, std::string(serving_status.message()));
@@ -244,6 +249,7 @@ Status WorkerImpl::ReadyOrBlocked() const {
 }
 
 Status WorkerImpl::CheckServing(const HostedShard& hosted) const {
+  // A staging collection is hidden from clients, so it does not affect readiness.
   if (IsStagingName(hosted.collection->name)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const consensus::GroupStatus group,
                            environment_.host->GetStatus(hosted.group()));
@@ -280,8 +286,8 @@ void WorkerImpl::RunMaintenance() {
 
 void WorkerImpl::MaintainShards() {
   const std::vector<HostedShardPtr> shards = table_.All();
-  // Subtract half a period, so that a timer that fires slightly early does not postpone the next
-  // run by a whole period.
+  // RunMaintenance checks this time only once per kMaintenancePeriod. Subtracting half a period
+  // rounds the time to the nearest check, instead of up to the next one.
   next_shard_maintenance_ = environment_.clock->Now() - kMaintenancePeriod / 2 +
                             static_cast<int>(shards.size()) * kMaintenancePeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {
@@ -313,8 +319,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   index_threads_.Stop();
   lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
   executor_.Stop();        // runs the queued searches
-  // All requests have been completed. Wait for their callbacks to release their RequestTracker
-  // tickets.
+  // All requests now have a result. Wait for the callbacks that are still running.
   tracker_->CloseAndWait(*environment_.clock, environment_.clock->Now() + kMaintenancePeriod);
 }
 

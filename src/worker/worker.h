@@ -27,7 +27,8 @@ struct WorkerOptions {
   NodeId node;
   StoreId store;
   std::string cluster_id;
-  // The next four fields are reported to the placement driver at every startup.
+  // The next four fields are reported at every startup to the placement driver, the service that
+  // assigns shard replicas to nodes and publishes the assignment as the cluster map.
   cluster::NodeAddresses addresses;
   cluster::Roles roles;
   cluster::Labels labels;
@@ -87,8 +88,8 @@ struct WorkerEnvironment {
   // Hooks for the other components of the process, which share the worker's cluster map. They may
   // be null and must not block. `on_map` is called after the worker has applied each new map.
   std::function<void(const cluster::ClusterMapPtr&)> on_map;
-  // Returns the tombstones of the placement driver replicas that this process has destroyed. The
-  // worker does not manage those replicas, but reports the tombstones in its heartbeats.
+  // Returns the replicas of the placement driver's own Raft group that this process has destroyed.
+  // The worker does not manage those replicas. It only reports their destruction in its heartbeats.
   std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
   // `generation` returns the data directory's generation, a version number used to detect that the
   // directory was restored from an older copy. The worker reports each new generation to the
@@ -110,7 +111,7 @@ class Worker : public cluster::WorkerApi {
   // Checks the data directory and starts the threads that register with the placement driver,
   // watch the cluster map and open the shards. Requests for a shard fail until it is open. Returns
   // INVALID_ARGUMENT if the directory has unexpected contents. A corrupt shard does not prevent
-  // startup; see ReadyOrBlocked.
+  // startup; see StartupComplete.
   static StatusOr<std::unique_ptr<Worker>> Start(const WorkerOptions& options,
                                                  const WorkerEnvironment& environment);
 
@@ -127,17 +128,17 @@ class Worker : public cluster::WorkerApi {
   // Returns the serving replicas, as reported to the placement driver.
   virtual std::vector<cluster::ReplicaReport> Replicas() const = 0;
 
-  // Returns OK if every replica that the latest known map assigns to this node is serving.
+  // Returns OK if all replicas that the latest known map assigns to this node are serving.
   // Otherwise the error describes what is missing.
   virtual Status Ready() const = 0;
   // The condition that startup waits for. Like Ready, but ignores conditions that this node cannot
   // resolve alone:
   // - replicas waiting for disk space, which other shards may have to free
-  // - missing leaders of shards that also have replicas on other nodes
+  // - shards that have no leader, if they also have replicas on other nodes
   // - replicas that are corrupt or repeatedly fail to open
   //
   // Returns the error of MembershipStatus, or UNAVAILABLE.
-  virtual Status ReadyOrBlocked() const = 0;
+  virtual Status StartupComplete() const = 0;
 
   // Rejects new requests with SHUTTING_DOWN, waits until `deadline` for requests in flight, makes
   // the shards durable so that the next startup is fast, and closes them. Idempotent. The

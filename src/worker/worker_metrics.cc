@@ -19,7 +19,7 @@ const char* NameOf(Operation operation) {
       return "count";
     case Operation::kAggregate:
       return "aggregate";
-    case Operation::kMark:
+    case Operation::kAppendMarker:
       return "mark";
     case Operation::kCompact:
       return "compact";

@@ -24,7 +24,7 @@ enum class Operation : size_t {
   kScroll,
   kCount,
   kAggregate,
-  kMark,
+  kAppendMarker,  // Appends a Raft log entry at which all replicas then run kVerify or kCompact.
   kVerify,
   kCompact
 };

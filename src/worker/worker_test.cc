@@ -50,9 +50,11 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   EXPECT_EQ(*Count(16), 3u);
 }
 
-TEST_F(WorkerTest, OnlyTheShardsOfASmallCollectionAreScanned) {
+TEST_F(WorkerTest, SmallCollectionUsesScanAndLargeCollectionUsesHnsw) {
   cluster::CollectionInfo large = Collection("large", {32});
-  large.config.shard_count = 128;  // The other shards are on other workers.
+  // Both local shards get the same points. This collection counts as large because it has 127 more
+  // shards on other workers.
+  large.config.shard_count = 128;
   StartWith({Collection("small", {16}), large});
   std::vector<Point> points;
   for (uint64_t id = 0; id < 1000; ++id) points.push_back(MakePoint(id));
@@ -101,7 +103,8 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   }
 }
 
-// The cluster map used by a backup may list a vector field that this node's map does not have yet.
+// A backup may be based on a newer cluster map (the cluster metadata) than this node has, so it may
+// expect a vector field that the shard does not have yet.
 TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVectorField) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -121,7 +124,7 @@ TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVectorField) {
   EXPECT_EQ(ReasonOf(export_shard(2)), Reason::kUnavailable);
 }
 
-TEST_F(WorkerTest, SessionReadAheadOfReplicaWaits) {
+TEST_F(WorkerTest, SessionReadWaitsUntilReplicaReachesItsLogIndex) {
   StartWith({Collection("a", {16})});
   const cluster::ReadOptions ahead{Consistency::kSession, LogIndex(1000),
                                    DeadlineIn(milliseconds(50))};
@@ -306,7 +309,7 @@ TEST_F(WorkerTest, HeartbeatsAreSentPeriodically) {
   ASSERT_TRUE(WaitUntil([&] { return placement_.heartbeat_count() >= 5; }));
 }
 
-TEST_F(WorkerTest, HeartbeatDetectsMapMissedByWatch) {
+TEST_F(WorkerTest, HeartbeatDetectsMapUpdateThatTheWatchMissed) {
   options_.heartbeat = milliseconds(30);
   StartWith({});
   placement_.PauseWatches();
@@ -351,6 +354,8 @@ TEST_F(WorkerTest, RegistersWithItsIdentity) {
   EXPECT_EQ(request.labels, options_.labels);
 }
 
+// A data directory's generation is a counter that lets the placement driver detect that the
+// directory was restored from an old copy.
 TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
   std::atomic<uint64_t> number = 1;
   std::atomic<uint64_t> acked = 0;
@@ -373,8 +378,10 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
   worker_.reset();
 }
 
-// The process may also run a replica of the placement driver, which the worker does not manage.
-TEST_F(WorkerTest, CallsMapHookAndReportsPlacementDriverTombstones) {
+// The process may also run a replica of the placement driver. The worker does not manage that
+// replica, but passes each new cluster map to it through `on_map`. If that replica is destroyed,
+// the worker's heartbeats report its tombstone (the record that marks a replica as removed).
+TEST_F(WorkerTest, CallsOnMapAndReportsDestroyedPlacementDriverReplicas) {
   const cluster::Tombstone tombstone{kPlacementGroup, ReplicaId(4), kNode};
   std::atomic<uint64_t> seen_version = 0;
   placement_.SetCollections({});
@@ -393,8 +400,8 @@ TEST_F(WorkerTest, CallsMapHookAndReportsPlacementDriverTombstones) {
   Crash();  // The callbacks refer to local variables.
 }
 
-// Applying another cluster's map would be destructive here, because it has a tombstone with the ids
-// of the local replica.
+// The other cluster's map has a tombstone whose ids match the local replica. Applying that map
+// would delete the replica's data.
 TEST_F(WorkerTest, IgnoresTombstonesFromAnotherCluster) {
   options_.cluster_id = "c1";
   StartWith({Collection("a", {16})});

@@ -61,7 +61,7 @@ def fill(server, collection, count=300, **settings):
 
 
 def contents(server, collection):
-    """Returns the state that a restore must preserve for any shard and replica count."""
+    """Returns the state that a restore must preserve, even with a new shard or replica count."""
     path = f"/collections/{collection}"
     info = ok(server, "GET", path)
     query = {"query": [1] * DIMENSION, "params": {"exact": True}}

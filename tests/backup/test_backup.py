@@ -1,4 +1,4 @@
-"""Backup and restore with a directory target, through the command line."""
+"""Tests the `vectron backup` command, with a local directory as the target (backup location)."""
 
 import subprocess
 
@@ -99,6 +99,7 @@ def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
 @pytest.mark.parametrize("victim", ["coordinator", "worker"])
 @pytest.mark.parametrize("kind", ["create", "restore"])
 def test_job_is_atomic_when_a_node_is_killed(cluster, kind, victim):
+    """The coordinator is the node that runs the job. The worker is one of the other nodes."""
     node, name = cluster.nodes[0], f"{kind}-{victim}"
     killed = node if victim == "coordinator" else cluster.nodes[1]
     if kind == "create":
@@ -197,16 +198,16 @@ def test_incremental_backup_reuses_files_and_survives_deleting_the_first(server)
         return sum(path.stat().st_size for path in (server.data_dir / "backups/files").iterdir())
 
     before = fill(server, "shoes", 1000)
-    # RocksDB rewrites a new bottommost table once after a read, to zero its sequence numbers.
-    # Compacting first keeps that rewrite from happening between the two backups.
+    # RocksDB may rewrite a new SST file in its last level to zero the sequence numbers. If that
+    # happened between the two backups, the file could not be reused, so compact before the first.
     server.client("admin", "compact", "--collection", "shoes")
     first = backup(server, "create", "first")
     assert first["reused_bytes"] == 0
     upsert(server, "shoes", [1, 2, 2000], seed=2)
     after = contents(server, "shoes")
     second = backup(server, "create", "second")
-    # The index file is uploaded again, so reusing this many bytes means that the RocksDB file with
-    # the vectors was reused.
+    # The vectors are stored both in the index checkpoint and in a RocksDB file. The checkpoint has
+    # changed, so this many bytes can be reused only if the RocksDB file was reused.
     assert second["reused_bytes"] > len(before["points"]) * DIMENSION * 4
     assert stored_bytes() == first["total_bytes"] + second["total_bytes"] - second["reused_bytes"]
     assert "already exists" in run_backup(server, "create", "second").stderr

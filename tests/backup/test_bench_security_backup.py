@@ -6,7 +6,7 @@ import subprocess
 from vectron_tools import ROOT, texmex
 
 
-def test_script_reports_results_and_targets(binary, tmp_path):
+def test_script_reports_results_and_performance_targets(binary, tmp_path):
     rows = [[row % 17, row % 13, row / 7] for row in range(300)]
     texmex.write_fvecs(tmp_path / "base.fvecs", rows)
     texmex.write_fvecs(tmp_path / "query.fvecs", rows[:10])
@@ -16,10 +16,12 @@ def test_script_reports_results_and_targets(binary, tmp_path):
     result = json.loads((tmp_path / "out.json").read_text())
     assert result["restore"]["points"] == 200
     [backup] = result["backup"]
-    assert backup["backup_seconds"] and backup["writes"] > backup["failed_writes"] == 0
+    assert backup["backup_seconds"]
+    assert backup["writes"] > 0 and backup["failed_writes"] == 0
+    # The report states a performance target for each of these four measurements.
     assert [row["target"] for row in result["table"] if row["target"]] == [
-        ">= 0.85",
-        "<= 2",
-        "0",
-        ">= 10",
+        ">= 0.85",  # Search throughput with TLS, relative to plaintext.
+        "<= 2",  # p99 search latency during a backup, relative to no backup.
+        "0",  # Failed writes during a backup.
+        ">= 10",  # Speedup of a restore over ingesting and indexing the same points.
     ]

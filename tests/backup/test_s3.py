@@ -1,4 +1,4 @@
-"""Backups to a real MinIO: the program in VECTRON_MINIO, or `minio` on PATH."""
+"""Tests backups to a real MinIO server. Runs $VECTRON_MINIO if it is set, or else `minio`."""
 
 import pytest
 from backup_helpers import backup, backup_names, contents, fill, run_backup
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.skipif(
 
 @pytest.fixture(scope="module")
 def target_flag(tmp_path_factory):
-    """The flag that makes a bucket in MinIO the default target."""
+    """The server flag that makes a MinIO bucket the default backup target."""
     with local_minio.bucket(tmp_path_factory.mktemp("minio")) as url:
         yield f"--backup-target=default={url}"
 

@@ -1,4 +1,4 @@
-"""Qdrant's snapshot routes, and the OpenAPI description of all backup routes."""
+"""Tests the Qdrant-compatible snapshot routes, and the OpenAPI description of all backup routes."""
 
 import gzip
 import hashlib
@@ -60,9 +60,9 @@ def test_download_is_a_tar_file_of_the_announced_size_and_checksum(node):
 def test_upload_to_another_server(node, server):
     client = QdrantClient(url=server.http_url, check_compatibility=False, timeout=60)
     client.http.snapshots_api.recover_from_uploaded_snapshot(
-        "form", checksum=hashlib.sha256(node.archive).hexdigest(), snapshot=io.BytesIO(node.archive)
+        "copy", checksum=hashlib.sha256(node.archive).hexdigest(), snapshot=io.BytesIO(node.archive)
     )
-    assert contents(server, "form") == node.shoes
+    assert contents(server, "copy") == node.shoes
     eventually(lambda: backup_names(server) == [])
 
 
@@ -132,8 +132,8 @@ def make_entry(name, data=b"", **attributes):
 
 
 def test_malicious_archives_are_rejected(node, server, tmp_path):
-    # Upload to `server`, not `node`. It does not store any of the archive's files yet, so it cannot
-    # reuse them and must read each one from the upload.
+    # Upload to `server`, because `node` already stores the archive's files and would reuse them
+    # instead of reading them from the upload.
     hats = fill(server, "hats", 10)
     manifest, *files = entries_of(node.archive)
     files.sort(key=lambda file: -file[0].size)
@@ -163,6 +163,7 @@ def test_malicious_archives_are_rejected(node, server, tmp_path):
         response = upload(server, "hats", files={"snapshot": archive})
         assert response.status_code == 400, (name, response.text)
     assert upload(server, "hats", "?checksum=00", content=node.archive).status_code == 400
+    # Form uploads from browsers are rejected to prevent cross-site request forgery.
     cross_origin = {"files": {"snapshot": node.archive}, "headers": {"Origin": "https://a.example"}}
     assert upload(server, "hats", **cross_origin).status_code == 415
     assert contents(server, "hats") == hats

@@ -1,4 +1,4 @@
-"""Sample documents for the framework tests, and embeddings that need no model."""
+"""Sample documents and bag-of-words embeddings for testing frameworks such as LangChain."""
 
 import math
 import re
@@ -15,7 +15,8 @@ DOCUMENTS = [
     ("edit text in a terminal", "editors", 2020),
     ("edit music in a terminal", "sound", 2020),
 ]
-# More documents than the frameworks send in one request. They share no word with DOCUMENTS.
+# Enough documents that a framework needs several requests to upload them. These documents have no
+# words in common with DOCUMENTS.
 FILLER = [(f"filler number{i}", "filler", 1800 + i) for i in range(120)]
 _word_ids = {}
 

@@ -1,4 +1,7 @@
-"""Sends the kinds of requests that applications built for Qdrant send, through qdrant-client."""
+"""Uses qdrant-client to send requests that are typical of applications built for Qdrant.
+
+The first three tests imitate the open-source applications Open WebUI, Dify and Roo Code.
+"""
 
 import gzip
 import json

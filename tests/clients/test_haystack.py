@@ -1,4 +1,4 @@
-"""Tests the unmodified qdrant-haystack package from PyPI."""
+"""Runs the unmodified qdrant-haystack package from PyPI against Vectron."""
 
 import os
 

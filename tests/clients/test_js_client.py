@@ -40,5 +40,6 @@ def test_js_client(js_directory, shared_server):
         check=False,
     )
     assert completed.returncode == 0, completed.stdout + completed.stderr
-    # Make sure that the tests ran. The pattern matches both TAP and Node's spec format.
+    # Make sure that all four tests ran. The pattern matches the summary line of both the "tap" and
+    # the "spec" test reporter of Node.js.
     assert re.search(r"^\W+ pass 4$", completed.stdout, re.MULTILINE), completed.stdout

@@ -30,7 +30,7 @@ class FakeSparseEmbeddings(SparseEmbeddings):
 
 @pytest.fixture(scope="module", params=list(RetrievalMode), ids=lambda mode: mode.value)
 def store(request, shared_server):
-    """A store with all documents, in each retrieval mode. It creates its own collection."""
+    """A vector store with all documents. Each retrieval mode gets its own store and collection."""
     texts, groups, years = zip(*documents.DOCUMENTS, *documents.FILLER)
     created = QdrantVectorStore.from_texts(
         list(texts),
@@ -89,6 +89,7 @@ def test_mmr_skips_near_duplicates(store):
         with pytest.raises(Exception, match="[Vv]ector"):
             store.max_marginal_relevance_search("photos", k=2)
         return
+    # langchain-qdrant sends lambda_mult as Qdrant's `diversity`, so 0 ranks by relevance alone.
     query = "resize many photos at once"
     assert texts_of(store.max_marginal_relevance_search(query, k=2, lambda_mult=0))[1] == (
         "resize many photos at once quickly"

@@ -1,4 +1,4 @@
-"""Tests the unmodified llama-index-vector-stores-qdrant package from PyPI."""
+"""Tests Vectron with the unmodified llama-index-vector-stores-qdrant package from PyPI."""
 
 import asyncio
 
@@ -170,7 +170,7 @@ def test_delete(store):
     assert set(texts_of(store.get_nodes(filters=animals))) == set(texts_of(others))
     store.delete_nodes(filters=where(("year", FilterOperator.EQ, 1991)))
     assert set(texts_of(store.get_nodes(filters=animals))) == {"a quagga", "a kiang"}
-    store.delete("file of animals")  # deletes a whole document, like delete_ref_doc
+    store.delete("file of animals")  # deletes all LlamaIndex nodes of this source document
     assert store.get_nodes(filters=animals) == []
     assert len(store.get_nodes()) == len(documents.DOCUMENTS + documents.FILLER)
 

@@ -38,7 +38,7 @@ def rows():
 
 @pytest.fixture
 def make_collection(client, request):
-    """make_collection(vectors, **settings) -> its name. It is dropped when the test ends."""
+    """A function that creates a collection and returns its name. Teardown drops the collection."""
     created = []
 
     def make(vectors, **settings):
@@ -54,7 +54,7 @@ def make_collection(client, request):
 
 @pytest.fixture
 def collection(client, make_collection, rows):
-    """A Euclidean collection of all rows, with ids 0 to COUNT - 1."""
+    """A collection with the Euclidean metric and one point per row, with ids 0 to COUNT - 1."""
     name = make_collection(models.VectorParams(size=DIMENSION, distance=models.Distance.EUCLID))
     client.upsert(
         name,
@@ -539,7 +539,10 @@ def test_request_defaults(client, collection, rows):
 
 
 def expect_error(call, *args, **kwargs):
-    """Returns the (HTTP status, body) of a call that must fail, or their gRPC equivalents."""
+    """Runs a call that must fail, and returns (HTTP status code, error text).
+
+    A gRPC status code is converted to the corresponding HTTP status code.
+    """
     with pytest.raises((UnexpectedResponse, grpc.RpcError)) as error:
         call(*args, **kwargs)
     if isinstance(error.value, UnexpectedResponse):
@@ -585,7 +588,8 @@ def test_errors_describe_the_problem(client, collection):
         points=[models.PointStruct(id="not-a-uuid", vector=[0.0] * DIMENSION)],
     )
     assert code == 400 and "UUID" in text
-    # A limit above the maximum is accepted if the collection has fewer points than the maximum.
+    # This limit exceeds the server's maximum number of results. It is not an error, because the
+    # collection is too small to return that many.
     assert (
         len(client.query_points(collection, query=[0.0] * DIMENSION, limit=1_000_000).points)
         == COUNT

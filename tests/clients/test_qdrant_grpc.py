@@ -1,7 +1,7 @@
-"""Checks that Qdrant's gRPC API gives the same results as the REST API.
+"""Checks that Vectron's Qdrant-compatible gRPC and REST APIs give the same results.
 
-Each client writes its own collection with the same operations. Every read is then sent through
-both clients, and the results are compared.
+A REST client and a gRPC client each fill their own collection with the same operations. Every read
+is then sent through both clients, and the results are compared.
 """
 
 import datetime
@@ -161,7 +161,10 @@ def apply_writes(client, name):
 
 
 def normalize(value):
-    """Drops point versions and empty payloads and rounds to float32, as these vary by protocol."""
+    """Removes the expected differences between REST and gRPC results.
+
+    Drops point versions and empty payloads, and rounds floats to float32.
+    """
     if hasattr(value, "model_dump"):
         value = value.model_dump(warnings=False)
     if isinstance(value, dict):
@@ -185,7 +188,7 @@ def test_collection_settings(clients):
         info = client.get_collection(name)
         config = info.config
         settings = [config.params, config.hnsw_config, config.quantization_config, config.metadata]
-        assert config.wal_config, "older clients reject null"
+        assert config.wal_config, "older Qdrant clients reject a null wal_config"
         settings += [config.wal_config.wal_capacity_mb, config.wal_config.wal_segments_ahead]
         return [*settings, config.strict_mode_config, info.payload_schema, info.points_count]
 
@@ -414,7 +417,10 @@ def test_responses_also_return_vectors_in_the_deprecated_format(clients):
 
 
 def test_filter_at_max_depth_works_in_group_and_prefetch_queries(clients, shared_server):
-    """For these queries, the gateway nests the client's filter inside another filter."""
+    """For these queries, the server wraps the client's filter in another filter.
+
+    That extra level must not count toward the depth limit.
+    """
     deep = {"must": [{"has_id": [1, 2]}]}
     for _ in range(32):
         deep = {"must": [deep]}
@@ -447,7 +453,7 @@ def test_snapshots(clients):
 
 
 def test_payload_values_keep_their_types(clients):
-    payload = {"whole": 2.0, "low": -(2**63), "tiny": 1e-300, 'k"\n': ["é\0", None, {}, [True]]}
+    payload = {"float": 2.0, "low": -(2**63), "tiny": 1e-300, 'k"\n': ["é\0", None, {}, [True]]}
     clients["grpc"].create_collection("values", DENSE)
     clients["grpc"].upsert("values", [m.PointStruct(id=2**64 - 1, vector=QUERY, payload=payload)])
     for client in clients.values():

@@ -5,8 +5,8 @@ Each round starts a workload of point and metadata operations, injects one fault
   - the nodes that still have a quorum serve reads and writes while the fault lasts;
   - no node exits on its own, and the cluster becomes healthy after the fault;
   - the round's history is linearizable;
-  - every write to the append-only `ledger` collection that was acknowledged in any round still
-  exists, and all replicas are equal.
+  - the append-only `ledger` collection still has every write that was acknowledged in any round;
+  - all replicas of each shard hold the same data.
 
 The seed determines the faults and their targets, but not the timing. Needs root and iproute2.
 """
@@ -117,8 +117,9 @@ class Faults:
         self.kill_all()
         copies = self._cluster.start_restored_copy(self._majority)
         self._cluster.up()
-        # Once the copied cluster has lost its quorum, its node tries the other member addresses
-        # that it knows. Its request to drop the collection must not reach the original cluster.
+        # Kill one node so that the copied cluster loses its quorum. A surviving node of the copy
+        # then tries the other member addresses that it knows, which belong to the original cluster.
+        # Its request to drop the collection must not take effect there.
         copies[1].kill9()
         code, response = copies[0].http("DELETE", f"/collections/{Ledger.NAME}?timeout=3")
         assert code != 200, response
@@ -270,7 +271,7 @@ class Ledger:
 
 
 def run_round(cluster, ledger, fault, rng, checker):
-    """Returns the number of operations in the checked history."""
+    """Runs one round with `fault`. Returns the number of operations in the round's history."""
     first = cluster.nodes[0]
     # The linearizability checker assumes that no point or metadata exists when the history starts.
     for collection in request(first, "GET", "/collections")["collections"]:
@@ -286,7 +287,8 @@ def run_round(cluster, ledger, fault, rng, checker):
             time.sleep(rng.choice([0.5, 2, 5, 20]))
             for node in serving:
                 ledger.check_available(node)
-            for node in cluster.nodes:  # healing would restart a crashed node and hide the crash
+            # Check for crashes now, because heal() restarts any node that is not running.
+            for node in cluster.nodes:
                 assert node.process.poll() in (None, 0, -signal.SIGKILL), node.log_tail()
             cluster.heal()
             time.sleep(2)

@@ -41,8 +41,9 @@ class Node(local_cluster.Node):
 class FaultCluster(local_cluster.Cluster):
     """A context manager; `up` starts the nodes. Every fault lasts until `heal`.
 
-    Clients always reach every running node at the same address. `node_args` has extra flags for
-    each node. Nodes can also be killed, paused and wiped, as in any local cluster.
+    Network faults affect only traffic between nodes: each node stays reachable for clients, and its
+    client address never changes. `node_args[i]` lists extra flags for node i. Nodes can also be
+    killed, paused and wiped, as in any local cluster.
     """
 
     DNS_FAULTS = NameServer.FAULTS
@@ -101,7 +102,7 @@ class FaultCluster(local_cluster.Cluster):
         not restore the old addresses.
         """
         ips = [self._network.peer_ip(node.number) for node in nodes]
-        ips = ips[1:] + ips[:1] if len(nodes) > 1 else [self._network.free_peer_ip()]
+        ips = ips[1:] + ips[:1] if len(nodes) > 1 else [self._network.find_unused_peer_ip()]
         for node in nodes:
             node.kill9()
         self._network.assign_peer_ips({node.number: ip for node, ip in zip(nodes, ips)})
@@ -109,7 +110,10 @@ class FaultCluster(local_cluster.Cluster):
             node.spawn()
 
     def fill_disk(self, node, free_bytes=256 << 20):
-        """Shrinks the node's disk to leave `free_bytes`, by default half of the disk reserve."""
+        """Shrinks the node's disk so that only `free_bytes` are free.
+
+        The default is half of --disk-reserve-bytes, so the node considers its disk full.
+        """
         self._resize_disk(node, shutil.disk_usage(node.data_dir).used + free_bytes)
         self._faults.callback(self._resize_disk, node, DISK_BYTES)
 

@@ -1,9 +1,10 @@
-"""Clients that change and observe collection metadata, as part of a workload.Workload's history.
+"""Clients that change and read collection metadata, for the linearizability check in workload.py.
 
-The linearizability checker models each point as a read/write register. Each piece of metadata is
-recorded under a reserved point id, so it is checked in the same way. Every collection has one
-vector field whose name is a unique number, so a successful request that names that field proves
-which collection served the request.
+The checker models each point as a read/write register. These clients record each piece of metadata
+in the operation history under a reserved point id, so the checker treats it as a register too.
+
+Every collection that these clients create has one vector field, whose name is a unique number. If a
+request that names a field succeeds, the name therefore identifies the collection that served it.
 """
 
 import collections
@@ -26,7 +27,10 @@ Response = collections.namedtuple("Response", "status body begin end")  # status
 
 
 class MetadataWorkload:
-    """Passes history entries to `record` and bad responses to `incorrect`, until `stop` is set."""
+    """Clients that run until the event `stop` is set.
+
+    They call `record` with each history entry, and append bad responses to the list `incorrect`.
+    """
 
     def __init__(self, nodes, seed, record, incorrect, stop):
         self.changes = collections.Counter()  # number of acknowledged writes per register
@@ -36,10 +40,10 @@ class MetadataWorkload:
         self._incorrect = incorrect
         self._stop = stop
         self._values = itertools.count(1)
-        # Maps each collection created as a target for the alias to True if the request that pointed
-        # the alias at that collection had an unknown outcome.
+        # The collections created for the alias to point at. A collection's value is True if the
+        # request to point the alias at it had an unknown outcome.
         self._targets = {}
-        self._last_seen = {}  # (node name, collection or alias) -> value
+        self._last_seen = {}  # (node name, collection or alias) -> name of the vector field
 
     def threads(self):
         """One writer for each register and one observer for each node, not started yet."""
@@ -86,11 +90,12 @@ class MetadataWorkload:
         if switched.status != 200:
             self._targets[name] = True
             return
-        # Keep the previous target collection. A gateway with a stale alias can then still read from
-        # it, and the checker detects that stale read.
+        # Drop all targets except the current and the previous one. If a node wrongly resolves the
+        # alias to the previous target, its read succeeds and the checker detects the stale read.
         for old, is_outcome_unknown in list(self._targets.items())[:-2]:
             dropped = self._send(node, "DELETE", f"/collections/{old}")
-            # A delayed switch may have pointed the alias at `old`. The drop then deletes the alias.
+            # The request to point the alias at `old` may have taken effect late. Dropping `old`
+            # would then delete the alias too, so record a delete with an unknown outcome.
             if is_outcome_unknown:
                 self._record_write(ALIAS, None, dropped._replace(status=None))
             if dropped.status == 200:
@@ -135,25 +140,25 @@ class MetadataWorkload:
         self._record_collection_read(name, self._last_seen.get((node.name, name)), response)
 
     def _query(self, node, rng):
-        name, vector = self._pick_target(node, rng)
-        stage = {"query": [1], "using": vector}
+        name, field = self._pick_collection_and_field(node, rng)
+        stage = {"query": [1], "using": field}
         self._record_collection_read(
             name,
-            vector,
+            field,
             self._send(
                 node, "POST", f"/collections/{name}/points/query", {**stage, "prefetch": [stage]}
             ),
         )
 
     def _write_batch(self, node, rng):
-        name, vector = self._pick_target(node, rng)
-        upsert = {"upsert": {"points": [{"id": i, "vector": {vector: [1]}} for i in range(8)]}}
+        name, field = self._pick_collection_and_field(node, rng)
+        upsert = {"upsert": {"points": [{"id": i, "vector": {field: [1]}} for i in range(8)]}}
         response = self._send(
             node, "POST", f"/collections/{name}/points/batch", {"operations": [upsert, upsert]}
         )
         if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
             self._incorrect.append(("one batch was sent to two different collections", response))
-        self._record_collection_read(name, vector, response)
+        self._record_collection_read(name, field, response)
 
     def _list_aliases(self, node, _):
         response = self._send(node, "GET", "/aliases")
@@ -180,7 +185,7 @@ class MetadataWorkload:
         if limit := re.search(r"Limit exceeded \d+ > (\d+)", str(response.body)):
             self._record_read("strict_mode", limit[1], response)
 
-    def _pick_target(self, node, rng):
+    def _pick_collection_and_field(self, node, rng):
         name = rng.choice([RECREATED, ALIAS])
         return name, self._last_seen.get((node.name, name), "unknown")
 
@@ -223,14 +228,14 @@ class MetadataWorkload:
             }
         )
 
-    def _record_collection_read(self, name, vector, response):
+    def _record_collection_read(self, name, field, response):
         """Records a read of the collection or alias `name`.
 
-        Status 200 means that the collection had the vector field `vector`. Status 404 means that
+        Status 200 means that the collection had the vector field `field`. Status 404 means that
         there was no such collection.
         """
         if response.status in (200, 404):
-            self._record_read(name, vector if response.status == 200 else None, response)
+            self._record_read(name, field if response.status == 200 else None, response)
 
     def _record_read(self, register, value, response):
         self._record(

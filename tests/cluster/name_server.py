@@ -14,7 +14,10 @@ SLOW_RESPONSE_S = 2
 
 
 class NameServer:
-    """Serves A records (RFC 1035) on UDP port 53 of `ip` from `records`, a dict of name to IP."""
+    """Answers DNS queries for A records (RFC 1035) on UDP port 53 of `ip`.
+
+    The answers come from `self.records`, which maps host names to IP addresses.
+    """
 
     FAULTS = (
         "stale",  # the records as they were when the fault began
@@ -69,7 +72,8 @@ class NameServer:
             ips = []
         response = query[:2] + struct.pack(">5H", flags, 1, len(ips), 0, 0)
         response += query[HEADER_BYTES : end + 5]
-        for ip in ips:  # a pointer to the question's name, type, class, TTL, length
+        for ip in ips:
+            # The fields are: name (as a pointer into the question), type, class, TTL, data length.
             response += struct.pack(">3HIH", 0xC000 | HEADER_BYTES, 1, 1, 0, 4)
             response += socket.inet_aton(ip)
         with contextlib.suppress(OSError):  # the server was closed meanwhile

@@ -1,7 +1,10 @@
 """A private network for a test cluster: one namespace per host, joined by a bridge. Needs root.
 
-Hosts are numbered from 0. Each has a fixed client IP, which faults do not affect, and a peer IP,
-which has a DNS name and can change. Both ranges are reserved for network tests (RFC 2544).
+Hosts are numbered from 0. Each host has two IP addresses:
+- The client IP, in 198.18.0.0/16, serves client requests. It never changes, and `drop_packets`
+  does not affect it.
+- The peer IP, in 198.19.0.0/16, carries traffic between nodes. It has a DNS name and can change.
+RFC 2544 reserves both address ranges for network tests.
 """
 
 import contextlib
@@ -21,7 +24,10 @@ def run(command):
 
 
 class Network:
-    """The bridge, hosts and DNS server, which `close` removes. resolv.conf is in `directory`."""
+    """Owns the bridge, the hosts and a DNS server. `close` removes them all.
+
+    The hosts' resolv.conf is written to `directory`.
+    """
 
     def __init__(self, directory):
         self._peer_ips = []
@@ -54,7 +60,7 @@ class Network:
         self._ip(host, "link set eth0 up")
         self._ip(host, "link set lo up")
         self._peer_ips.append(None)
-        self.assign_peer_ips({host: self.free_peer_ip()})
+        self.assign_peer_ips({host: self.find_unused_peer_ip()})
         return host
 
     def name(self, host):
@@ -81,7 +87,7 @@ class Network:
     def peer_ip(self, host):
         return self._peer_ips[host]
 
-    def free_peer_ip(self):
+    def find_unused_peer_ip(self):
         """Returns the IP after the highest one in use, wrapping around to the first free IP."""
         used = [int(ip.rpartition(".")[2]) for ip in self._peer_ips if ip]
         octets = [*range(max(used, default=0) + 1, UNUSED_LAST_OCTET), *range(1, UNUSED_LAST_OCTET)]
@@ -98,7 +104,10 @@ class Network:
             self._ip(host, "neigh flush dev eth0")
 
     def drop_packets(self, source, target):
-        """Drops packets silently, so that the sender gets timeouts instead of errors."""
+        """Drops packets from host `source` to the peer IP of host `target`.
+
+        The packets go to an unused MAC address, so the sender gets timeouts instead of errors.
+        """
         self._ip(
             source,
             f"neigh replace {self._peer_ips[target]} lladdr {UNUSED_MAC} dev eth0 nud permanent",
@@ -127,7 +136,7 @@ class Network:
         """
         for subnet in range(256):
             try:
-                # Set a fixed MAC address. Otherwise it would change as hosts are added.
+                # Without an explicit MAC address, the bridge's MAC changes as hosts are added.
                 run(f"ip link add vtbr{subnet} address 02:00:00:00:00:fe up type bridge")
                 return subnet
             except subprocess.CalledProcessError as error:

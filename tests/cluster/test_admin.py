@@ -40,17 +40,18 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     # Replace the third node with a fourth.
     cluster.add()
     status = cluster.running[0].admin("status")
-    third = next(
+    third_node_id = next(
         w["node_id"]
         for w in status["workers"]
         if w["internal_address"] == cluster.nodes[2].internal_address
     )
-    rejected = admin(cluster, "remove-worker", "--node", third, check=False)
+    rejected = admin(cluster, "remove-worker", "--node", third_node_id, check=False)
     assert rejected.returncode == 2 and "drain it first" in rejected.stderr
-    admin(cluster, "drain", "--node", third)
-    assert all(third not in [r["node_id"] for r in shard["replicas"]] for shard in cluster.shards())
+    admin(cluster, "drain", "--node", third_node_id)
+    for shard in cluster.shards():
+        assert third_node_id not in [r["node_id"] for r in shard["replicas"]]
     cluster.nodes[2].stop()
-    admin(cluster, "remove-worker", "--node", third)
+    admin(cluster, "remove-worker", "--node", third_node_id)
     for alive in cluster.running:
         assert alive.http("POST", "/collections/c/points/count", {})[1]["result"]["count"] == 100
 

@@ -93,7 +93,8 @@ def test_revocation_and_expiry_reach_every_node(make_cluster):
     wait_for_status(cluster.nodes, expiring, 401)
     wait_for_status(cluster.nodes, kept, 200)
 
-    # A node that cannot reach the placement driver may have missed a revocation.
+    # A node that cannot reach the placement driver may have missed a revocation. After
+    # --key-staleness-seconds-max, it therefore rejects named keys and accepts only the root key.
     placement.kill9()
     wait_for_status(others, kept, 503)
     assert [status_with_key(node, root) for node in others] == [200, 200]

@@ -55,10 +55,11 @@ def test_foreign_node_at_a_member_address_receives_no_data(cluster, make_collect
     foreign, *members = cluster.nodes
     for point in range(30):  # so that the members cache the shard leaders
         put(members[point % 2], point, 0)
+    # Erase one node and restart it as a separate single-node cluster at the same address.
     foreign.wipe()
     foreign.args = foreign.args[: foreign.args.index("--peers")]
     foreign.start()
-    make_collection(foreign, shards=6)  # with the same shard ids
+    make_collection(foreign, shards=6)  # gets the same shard ids as in the original cluster
     for point in range(30):
         put(members[point % 2], point, point)
     for node in members:
@@ -70,7 +71,8 @@ def test_searches_are_balanced_when_shard_count_equals_replica_count(cluster, ma
     make_collection(cluster.nodes[0], shards=3)
     cluster.wait_healthy()
     workers = list(cluster.nodes)
-    gateway = cluster.add(args=["--roles", "gateway"])  # A worker would prefer its own replicas.
+    # Search through a node without replicas, because a node with replicas prefers its own.
+    gateway = cluster.add(args=["--roles", "gateway"])
     for _ in range(150):
         status, response = gateway.http(
             "POST", f"/collections/{workload.COLLECTION}/points/query", {"query": [1, 2, 3, 4]}
@@ -113,7 +115,7 @@ def test_new_node_waits_while_seeds_belong_to_two_clusters(make_cluster, make_se
 @pytest.mark.parametrize(
     "flags, message",
     [
-        (["--peers", "127.0.0.1:1,127.0.0.1:2"], "among"),
+        (["--peers", "127.0.0.1:1,127.0.0.1:2"], "is not among --peers"),
         (["--internal-listen", "0.0.0.0:0"], "insecure"),
     ],
 )

@@ -12,7 +12,7 @@ from vectron_tools import expensive_requests as expensive
 
 
 def wait_for_searches(cluster, is_expected):
-    """Waits until the number of running searches on all workers together is as expected."""
+    """Waits until is_expected(count) is true for the number of searches running in the cluster."""
     deadline = time.monotonic() + 20
     while True:
         running = sum(
@@ -29,7 +29,7 @@ def wait_for_searches(cluster, is_expected):
 
 def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
     cluster = make_cluster(3, "--search-threads", "1", "--read-work-max", str(10**15))
-    # With one replica, two of the three gateways must forward requests to another node.
+    # The shard has one replica, so two of the three nodes must forward their requests.
     expensive.load(cluster.nodes[0], shard_number=1, replication_factor=1)
     path = expensive.COLLECTION + "/points/query/batch"
     slow_batch = {"searches": [{"query": expensive.LARGE_IDS[-1], "using": "multi"}] * 10}

@@ -97,16 +97,17 @@ def test_all_nodes_crash_at_once(loaded_cluster, check_history):
 
 def test_rolling_restart_fails_no_requests_on_other_nodes(loaded_cluster, check_history):
     cluster, load = loaded_cluster
-    for number, node in enumerate(list(cluster.nodes)):
-        # Only the clients connected to the restarting node may see errors.
+    for node_index, node in enumerate(list(cluster.nodes)):
+        # Only the clients connected to the restarting node may see errors. Client i connects to
+        # node i % len(cluster.nodes).
         begin = time.monotonic_ns()
         assert node.stop() == 0
         node.start()
         end = time.monotonic_ns()
         failed = [
-            failure
-            for failure in load.failures
-            if begin <= failure[0] <= end and failure[1] % len(cluster.nodes) != number
+            (time_ns, client, error)
+            for time_ns, client, error in load.failures
+            if begin <= time_ns <= end and client % len(cluster.nodes) != node_index
         ]
         assert not failed, failed[:5]
         time.sleep(0.5)

@@ -1,4 +1,4 @@
-"""Writes by filter while nodes are killed.
+"""Tests updates and deletes that select their points with a filter, while nodes are being killed.
 
 An acknowledged write must apply to every matching point, and the replicas must stay equal.
 """
@@ -8,9 +8,10 @@ import json
 import threading
 import time
 
+# A group is the set of points with the same "group" payload value (not a Raft group).
 GROUPS = 3
-# Points per group, across all shards. A write by filter is applied in pages of points, and this
-# number is large enough to need more than one page.
+# Points per group, across all shards. A filtered write is applied to one batch of points at a time,
+# and this number is large enough to need more than one batch.
 POINTS = 1200
 COLLECTION = "/collections/groups"
 
@@ -83,14 +84,14 @@ class GroupWriter(threading.Thread):
     def expect(self, count, **conditions):
         found = self.call("POST", "/points/count", {"filter": self.where(**conditions)})["count"]
         assert found == count, (
-            f"{found} of {count} with {conditions} after {self.acknowledged} writes"
+            f"{found} points match {conditions} after {self.acknowledged} writes, expected {count}"
         )
 
     def call(self, method, path, body):
         deadline = time.monotonic() + 60
-        number = self.group
+        node_index = self.group
         while True:
-            node = self.nodes[number % len(self.nodes)]
+            node = self.nodes[node_index % len(self.nodes)]
             connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"], timeout=30)
             try:
                 connection.request(
@@ -111,9 +112,10 @@ class GroupWriter(threading.Thread):
                 connection.close()
             assert time.monotonic() < deadline, last_error
             self.retry_count += 1
-            # Wait for requests that the failed node had already forwarded to reach their shards.
+            # The failed node may already have forwarded this request. Give the forwarded copy time
+            # to reach its shards, so that it is not applied after a later write.
             time.sleep(0.3)
-            number += 1
+            node_index += 1
 
 
 def run_writers(cluster, kill_nodes):

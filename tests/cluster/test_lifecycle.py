@@ -19,10 +19,10 @@ def node_id(node):
     return node.http("GET", "/cluster")[1]["result"]["peer_id"]
 
 
-def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
-    cluster, make_collection, make_server
-):
-    # This node is down during the replacements, so all its cached node ids are stale on restart.
+def test_rolling_replacement_of_all_disks_loses_no_data(cluster, make_collection, make_server):
+    """Wipes each node's disk as soon as the previously wiped node reports that it is ready."""
+    # A wiped node rejoins with a new node id. This extra node is down during all the replacements,
+    # so when it restarts, the ids that it has cached for its peers are all stale.
     offline_node = make_server(
         "--roles",
         "placement",

@@ -35,6 +35,7 @@ def test_the_history_is_linearizable_across_placement_driver_failovers(cluster, 
     load = workload.Workload(cluster.nodes, clients=0, metadata=True).start()
 
     def wait_for_changes():
+        """Waits until each metadata item has changed three more times, or a response is wrong."""
         before = load.metadata.changes.copy()
         wait_for(
             lambda: (
@@ -115,7 +116,8 @@ def test_nodes_partitioned_from_the_placement_driver(make_fault_cluster):
     # A gateway that misses an alias switch must not resolve the alias to the old collection. It
     # still serves that collection under its own name.
     wait_for(lambda: upsert(gateway, "live", 1) == 200)
-    gateway.pause()  # otherwise it would reach the placement driver through a worker
+    # Pause the gateway, or it would learn of the switch through a worker despite the cut link.
+    gateway.pause()
     cluster.cut_link(first, gateway)
     wait_for(lambda: upsert(worker, "blue", 1) == 200)
     point_alias_at(first, "green")
@@ -126,8 +128,8 @@ def test_nodes_partitioned_from_the_placement_driver(make_fault_cluster):
         ok(worker, "GET", "/collections/green/points/2")
     assert ok(worker, "POST", "/collections/blue/points/count", {})["count"] == 1
 
-    # A shard that the placement driver cannot reach keeps serving, so dropping its collection
-    # requires force=true.
+    # The placement driver cannot tell an unreachable shard to stop serving. Dropping that shard's
+    # collection, or moving an alias away from it, therefore requires force=true.
     status, response = first.http("DELETE", "/collections/blue?timeout=3")
     assert status == 503 and "force=true" in response["status"]["error"], response
     wait_for(lambda: upsert(worker, "blue", 3) == 200)

@@ -1,4 +1,4 @@
-"""Nodes change addresses or versions, or start from copied or outdated data directories."""
+"""Tests nodes that change address or version, or start from a copied or outdated data directory."""
 
 import concurrent.futures
 import shutil
@@ -46,6 +46,8 @@ def test_member_mistaken_for_a_copy_rejoins_with_moved_from_flag(cluster, make_c
     peers = [f"127.0.0.1:{port}" for port in ports]
     node.fixed_ports["internal"] = ports[0]
     node.args[node.args.index("--internal-listen") + 1] = peers[0]
+    # Because --peers has only new addresses, the node assumes that its data directory was copied
+    # to start a separate cluster.
     node.args[node.args.index("--peers") + 1] = ",".join(peers)
     node.spawn()
     deadline = time.monotonic() + 60
@@ -118,7 +120,9 @@ def test_copied_data_directory_is_rejected_while_the_original_runs(cluster, run,
     assert original.http("GET", "/readyz")[0] == 200
 
 
-def test_copy_starts_only_as_a_separate_cluster(cluster, make_collection, make_server, tmp_path):
+def test_copied_data_directories_start_only_as_a_separate_cluster(
+    cluster, make_collection, make_server, tmp_path
+):
     make_collection(cluster.nodes[0])
     put(cluster.nodes[0], 1, "backup")
     cluster.wait_healthy()
@@ -233,12 +237,13 @@ def test_rolling_upgrade_to_another_patch_version(cluster, make_collection, bina
 def test_incompatible_cluster_is_rejected(run, tmp_path, min_version, cluster_version, error):
     grpc = pytest.importorskip("grpc")
     # See proto/vectron/peer/placement.proto.
-    introduction = b"\x0a\x01c"  # cluster id
+    handshake = b"\x0a\x01c"  # a HandshakeMessage with cluster id "c"
+    # A ProcessHello with the binary's version, the supported cluster versions and the current one.
     hello = b"\x12\x059.8.7" + bytes([0x1A, 4, 0x08, min_version, 0x10, 99, 0x20, cluster_version])
 
     class IncompatiblePeer(grpc.GenericRpcHandler):
         def service(self, details):
-            response = hello if details.method.endswith("/Hello") else introduction
+            response = hello if details.method.endswith("/Hello") else handshake
             return grpc.unary_unary_rpc_method_handler(lambda request, context: response)
 
     server = grpc.server(concurrent.futures.ThreadPoolExecutor(1), handlers=[IncompatiblePeer()])

@@ -130,7 +130,7 @@ def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(
     assert_serving(cluster.nodes)
 
 
-def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(fault_cluster):
+def test_writes_succeed_with_one_full_disk_but_only_deletes_succeed_with_two(fault_cluster):
     full = placement_leader(fault_cluster)
     fault_cluster.fill_disk(full)
     wait_until(lambda: placement_leader(fault_cluster) is not full)
@@ -153,13 +153,14 @@ def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(fault_cluster):
 def test_dropping_a_collection_frees_space_while_two_disks_stay_completely_full(fault_cluster):
     healthy, *full = fault_cluster.nodes
     for node in full:
-        # Empty the ballast files, as if another program immediately took any space that is freed.
+        # A node frees its ballast files to get space when its disk is full. Truncate them, to
+        # simulate another program that immediately takes the freed space.
         for ballast in (node.data_dir / "raft").glob("ballast-*"):
             ballast.write_bytes(b"")
         fault_cluster.fill_disk(node, free_bytes=1 << 20)
         with pytest.raises(OSError, match="No space left"):
             (node.data_dir / "filler").write_bytes(bytes(16 << 20))
-    # Write more than fits in the log file's last page, so that the log needs new disk space.
+    # Write more than fits in the Raft log's last page, so that the log needs new disk space.
     request(healthy, "PATCH", COLLECTION, {"metadata": {"padding": "x" * 20_000}})
     assert request(healthy, "DELETE", COLLECTION)
     wait_until(lambda: not any(list(node.data_dir.glob("shards/shard-*")) for node in full))

@@ -10,8 +10,8 @@ from test_quorum_loss import wait_for
 from vectron_tools import ROOT
 
 RUNBOOK = ROOT / "docs/operations/runbooks/07-placement-lost-quorum.md"
-EXIT_REFUSED = 2
-EXIT_REJECTED = 5
+EXIT_USAGE = 2
+EXIT_REJECTED_BY_CLUSTER = 5
 SMALL_COLLECTION = {
     "vectors": {"size": 2, "distance": "Dot"},
     "shard_number": 1,
@@ -61,7 +61,7 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
     lost[0].kill9()
     survivor.stop()
     spawn_with(survivor, recover)
-    assert survivor.wait_exit() == EXIT_REFUSED
+    assert survivor.wait_exit() == EXIT_USAGE
     assert "node 3 is running" in survivor.log_tail()
     survivor.start()
     lost[1].kill9()
@@ -69,7 +69,7 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
     wait_for(lambda: "no quorum" in survivor.client("admin", *status, check=False).stdout)
     survivor.stop()
     spawn_with(survivor, dry_run)
-    assert survivor.wait_exit() == EXIT_REFUSED
+    assert survivor.wait_exit() == EXIT_USAGE
     assert "nothing was changed" in survivor.log() and "recover-shard" in survivor.log_tail()
     spawn_with(survivor, recover)
     survivor.wait_ports()
@@ -78,11 +78,11 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
     assert [get(survivor, point) for point in range(1, 21)] == list(range(1, 21))
 
     # The two lost nodes together would form a quorum of the old membership. Both must refuse to
-    # start, even after the survivor is killed.
+    # start: in the first iteration while the survivor runs, and in the second after it was killed.
     for _ in range(2):
         for node in lost:
             node.spawn()
-        assert [node.wait_exit() for node in lost] == [EXIT_REJECTED] * 2
+        assert [node.wait_exit() for node in lost] == [EXIT_REJECTED_BY_CLUSTER] * 2
         survivor.kill9()
 
     # Recovery flags are ignored if they are still set at a later restart.
@@ -95,7 +95,9 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
     wait_for(lambda: len(placement_members(survivor) or []) == 3)
     wait_for(lambda: survivor.client("admin", "status", "--check", check=False).returncode == 0)
     survivor.client("admin", *verify)
-    for node in lost:  # waits until the node is a voter
+    # Before killing the survivor, make sure that both rejoined nodes are voters of the placement
+    # group. `add-placement` waits for that.
+    for node in lost:
         workers = node.admin("status")["workers"]
         address = node.internal_address
         node_id = max(each["node_id"] for each in workers if each["internal_address"] == address)
@@ -131,7 +133,7 @@ def test_recovery_from_stale_survivor_fences_paused_majority(make_cluster, make_
 
     for node in lost:
         node.resume()
-    assert [node.wait_exit() for node in lost] == [EXIT_REJECTED] * 2
+    assert [node.wait_exit() for node in lost] == [EXIT_REJECTED_BY_CLUSTER] * 2
     put(worker, 1, 12)
     assert [get(node, 1) for node in (survivor, worker)] == [12, 12]
     assert len(worker.http("GET", "/collections")[1]["result"]["collections"]) == 2

@@ -1,4 +1,4 @@
-"""A shard or the placement driver's Raft group loses its quorum."""
+"""Tests quorum loss in a shard or in the placement driver, which stores the cluster metadata."""
 
 import time
 
@@ -46,7 +46,8 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
     code, response = first.http("GET", f"/collections/{workload.COLLECTION}/points/1?timeout=1")
     assert code >= 500 and f"shard {shard}" in response["status"]["error"], response
 
-    # The killed nodes are considered dead after a few seconds.
+    # The placement driver needs a few seconds to detect that the killed nodes are down. After that,
+    # the command asks for --accept-data-loss.
     wait_for(lambda: "--accept-data-loss" in recover().stderr)
     unconfirmed = recover()
     assert unconfirmed.returncode == 2 and "1 of 3 replicas" in unconfirmed.stderr
@@ -109,7 +110,7 @@ def test_restarted_workers_serve_without_the_placement_driver(make_cluster, make
     make_collection(placement)
     put(workers[0], 1, 11)
     cluster.wait_healthy()
-    time.sleep(2)  # let the workers cache the cluster map on disk
+    time.sleep(2)  # let the workers cache the cluster map (nodes and shards) on disk
     placement.kill9()
     for worker in workers[:2]:
         worker.kill9()

@@ -50,7 +50,7 @@ def metric(node, name):
 
 
 @functools.cache
-def vector_tails():
+def vector_suffixes():
     """Returns all but the first two components of each vector in a batch, as JSON text."""
     rows = numpy.random.default_rng(1).integers(0, 9, (BATCH, DIMENSION - 2))
     return [",".join(map(str, row)) for row in rows]
@@ -59,8 +59,8 @@ def vector_tails():
 def upsert(node, batch, name="big"):
     """Writes one batch of distinct vectors, retrying on 429. Returns (status, response)."""
     points = ",".join(
-        f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{tail}]}}'
-        for i, tail in enumerate(vector_tails())
+        f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{suffix}]}}'
+        for i, suffix in enumerate(vector_suffixes())
     )
     for _ in range(600):
         with contextlib.closing(
@@ -96,6 +96,7 @@ def delete(node, ids, name="big"):
 
 
 def assert_stayed_within_limit(node):
+    """Checks the peak resident memory, without file-backed pages, against the limit."""
     assert node.memory_bytes("VmHWM") - node.memory_bytes("RssFile") < MEMORY_LIMIT
 
 
@@ -113,7 +114,10 @@ def unscramble(segment, data):
 
 
 def data_files(node):
-    """Yields (path, content) for each file in the data directory, except the ballast files."""
+    """Yields (path, content) for each file in the data directory.
+
+    Skips the ballast files, which only reserve disk space.
+    """
     for path in node.data_dir.rglob("*"):
         if path.is_file() and not path.name.startswith("ballast"):
             with contextlib.suppress(FileNotFoundError):
@@ -161,7 +165,7 @@ def test_node_at_memory_limit_serves_reads_and_accepts_writes_after_deletes(make
     node.start()
     assert call(node, "POST", "big/points/count", {})["count"] == count
 
-    # Scattered deletes also free memory for another collection.
+    # Deleting three of every four points frees memory that another collection can use.
     delete(node, (i for i in range(count) if i % 4))
     for batch in range(count // BATCH // 2):
         wait_for(lambda batch=batch: upsert(node, batch, "other")[0] == 200)
@@ -169,7 +173,7 @@ def test_node_at_memory_limit_serves_reads_and_accepts_writes_after_deletes(make
 
 
 def upsert_sparse(node, ids):
-    """Writes points with 1,000 unique sparse indices each. Returns (status, response)."""
+    """Writes points with 1,000 sparse indices each, none shared. Returns (status, response)."""
     points = [
         {
             "id": i,

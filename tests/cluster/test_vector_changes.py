@@ -15,7 +15,7 @@ def wait_until(condition):
 
 
 def send(node, method, path, body=None):
-    """Repeats an idempotent request while the cluster fails over."""
+    """Sends an idempotent request, and retries it on 5xx errors, which occur during a failover."""
     deadline = time.monotonic() + 60
     while True:
         code, response = node.http(method, PATH + path, body)

@@ -1,6 +1,7 @@
-"""Clients that write, delete, read and search a few points and record the history.
+"""Clients that write, delete, read and search a few points, and record a history of operations.
 
-build/<preset>/tests/check_history checks the history; see consensus/testing/history.h.
+The program build/<preset>/tests/check_history checks that the history is linearizable; see
+src/consensus/testing/history.h.
 """
 
 import http.client

@@ -1,4 +1,7 @@
-"""The parts of the comparison harness that need no server."""
+"""Tests the parts of the database comparison benchmark that need no server.
+
+A cell is one measurement: one experiment on one system, with one set of parameters.
+"""
 
 import threading
 import time
@@ -49,7 +52,7 @@ def test_completed_samples_stop_at_the_first_request_in_flight():
     assert [sample.index for sample in load.completed()] == [0, 1, 2]
 
 
-def test_a_driver_bug_is_not_counted_as_a_failed_request():
+def test_an_unexpected_exception_is_not_counted_as_a_failed_request():
     with pytest.raises(ZeroDivisionError):
         Load(lambda index: 1 / index, 2, 10).run("test")
 
@@ -61,11 +64,13 @@ def test_fast_failures_do_not_improve_percentiles():
 
 
 @pytest.mark.parametrize(
-    ("generator", "machine", "cores", "limited"),
+    ("generator_busy_cores", "total_busy_cores", "core_count", "expected"),
     [(0.9, 3, 16, True), (0.6, 1.9, 2, True), (0.6, 1, 2, False), (0.2, 2, 2, False)],
 )
-def test_detects_when_the_load_generator_is_the_bottleneck(generator, machine, cores, limited):
-    assert generator_limited(generator, machine, cores) == limited
+def test_detects_when_the_load_generator_is_the_bottleneck(
+    generator_busy_cores, total_busy_cores, core_count, expected
+):
+    assert generator_limited(generator_busy_cores, total_busy_cores, core_count) == expected
 
 
 @pytest.mark.parametrize(
@@ -80,6 +85,7 @@ def test_detects_when_the_load_generator_is_the_bottleneck(generator, machine, c
     ],
 )
 def test_recovery_ends_after_the_last_failure(outcomes, expected):
+    """`outcomes` describes one request per second: "." is a success and "x" is a failure."""
     samples = [Sample(t, t, t + 0.25, error=c.strip(".") or None) for t, c in enumerate(outcomes)]
     assert faults.recovery_s(samples, fault_time=0.5, stable_s=2) == expected
 
@@ -126,7 +132,7 @@ def test_workload_detects_stale_reads_and_lost_writes():
 
 
 @pytest.mark.parametrize("needed", [10, 11, 16, 37, 900])
-def test_matched_recall_uses_nearly_the_smallest_ef(needed):
+def test_smallest_ef_is_within_ten_percent_of_the_true_minimum(needed):
     assert needed <= search.smallest_ef(lambda ef: ef / needed, 1) <= 1.1 * needed
 
 
@@ -167,7 +173,8 @@ def test_full_plan_alternates_systems_and_uses_the_actual_data_set_size():
     groups = plan.plan(
         plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES
     )
-    # Only Vectron needs a second cluster for the fault experiments.
+    # Each group of cells runs on one deployment. Only Vectron has a separate group for the fault
+    # experiments.
     (fault_group,) = [group for group in groups if group[0].experiment == "faults"]
     assert fault_group[0].system == "vectron"
     groups.remove(fault_group)
@@ -187,7 +194,8 @@ def test_results_of_different_settings_are_never_mixed(tmp_path):
     assert cell.key in next(tmp_path.glob("results.*.json")).read_text()
 
 
-def test_loads_selects_ingestion_cells():
+def test_plan_includes_only_the_selected_ingestion_workloads():
+    """The workload "1x100" has one client and a batch size of 100."""
     groups = plan.plan(
         plan.PROFILES["full"], 7000, ["vectron"], ["ingestion"], ["single"], ["single"], ["1x100"]
     )
@@ -216,7 +224,7 @@ def test_merged_results_compare_systems_only_within_one_run(tmp_path):
     )
 
 
-def test_merge_rejects_other_data_and_unfinished_runs(tmp_path):
+def test_merge_rejects_different_data_sets_and_unfinished_runs(tmp_path):
     older = make_run(tmp_path, "old", {1: "ok ok"})
     with pytest.raises(CompareError, match="data was a, not b"):
         merge(older, make_run(tmp_path, "new", {1: "ok ok"}, data="b"))

@@ -1,6 +1,7 @@
-"""Runs the comparison harness from the command line against real Vectron processes.
+"""Tests the benchmark harness that compares Vectron with other vector databases.
 
-A cell is one experiment on one system with one set of parameters.
+The tests run the harness from the command line against real Vectron processes. In its results, a
+cell is one experiment on one database system with one set of parameters.
 """
 
 import contextlib
@@ -18,15 +19,16 @@ from vectron_tools import ROOT
 from vectron_tools.compare import report
 from vectron_tools.compare.util import wait_for
 
-TINY = (
+TINY_RUN_FLAGS = (
     "--size=200 --fault-size=100 --queries=10 --rate-seconds=0.02 --grid=none --repetitions=1 "
-    "--fault-rate=2 --stable-seconds=1 --systems=vectron --topologies=single --experiments=ingestion"
+    "--fault-rate=2 --stable-seconds=1 --systems=vectron --topologies=single "
+    "--experiments=ingestion"
 ).split()
 
 
 @contextlib.contextmanager
 def start_harness(binary, out, *flags):
-    command = [ROOT / "scripts" / "run-tool", "compare", "--no-isolation", *TINY]
+    command = [ROOT / "scripts" / "run-tool", "compare", "--no-isolation", *TINY_RUN_FLAGS]
     command += [f"--binary=vectron={binary}", f"--out={out}", *flags]
     with subprocess.Popen(command, env=os.environ | {"PYTHON": sys.executable}) as process:
         try:
@@ -54,7 +56,7 @@ def finished_run(binary, tmp_path_factory):
     return out, compare(binary, out, *flags, "--experiments=ingestion,search,faults")
 
 
-def test_timed_experiments_measure_vectron_and_skip_a_system_without_a_binary(finished_run):
+def test_experiments_measure_vectron_and_skip_a_system_without_a_binary(finished_run):
     out, document = finished_run
     cells = document["cells"]
     assert {(c["system"], c["status"]) for c in cells.values()} == {
@@ -66,6 +68,8 @@ def test_timed_experiments_measure_vectron_and_skip_a_system_without_a_binary(fi
     assert min(ingestion["peak_memory_bytes"], ingestion["disk_bytes"]) > 200 * 128 * 4
     runs = cells["search-vectron-cluster-100"]["result"]["settings"]["0.99"]["open_loop"]
     assert [(run["rate"], run["recall"]) for run in runs] == [(100, 1), (500, 1), (1000, 1)]
+    # The "control" fault kills the leader of the control plane (a placement driver node), and the
+    # "data" fault kills a data node (a worker).
     for fault, victim in (("control", "placement"), ("data", "worker")):
         result = cells[f"faults-vectron-cluster-100-{fault}-1"]["result"]
         assert result["victim"].startswith(victim)
@@ -87,13 +91,13 @@ def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp
     report.publish(finished_run[1] | {"cells": {"a": vectron_cell, "b": milvus_cell}}, tmp_path)
     text = (tmp_path / "docs" / "comparison.md").read_text()
     losses = text.split("### Where Vectron loses")[1].split("###")[0]
-    assert "Last acknowledgement" in losses and "indexed" not in losses
+    assert "last acknowledgement" in losses and "Seconds to load and index" not in losses
     assert text.endswith("Closing words.") and "(comparison/ingestion.png)" in text
     assert (tmp_path / "docs" / "comparison" / "ingestion.png").exists()
     assert "one node, 200 vectors" in (tmp_path / "README.md").read_text()
 
 
-def test_qdrant_driver_on_the_compatible_rest_api(binary, server, tmp_path):
+def test_qdrant_driver_works_with_the_vectron_rest_api(binary, server, tmp_path):
     address = f"--address=qdrant={server.host}:{server.http_port}"
     document = compare(binary, tmp_path, address, "--systems=qdrant", "--experiments=search")
     run = document["cells"]["search-qdrant-single-200"]["result"]["curve"][-1]
@@ -115,7 +119,7 @@ def has_exited(process):
 
 
 @pytest.mark.parametrize(("signal_number", "status"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
-def test_an_interrupted_run_leaves_no_server_and_resumes(binary, tmp_path, signal_number, status):
+def test_interrupted_run_stops_servers_and_can_be_resumed(binary, tmp_path, signal_number, status):
     fake_qdrant = write_script(
         tmp_path / "fake_qdrant", f"touch {tmp_path}/started; exec sleep 600"
     )

@@ -1,4 +1,4 @@
-"""A three-node cluster with sample data, and Chromium pages that show its console."""
+"""A three-node cluster with sample data, and Chromium pages that show its web console."""
 
 import random
 import shutil
@@ -20,7 +20,7 @@ def cluster(binary, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def create_collection(cluster):
-    """create_collection(name, points, **settings). By default, vectors have two dimensions."""
+    """Returns a function that creates a collection. By default, vectors have two dimensions."""
 
     def create(name, points=(), **settings):
         node = cluster.running[0]

@@ -147,7 +147,7 @@ def test_long_name_with_special_characters_opens_and_fits_a_narrow_window(page, 
     expect(button(page, "Run (Ctrl+Enter)")).to_be_visible()
 
 
-def test_projection_prefers_an_informative_field(page, create_collection):
+def test_default_color_field_has_a_few_evenly_distributed_values(page, create_collection):
     points = [
         {"id": i, "vector": [i, 0], "payload": {"rare": i == 0, "key": f"k{i}", "kind": i % 4}}
         for i in range(60)
@@ -163,10 +163,11 @@ def test_projection_is_colored_by_a_payload_field(page, shirts):
     legend = page.get_by_role("list", name="Legend").get_by_role("listitem")
     assert sorted(legend.all_text_contents()) == ["blue30", "green30", "red30"]
     page.get_by_label("Color by").select_option("price")
+    # Each legend item is a lower bound, directly followed by the number of points (18).
     expect(legend).to_have_text([f"from {low}18" for low in range(0, 90, 18)])
 
 
-def test_query_shows_results_and_each_shard(page, cluster, shirts):
+def test_query_shows_results_and_execution_by_shard(page, cluster, shirts):
     page.goto("/dashboard#/query/shirts")
     results = panel(page, "Results")
     run_query(page, '{"query": [40.1, 0], "limit": 3}')
@@ -289,7 +290,7 @@ def test_a_401_prompts_for_an_api_key(page, shirts):
     expect(page.get_by_role("row", name="shirts")).to_contain_text("90")
 
 
-def test_backups_tab_reports_unsupported_server(page, shirts):
+def test_backups_tab_reports_that_the_server_does_not_support_backups(page, shirts):
     responses = [(400, "UNSUPPORTED"), (404, None), (501, None)]
 
     def reject(route):
@@ -300,6 +301,7 @@ def test_backups_tab_reports_unsupported_server(page, shirts):
     page.goto("/dashboard#/collections/shirts")
     for status in (501, 404, 400):
         page.get_by_role("tab", name="Backups").click()
+        # The console's message is directly followed by the server's error, such as "no 501".
         expect(panel(page, "Backups")).to_contain_text(f"not available on this serverno {status}")
         page.get_by_role("tab", name="Overview").click()
 

@@ -34,7 +34,10 @@ def _vectors(record):
 
 @pytest.fixture(scope="session")
 def stored_points(grpc_api):
-    """stored_points(server, name) -> points by id. Uses gRPC, as REST normalizes Cosine vectors."""
+    """A function (server, collection name) that returns the collection's points by id.
+
+    It reads over gRPC, because REST returns normalized vectors if the metric is Cosine.
+    """
 
     def read(server, name):
         select = {"payload": True, "vectors": True}

@@ -1,4 +1,4 @@
-"""Runs vectron-data, and provides proxies that inject faults and require TLS and an API key."""
+"""Test helpers: a runner for vectron-data, and gRPC and REST proxies that intercept its calls."""
 
 import concurrent.futures
 import contextlib
@@ -39,7 +39,7 @@ class Tool:
         return Result(code, list(map(json.loads, out.getvalue().splitlines())), err.getvalue())
 
     def ok(self, *args):
-        """Returns the last summary of a command that must succeed."""
+        """Asserts that the command succeeds, and returns the last JSON summary that it printed."""
         result = self.run(*args)
         assert result.code == 0, result.stderr
         return result.summaries[-1]
@@ -159,6 +159,6 @@ def block_after(method, count):
         ended = threading.Event()
         if context.add_callback(ended.set):
             ended.wait(60)
-        context.abort(grpc.StatusCode.UNAVAILABLE, "held")
+        context.abort(grpc.StatusCode.UNAVAILABLE, "blocked by the test proxy")
 
     return intercept

@@ -9,7 +9,8 @@ import pyarrow.parquet as pq
 import pytest
 from data_support import block_after, grpc_proxy, rest
 
-# Negative zero, the smallest subnormal, and a value that a float64 parser rounds incorrectly.
+# Negative zero, the smallest subnormal, and both signs of a float32 that changes if its shortest
+# decimal form is parsed as a float64 and then rounded to float32.
 SPECIAL_FLOATS = np.array([0x80000000, 1, 0x15AE43FD, 0x95AE43FD], np.uint32).view(np.float32)
 PAYLOADS = [
     "",
@@ -23,7 +24,7 @@ IDS = [0, 2**64 - 1, str(uuid.UUID(int=7)), "7", 'a "key"\n', *range(1, 56)]
 
 @pytest.fixture(scope="module")
 def call(shared_server, grpc_api):
-    """call(method, **fields) uses generated stubs, which share no code with the tool."""
+    """Yields call(method, **fields), a gRPC client that shares no code with the export tool."""
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         yield lambda method, **fields: getattr(stub, method)(
@@ -150,7 +151,7 @@ def test_killed_export_resumes(tool, shared_server, call, original, tmp_path):
     with grpc_proxy(shared_server.grpc_address, block_after("Scroll", 3)) as address:
         tool.kill_when(has_three_parts, *arguments, "--grpc", address)
     assert "incomplete" in tool.fails("import", "resumed", "out")
-    assert tool.ok(*arguments)["resumed_at"] == 21
+    assert tool.ok(*arguments)["resumed_at"] == 21  # 3 parts of 7 points (max_query_limit)
     assert pq.read_table(sorted(tmp_path.glob("out/*.parquet"))).num_rows == len(IDS)
     tool.ok("import", "resumed", "out")
     assert contents(call, "resumed") == contents(call, original)

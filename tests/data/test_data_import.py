@@ -1,4 +1,4 @@
-"""Imports of files from other producers, with bad rows, faults and credentials."""
+"""Tests importing files that other programs wrote, including bad rows, faults and credentials."""
 
 import datetime
 import decimal
@@ -78,7 +78,7 @@ def test_parquet_columns_are_mapped(tool, shared_server, stored_points):
         ("uint8", [0, 0, 0, 2, 255, 255]),
     ],
 )
-def test_verification_allows_only_rounding(
+def test_verification_accepts_datatype_rounding_but_not_other_differences(
     tool, shared_server, stored_points, tmp_path, distance, datatype, rounded
 ):
     name, values = f"{datatype}_{distance}", [-0.5, 0.1, 5e-8, 2.75, 2049, 2051]
@@ -110,7 +110,7 @@ def test_verification_allows_only_rounding(
     assert "id 1 has different vectors" in message
 
 
-def test_row_numbers_continue_across_files(tool, shared_server, stored_points, tmp_path):
+def test_default_ids_continue_across_files(tool, shared_server, stored_points, tmp_path):
     (tmp_path / "in").mkdir()
     pq.write_table(pa.table({"e": [[1.0, 1.0], [2.0, 1.0]]}), "in/a.parquet")
     np.save("in/b.npy", np.asfortranarray([[3, 1], [4, 1]], ">f2"))
@@ -146,7 +146,7 @@ def test_parquet_vector_column_is_detected_automatically(tool, shared_server, st
     }
 
 
-def test_nanoseconds_are_truncated_at_any_depth(tool, shared_server, stored_points):
+def test_nanoseconds_are_truncated_even_in_nested_values(tool, shared_server, stored_points):
     at, text = pa.timestamp("ns", "UTC"), "1970-01-01T00:00:00.000001Z"
     columns = {
         "vector": [[1.0]],
@@ -175,7 +175,7 @@ def test_jsonl_from_other_programs(tool, shared_server, stored_points, tmp_path,
     assert stored_points(shared_server, name) == {1: {"vector": [1, 2], "payload": payload}}
 
 
-def test_misplaced_ids_and_vectors_are_reported(tool, tmp_path):
+def test_unexpected_id_and_missing_vector_are_reported(tool, tmp_path):
     rows = [{"vector": [1, 2]}, {"vectors": [1, 2]}, {"id": 7, "vector": [1, 2]}]
     write_jsonl(tmp_path / "in.jsonl", rows)
     assert "row 3: the row has an 'id'" in tool.fails("import", "misplaced", "in.jsonl")
@@ -337,7 +337,7 @@ def test_transient_errors_are_retried(tool, shared_server, stored_points, tmp_pa
     assert stored_points(shared_server, "retried") == by_id(numbered_rows(20))
 
 
-def test_full_disk_is_not_a_bad_row(tool, shared_server, tmp_path):
+def test_full_disk_fails_the_import_even_with_skip_bad_rows(tool, shared_server, tmp_path):
     write_jsonl(tmp_path / "in.jsonl", numbered_rows(4))
 
     def disk_full(method, context, forward):
@@ -440,7 +440,8 @@ def test_memory_does_not_grow_with_the_file(tool, shared_server):
     assert max(python_bytes, *arrow_bytes) < 40 << 20
 
 
-def test_benchmark_measures_both_import_and_ingest(binary, vectors, tmp_path):
+def test_import_benchmark_reports_both_throughputs(binary, vectors, tmp_path):
+    """The benchmark compares a Parquet import with the `vectron bench ingest` command."""
     out = tmp_path / "result.json"
     flags = ["--binary", binary, "--rows", 200, "--rounds", 1, "--out", out]
     data_import.main(list(map(str, [vectors.base, *flags])))

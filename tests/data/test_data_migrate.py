@@ -26,7 +26,11 @@ QDRANT_CONFIG = {
                 "datatype": "float16",
             },
             "image": {"size": 1, "distance": "Euclid", "hnsw_config": {"m": 128}},
-            "late": {"size": 2, "distance": "Dot", "multivector_config": {"comparator": "max_sim"}},
+            "multi": {
+                "size": 2,
+                "distance": "Dot",
+                "multivector_config": {"comparator": "max_sim"},
+            },
         },
         "sparse_vectors": {"words": {"index": {"on_disk": False}, "modifier": "idf"}},
         "shard_number": 2,
@@ -80,7 +84,7 @@ def create_source_collections(server):
             "id": n if n % 2 else str(uuid.UUID(int=n)),
             "vector": {
                 "text": [0.6, 0.8],
-                "late": [[n, 0.1]] * (1 + n % 2),
+                "multi": [[n, 0.1]] * (1 + n % 2),
                 "words": {"indices": [n], "values": [n / 3]},
             },
             "payload": {"n": n, "big": 2**64 - 1, "none": None, "tenant": "a"},
@@ -113,7 +117,7 @@ def with_config(config):
     return intercept
 
 
-def test_interrupted_migration_copies_everything(tool, shared_server, stored_points, source):
+def test_rerun_completes_a_failed_migration(tool, shared_server, stored_points, source):
     as_qdrant, scrolls = with_config(QDRANT_CONFIG), []
 
     def inject_scroll_errors(request, forward):
@@ -147,7 +151,7 @@ def test_interrupted_migration_copies_everything(tool, shared_server, stored_poi
     assert {name: (each["m"], each["ef_construct"]) for name, each in hnsw.items()} == {
         "text": (16, 64),
         "image": (64, 64),
-        "late": (24, 64),
+        "multi": (24, 64),
     }
     assert params["vectors"]["text"]["on_disk"] and params["shard_number"] == 2
     assert params["vectors"]["text"]["datatype"] == "float16"
@@ -155,6 +159,7 @@ def test_interrupted_migration_copies_everything(tool, shared_server, stored_poi
     assert config["metadata"] == {"owner": "search"}
     limits = config["strict_mode_config"]
     assert limits["enabled"] and limits["max_query_limit"] == 1000
+    # Either the limit was copied or the tool warned about it, but not both.
     assert ("read_rate_limit" in limits) != ("read_rate_limit was not copied" in first.stderr)
 
     result = tool.run("migrate", source.http_url, "docs", "--rename", "docs2")
@@ -184,24 +189,25 @@ def test_migration_resumes_at_the_saved_offset(
 
 
 @pytest.mark.parametrize(
-    ("name", "vectors", "written", "copied"),
+    ("name", "vector_config", "upserted", "stored"),
     [
         ("cosine", {"size": 2, "distance": "Cosine"}, [0, -3], [0, -1]),
         ("bytes", {"size": 2, "distance": "Cosine", "datatype": "uint8"}, [3.5, 4], [3, 4]),
         ("payloads", {}, {}, {}),
     ],
 )
-def test_migration_copies_normalized_and_rounded_vectors_unchanged(
-    tool, shared_server, stored_points, source, name, vectors, written, copied
+def test_migration_copies_vectors_as_the_source_stores_them(
+    tool, shared_server, stored_points, source, name, vector_config, upserted, stored
 ):
-    rest(source, "PUT", f"/collections/{name}", {"vectors": vectors})
+    """The source may normalize or round a vector on upsert. The copy must equal that result."""
+    rest(source, "PUT", f"/collections/{name}", {"vectors": vector_config})
     try:
-        point = {"id": 1, "vector": written, "payload": {"a": 1}}
+        point = {"id": 1, "vector": upserted, "payload": {"a": 1}}
         rest(source, "PUT", f"/collections/{name}/points", {"points": [point]})
         assert tool.ok("migrate", source.http_url, name)["verified"]
     finally:
         rest(source, "DELETE", f"/collections/{name}")
-    assert stored_points(shared_server, name) == {1: {"vector": copied, "payload": {"a": 1}}}
+    assert stored_points(shared_server, name) == {1: {"vector": stored, "payload": {"a": 1}}}
 
 
 def test_custom_sharding_is_refused(tool, source):

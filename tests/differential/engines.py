@@ -8,11 +8,12 @@ import qdrant_edge as edge
 DIMENSION = 4
 METRICS = ("Cosine", "Dot", "Euclid", "Manhattan")  # also the names of the dense vector fields
 MULTIVECTORS = {"multi" + metric: metric for metric in METRICS}
-SPARSE = ("sparse", "idf")
-VECTORS = (*METRICS, *MULTIVECTORS, *SPARSE)
+SPARSE = ("sparse", "idf")  # the names of the sparse vector fields
+VECTORS = (*METRICS, *MULTIVECTORS, *SPARSE)  # the names of all vector fields
 SPARSE_DIMENSION = 12
-# The embedded engine does not support MMR (maximal marginal relevance) on sparse vectors. It stores
-# a dense copy of the "sparse" vector field under this name, and MMR queries use that copy.
+# Qdrant's embedded engine does not support MMR (maximal marginal relevance) on sparse vectors. As a
+# workaround, the Qdrant class below stores a dense copy of the "sparse" vector field under this
+# name, and runs MMR queries on that copy.
 DENSE_COPY = "sparse_as_dense"
 
 
@@ -65,7 +66,10 @@ class Vectron:
         return [(hit["id"], hit["score"]) for hit in self._call("/points/query", body)["points"]]
 
     def groups(self, body):
-        """Returns a list of (group value, point ids). The embedded engine has no grouping API."""
+        """Returns a list of (group value, point ids).
+
+        The Qdrant class lacks this method, because the embedded engine has no grouping API.
+        """
         return [
             (group["id"], [hit["id"] for hit in group["hits"]])
             for group in self._call("/points/query/groups", body)["groups"]

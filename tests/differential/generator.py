@@ -1,7 +1,7 @@
-"""Random points, filters and queries, determined by a seed.
+"""Seeded random points, filters and queries for the tests that compare Vectron with Qdrant.
 
-Value pools are small so that the values in conditions often equal stored values. Inputs on which
-Vectron intentionally differs from Qdrant (listed in test_qdrant_edge.py) are not generated.
+Values are drawn from small sets, so that filter conditions often match stored values. Inputs on
+which Vectron intentionally differs from Qdrant (listed in test_qdrant_edge.py) are not generated.
 """
 
 import datetime
@@ -226,7 +226,7 @@ class Generator(random.Random):
     def filter(self, depth=1):
         return self._clauses(lambda: self.condition(depth))
 
-    def paths(self):
+    def payload_paths(self):
         return self.sample(
             [
                 "integer",
@@ -258,14 +258,16 @@ class Generator(random.Random):
                         "key": self.choice(["mixed", "items[0]", "new.inner"]),
                     },
                 ),
-                ("delete_payload", selection | {"keys": self.paths()}),
+                ("delete_payload", selection | {"keys": self.payload_paths()}),
                 ("delete", selection),
             ]
         )
 
     def nearest(self, names=VECTORS):
+        """Returns a nearest-neighbor query on one of the vector fields in `names`."""
         using = self.choice(names)
-        # Wrapped in `must`, so that Qdrant intersects it with the filters of prefetches.
+        # The filter is wrapped in `must`, so that Qdrant intersects it with the filters of any
+        # `prefetch` subqueries.
         options = {"filter": {"must": [self.filter()]}}
         if using == "idf":
             options["params"] = {"idf": {"corpus": self.filter()}}
@@ -276,8 +278,9 @@ class Generator(random.Random):
         }
 
     def query(self, kind):
-        # For sparse MMR, Qdrant reranks by a dense copy of the sparse vectors (DENSE_COPY in
-        # engines.py). The copy has no IDF weights, so the "idf" vector field is not used.
+        # Qdrant's embedded engine cannot run MMR (maximal marginal relevance) on sparse vectors, so
+        # engines.py runs it on a dense copy of them. The copy has no IDF weights, so "sparse_mmr"
+        # queries never use the "idf" vector field.
         names = {"mmr": (*METRICS, *MULTIVECTORS), "sparse_mmr": ["sparse"], "idf": ["idf"]}
         body = self.nearest(names.get(kind, VECTORS))
 

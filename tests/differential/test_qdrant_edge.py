@@ -1,7 +1,8 @@
 """Compares Vectron with Qdrant's embedded engine on random payloads, filters and queries.
 
 Qdrant, with payload indexes, is the reference. Two Vectron collections must agree with it: one
-with a single shard and all indexes, and one with three shards and only the required indexes.
+with a single shard and all payload indexes, and one with three shards and only the "required"
+indexes, which are those that change what a filter matches.
 VECTRON_DIFFERENTIAL_SEEDS="7 8 9" selects other seeds.
 """
 
@@ -22,8 +23,8 @@ MULTILINGUAL = {"type": "text", "tokenizer": "multilingual"}
 # if a listed difference disappears.
 # name: (index, stored value, predicate, whether Vectron matches). Qdrant returns the opposite.
 VALUE_DIFFERENCES = {
-    # Qdrant's result depends on whether the field is indexed. Vectron always returns the result
-    # that Qdrant returns with an index ...
+    # In the next five cases, Qdrant's result depends on whether the field is indexed. With or
+    # without an index, Vectron returns the result that Qdrant returns with an index.
     "large integer": (None, LARGE_INTEGER + 1, {"range": {"lte": LARGE_INTEGER}}, False),
     "integral float": (None, 2.0, {"match": {"value": 2}}, True),
     "tokens across an array": (None, ["red", "pear"], {"match": {"text": "red pear"}}, True),
@@ -34,7 +35,7 @@ VALUE_DIFFERENCES = {
         {"geo_radius": {"center": {"lat": 10, "lon": 10}, "radius": 1000}},
         False,
     ),
-    # ... except that an index never hides values of another type.
+    # With an integer index, Qdrant ignores float values of the field. Vectron still matches them.
     "value of another type": ("integer", 1.5, {"range": {"gt": 1}}, True),
     # Qdrant's geo index misses points in a box that spans almost all longitudes.
     "very wide box": (
@@ -48,11 +49,11 @@ VALUE_DIFFERENCES = {
         },
         True,
     ),
-    # Qdrant rounds bounds to doubles, so a delete can remove neighbouring values.
+    # Qdrant rounds range bounds to doubles, so it matches large integers just outside the range.
     "large bound": ("integer", LARGE_INTEGER, {"range": {"gte": LARGE_INTEGER + 1}}, False),
-    # Valid ISO 8601 that Qdrant ignores.
+    # A timestamp with a time zone but no seconds is valid ISO 8601, but Qdrant ignores it.
     "zone without seconds": (None, "2024-03-01T09:00Z", {"range": {"gt": "2024-01-01"}}, True),
-    # The bounding box of a set of points should contain all of them.
+    # A location on the edge of a bounding box is inside the box in Vectron, but not in Qdrant.
     "edge of a box": (
         None,
         {"lat": 1, "lon": 1},
@@ -64,7 +65,8 @@ VALUE_DIFFERENCES = {
         },
         True,
     ),
-    # Qdrant's multilingual tokenizer drops numbers, and accents even without ascii_folding.
+    # Qdrant's multilingual tokenizer drops numbers. It also removes accents, even if ascii_folding
+    # is off.
     "multilingual number": (
         MULTILINGUAL,
         "error 404",
@@ -77,16 +79,16 @@ VALUE_DIFFERENCES = {
         {"match": {"text": "cafe"}},
         False,
     ),
-    # Qdrant also strips the Arabic article. In Vectron, that is the job of the stemmer.
+    # Qdrant's tokenizer strips the Arabic definite article. In Vectron, only the stemmer does that.
     "Arabic article": (MULTILINGUAL, "الكتاب", {"match": {"text": "كتاب"}}, False),
 }
 
-# name: (query, Vectron's ids, Qdrant's ids), where point 1 is nearer than point 2.
 NEAREST = {"query": {"nearest": [0, 0, 0, 0]}, "using": "Euclid", "limit": 2}
+# name: (query, Vectron's ids, Qdrant's ids). Point 1 is nearer to the query vector than point 2.
 QUERY_DIFFERENCES = {
     # Qdrant fuses distances as if they were similarities, and ranks the farthest point first.
     "dbsf": ({"prefetch": [NEAREST], "query": {"fusion": "dbsf"}, "limit": 2}, [1, 2], [2, 1]),
-    # Qdrant concatenates the two `should` lists, and returns points that fail either filter.
+    # Qdrant concatenates the two `should` lists, so it returns points that match only one filter.
     "should in query and prefetch": (
         NEAREST
         | {
@@ -170,13 +172,13 @@ def test_locations_out_of_range_match_nothing(shared_server, tmp_path, area):
             assert [row[0] for row in engine.scroll(SCROLL_ALL | {"filter": in_area})] == [0, 1], (
                 engine
             )
-            # A write's condition is evaluated on the payloads instead of the index.
+            # Also test update_filter, which is evaluated on the payloads without using the index.
             cleared = [point | {"payload": {}} for point in points]
             engine.write("upsert", {"points": cleared, "update_filter": in_area})
             assert engine.count({"filter": {"must": [{"is_empty": {"key": "v"}}]}}) == 2, engine
 
 
-# Sentences with "|" between words that no space separates.
+# In these sentences, "|" marks a word boundary that is written without a space.
 SENTENCES = [
     "서버|가 API|를 호출",
     "학교|에서 Python|으로 공부",
@@ -240,7 +242,11 @@ def test_idf_ignores_deleted_points_unlike_qdrant(shared_server, tmp_path):
 
 
 def full_ranking(qdrant, body):
-    """Returns all of Qdrant's hits. An explicit IDF corpus makes Qdrant ignore deleted points."""
+    """Returns all of Qdrant's hits.
+
+    By default, Qdrant counts deleted points in its IDF statistics. To prevent that, IDF queries get
+    a `corpus` filter, which selects the points to count.
+    """
 
     def with_corpus(query):
         if "prefetch" in query:
@@ -259,7 +265,7 @@ def seed(request):
 
 @pytest.fixture(scope="module")
 def engines(shared_server, tmp_path_factory, seed):
-    """Qdrant, then the Vectron collections, after the same random writes."""
+    """Yields Qdrant and the two Vectron collections, after applying the same random writes."""
     generate = Generator(seed)
     indexes = OPTIONAL_INDEXES | generate.required_indexes
     opened = [
@@ -281,7 +287,7 @@ def engines(shared_server, tmp_path_factory, seed):
 
 @pytest.fixture
 def generate(request):
-    """Seeded by the test's name, which includes the seed, so that a test can be rerun alone."""
+    """A generator seeded with the test's name and parameters, so that a test can be rerun alone."""
     return Generator(request.node.name)
 
 
@@ -308,7 +314,8 @@ def test_filters(engines, generate):
 
 def test_payload_projections(engines, generate):
     for kind in ["include", "exclude"] * 8:
-        check_same(engines, "scroll", {"limit": 30, "with_payload": {kind: generate.paths()}})
+        with_payload = {kind: generate.payload_paths()}
+        check_same(engines, "scroll", {"limit": 30, "with_payload": with_payload})
 
 
 def test_facets(engines, generate):
@@ -365,7 +372,8 @@ def test_queries(engines, generate, kind):
         expected = [score for _, score in ranking[offset : offset + body["limit"]]]
         for collection in collections:
             hits = dict(collection.query(body | {"offset": offset}))
-            # Ties may be ordered differently, so compare the score at each rank and of each point.
+            # Tied points may be ordered differently, so do not compare the order of the ids. Check
+            # that each rank has the same score as in Qdrant, and that each point does too.
             scores = pytest.approx(list(hits.values()), rel=1e-4, abs=1e-4)
             assert expected == scores, str(body)
             assert [dict(ranking).get(point_id) for point_id in hits] == scores, str(body)

@@ -1,8 +1,9 @@
 """Runs the examples in the documentation, each page against a fresh server.
 
-The `sh` and `python` fences of a page run in order and keep their variables. A `json` fence
-directly after an example is its expected output: the last JSON value that the example prints must
-contain it. An HTTP error fails the test, unless the expected output is an error response.
+Each `sh` or `python` code block is an example. The examples of a page run in order, and each sees
+the variables set by earlier examples in the same language. A `json` block directly after an example
+is the expected output. It is compared with the last JSON value that the example prints, which may
+have extra keys. An HTTP error fails the test, unless the expected output is an error response.
 
 Examples find the server through VECTRON_URL (REST) and VECTRON_GRPC (HOST:PORT).
 """
@@ -71,7 +72,7 @@ def last_json_value(output):
 
 
 def contains(actual, expected):
-    """Objects may have extra keys and floats may be rounded. Arrays must match in full."""
+    """Whether `actual` matches `expected`, ignoring extra keys in `actual` and float rounding."""
     match actual, expected:
         case dict(), dict():
             return all(key in actual and contains(actual[key], expected[key]) for key in expected)
@@ -83,8 +84,8 @@ def contains(actual, expected):
 
 
 def succeeded(status, output, expected):
-    shows_error = isinstance(expected, dict) and isinstance(expected.get("status"), dict)
-    if status != (CURL_HTTP_ERROR if shows_error else 0):
+    expects_error = isinstance(expected, dict) and isinstance(expected.get("status"), dict)
+    if status != (CURL_HTTP_ERROR if expects_error else 0):
         return False
     return expected is None or contains(last_json_value(output), expected)
 
@@ -99,7 +100,7 @@ def test_examples(page, server, tmp_path):
     (tmp_path / "variables").touch()
     (tmp_path / ".curlrc").write_text("fail-with-body\nsilent\nshow-error\n")
     (tmp_path / "bin").mkdir()
-    # `pip install` would create this command.
+    # The examples call `vectron-data`, which users get from `pip install`. Provide a wrapper here.
     command = tmp_path / "bin" / "vectron-data"
     command.write_text(f'#!/bin/sh\nexec "{ROOT}/scripts/run-tool" data "$@"\n')
     command.chmod(0o755)

@@ -18,7 +18,8 @@ PATH_PARAMETERS = {
     "file": "index.html",
     "vector_name": "extra",
 }
-# These operations need several nodes, so tests/console runs them.
+# These operations need several nodes, so they are skipped here. The web console's tests
+# (tests/console) run them on a cluster.
 CLUSTER_OPERATIONS = {"drain_node", "move_replica"}
 
 

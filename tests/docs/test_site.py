@@ -18,12 +18,16 @@ def read_tracked(*pathspecs):
         yield name, (ROOT / name).read_text(encoding="utf-8", errors="replace")
 
 
-def without_fences(markdown):
+def without_code_blocks(markdown):
     return re.sub(r"(?ms)^ *```.*?^ *```", "", markdown)
 
 
 def exists(path):
-    """Accepts wildcards, {a,b} alternatives, and decision records given by their number."""
+    """Returns whether `path` exists in the repository.
+
+    The path may contain wildcards and {a,b} alternatives. An ADR's file name may be shortened to
+    its four-digit number.
+    """
     if braces := re.search(r"{(.*?)}", path):
         return all(exists(path.replace(braces[0], each, 1)) for each in braces[1].split(","))
     if re.fullmatch(r"docs/adr/\d{4}", path):
@@ -32,7 +36,7 @@ def exists(path):
 
 
 def github_anchors(path):
-    headings = re.findall(r"(?m)^#+ (.*)", without_fences(path.read_text(encoding="utf-8")))
+    headings = re.findall(r"(?m)^#+ (.*)", without_code_blocks(path.read_text(encoding="utf-8")))
     return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
@@ -61,7 +65,7 @@ def test_paths_in_documentation_exist():
     missing = [
         f"{name}: {path}"
         for name, text in read_tracked("docs/*.md", "README.md", "CONTRIBUTING.md")
-        for span in re.findall(r"`([^`]+)`", without_fences(text))
+        for span in re.findall(r"`([^`]+)`", without_code_blocks(text))
         for path in re.findall(rf"^(?:{TOP_LEVEL_DIRS})/[\w./*{{,}}-]*", span)
         if "..." not in path and not exists(path)
     ]
@@ -78,10 +82,10 @@ def test_documentation_paths_in_sources_exist():
     assert not missing, "\n".join(missing)
 
 
-def test_links_outside_the_site_resolve():
+def test_relative_links_in_markdown_files_outside_docs_resolve():
     broken = []
     for name, text in read_tracked("*.md", ":!docs"):
-        prose = re.sub(r"`[^`]+`", "", without_fences(text))
+        prose = re.sub(r"`[^`]+`", "", without_code_blocks(text))
         for link in re.findall(r"(?m)(?:\]\(|^\[[^\]]+\]: +|\b(?:src|href)=\")([^\s)\"]+)", prose):
             url = urllib.parse.urlsplit(link)
             if url.scheme:

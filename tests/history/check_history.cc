@@ -1,4 +1,5 @@
-// Checks a history (see history.h) read from standard input. Exit codes:
+// Reads a history of client operations from standard input and checks whether it is linearizable.
+// See src/consensus/testing/history.h for the format. Exit codes:
 // - 0: the history is linearizable.
 // - 1: it is not linearizable, and the violation is printed to standard output.
 // - 2: the input cannot be parsed.

@@ -20,6 +20,7 @@ def jwt(key=API_KEY, **claims):
 
 
 def scoped_jwt(level, *collections, **claims):
+    """Returns a JWT that grants the access level `level`, such as "r", to `collections` only."""
     return jwt(access=[{"collection": name, "access": level} for name in collections], **claims)
 
 
@@ -32,7 +33,7 @@ class Caller:
         self.headers = None  # of the last response
 
     def send(self, method, path, body=None, headers=None):
-        """Returns the status and the decoded JSON or text."""
+        """Returns the status code and the response body: parsed if it is JSON, otherwise text."""
         headers = {"Content-Type": "application/json"} | (headers or {})
         if self.key is not None:
             headers["api-key"] = self.key
@@ -58,5 +59,5 @@ class Caller:
         return response["result"]
 
     def create_key(self, name, fields):
-        """Creates a named key and returns its secret."""
+        """Creates an API key called `name` and returns its secret."""
         return self.result("PUT", f"/cluster/keys/{name}", fields)["secret"]

@@ -8,7 +8,7 @@ from vectron_tools import vectron_process
 
 @pytest.fixture(scope="module")
 def secured_server(binary, tmp_path_factory):
-    """A running server with both static keys, shared by a test module."""
+    """A running server with an API key and a read-only API key, shared by a test module."""
     directory = tmp_path_factory.mktemp("secured")
     (directory / "key").write_text(API_KEY + "\n")
     server = vectron_process.Server(
@@ -24,5 +24,5 @@ def secured_server(binary, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def manager(secured_server):
-    """A caller that sends the static API key, which has global manage access."""
+    """A caller that sends API_KEY, which permits every operation (the "manage" access level)."""
     return Caller(secured_server, API_KEY)

@@ -1,6 +1,7 @@
-// Tests everything below the gateway in one process: the placement driver and a worker on the real
-// Raft host, log, store and index. A crash is simulated by destroying these components without
-// stopping them gracefully.
+// Tests two node roles together in one process: the placement driver, which owns the cluster's
+// metadata, and a worker, which hosts shards. They use the real Raft implementation, store and
+// index. The tests call them directly, without the third role, the gateway. A crash is simulated by
+// destroying the components without stopping them gracefully.
 
 #include <gtest/gtest.h>
 
@@ -106,10 +107,10 @@ class RolesTest : public ::testing::Test {
     Mutex mutex;
     CondVar never_notified;
     MutexLock lock(mutex);
-    for (int i = 0; i < 10'000 && !worker_->ReadyOrBlocked().ok(); ++i) {
+    for (int i = 0; i < 10'000 && !worker_->StartupComplete().ok(); ++i) {
       never_notified.WaitFor(mutex, milliseconds(2));
     }
-    ASSERT_TRUE(worker_->ReadyOrBlocked().ok()) << worker_->ReadyOrBlocked();
+    ASSERT_TRUE(worker_->StartupComplete().ok()) << worker_->StartupComplete();
   }
 
   StatusOr<cluster::CollectionInfo> Create(const CollectionConfig& config) {
@@ -239,8 +240,9 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
   ASSERT_TRUE(Upsert(*info, 1, stamp).ok());
   for (const cluster::ShardInfo& shard : info->shards) ASSERT_TRUE(Count(shard, stamp).ok());
   EXPECT_TRUE(*Drop("a"));
-  // Every shard has committed the drop's fence (ADR 48), so requests that were routed with an older
-  // catalog version fail. The error depends on how far the removal of the shard has progressed.
+  // `stamp` holds the version of the cluster map from before the drop. The drop made every shard
+  // reject requests that carry that version (ADR 48). The error depends on how far the removal of
+  // the shard has progressed.
   EXPECT_FALSE(Upsert(*info, 1, stamp).ok());
   for (const cluster::ShardInfo& shard : info->shards) EXPECT_FALSE(Count(shard, stamp).ok());
 
@@ -273,7 +275,7 @@ TEST_F(RolesTest, AcknowledgedWritesSurviveCrashes) {
     const uint64_t until = next_id + 100 + 40 * static_cast<uint64_t>(round);
     while (next_id < until) {
     }
-    // Stop the Raft host underneath the worker without waiting for in-flight writes.
+    // Stop Raft while the worker is still running and has writes in flight.
     host_->Stop();
     stop = true;
     for (auto& client : clients) client.get();

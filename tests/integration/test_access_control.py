@@ -1,6 +1,7 @@
-"""Authentication, access through aliases and lookups, rate limits and the audit log.
+"""Authentication, access through aliases and cross-collection lookups, rate limits and auditing.
 
-test_access_matrix.py covers which role may use which operation.
+The `manager` fixture is a client with full permissions. test_access_matrix.py covers which role may
+use which operation.
 """
 
 import json
@@ -84,7 +85,8 @@ def test_key_revocation_applies_to_an_idle_stream(secured_server, manager, grpc_
     with grpc.insecure_channel(secured_server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         responses = stub.StoreVectors(iter(messages.get, None), metadata=metadata, timeout=60)
-        # This call shares the stream's connection, so the stream is authenticated when it returns.
+        # Make sure that the stream is authenticated before the key is revoked. ListCollections uses
+        # the same connection, so the server handles it after the start of the stream.
         stub.ListCollections(grpc_api.messages.ListCollectionsRequest(), metadata=metadata)
         manager.result("DELETE", "/cluster/keys/idle")
         messages.put(grpc_api.messages.StoreVectorsRequest(collection="any"))
@@ -99,7 +101,8 @@ def test_named_key_permissions_apply_on_a_node_without_a_static_key(server):
     assert [reader.status(method, path) for method in ("GET", "DELETE")] == [200, 403]
 
 
-def test_jwt_is_rejected_once_its_value_exists_claim_fails(secured_server, manager):
+def test_jwt_is_rejected_once_its_required_point_no_longer_matches(secured_server, manager):
+    """A JWT with the `value_exists` claim is valid only while some point matches that claim."""
     users = create(manager, "users")
     required_point = {"collection": "users", "matches": [{"key": "of", "value": "users"}]}
     caller = Caller(secured_server, jwt(access="r", value_exists=required_point))
@@ -131,7 +134,7 @@ def test_access_through_an_alias_is_checked_against_its_collection(secured_serve
     assert caller.status("GET", "/collections/missing/exists") == 403
 
 
-def test_lookups_need_read_access(secured_server, manager):
+def test_lookup_in_another_collection_needs_read_access(secured_server, manager):
     own = create(manager, "searched")
     create(manager, "looked_up")
     lookup = {"query": 1, "lookup_from": {"collection": "looked_up"}}
@@ -193,7 +196,7 @@ def test_audit_log_has_denials_and_changes_but_no_secrets(secured_server, manage
         assert key not in output
 
 
-def test_commands_send_the_key(secured_server, run):
+def test_cli_sends_the_api_key(secured_server, run):
     status = ("admin", "status", "--server", secured_server.grpc_address)
     assert run(*status, "--api-key", READ_ONLY_KEY).returncode == 0
     assert run(*status, env={"VECTRON_API_KEY": API_KEY}).returncode == 0

@@ -14,12 +14,17 @@ from qdrant_client.grpc import qdrant_pb2
 
 from vectron_tools import ROOT
 
-# Each rule is the set of roles that may use an operation. Roles without "global" have permissions
-# on the collection "shoes" only, except for "other_manager", which manages another collection.
+# A role is a credential from the `credentials` fixture, and a rule is the set of roles that may use
+# an operation. The names of the roles mean:
+# - "global": has permissions on all collections. Other roles have permissions on the collection
+#   "shoes" only, except for "other_manager", which manages a different collection.
+# - "tenant": may access only the points whose payload field "tenant" is "acme".
+# - "r", "prw", "rw": the access levels of Qdrant's JWTs. "r" may read, "prw" may also write points,
+#   and "rw" may also change payload indexes.
 MANAGE_CLUSTER = {"global_manager", "global_manager_jwt"}
 MANAGE = MANAGE_CLUSTER | {"manager"}
-INDEX = MANAGE | {"rw_jwt"}
-WRITE_ID_SETS = INDEX | {"global_writer", "writer", "prw_jwt"}
+CHANGE_PAYLOAD_INDEXES = MANAGE | {"rw_jwt"}
+WRITE_ID_SETS = CHANGE_PAYLOAD_INDEXES | {"global_writer", "writer", "prw_jwt"}
 WRITE = WRITE_ID_SETS | {"tenant_writer"}
 READ_CLUSTER = MANAGE_CLUSTER | {"global_writer", "global_reader", "global_reader_jwt"}
 READ_ID_SETS = WRITE_ID_SETS | READ_CLUSTER | {"reader", "r_jwt"}
@@ -76,8 +81,8 @@ REST_RULES = {
     "DELETE ~": MANAGE,
     "PUT ~/vectors/{vector_name}": MANAGE,
     "DELETE ~/vectors/{vector_name}": MANAGE,
-    "PUT ~/index": INDEX,
-    "DELETE ~/index/{field_name}": INDEX,
+    "PUT ~/index": CHANGE_PAYLOAD_INDEXES,
+    "DELETE ~/index/{field_name}": CHANGE_PAYLOAD_INDEXES,
     "GET ~/id-sets": READ_ID_SETS,
     "GET ~/id-sets/{name}": READ_ID_SETS,
     "POST ~/id-sets/{name}/scroll": READ_ID_SETS,
@@ -153,10 +158,10 @@ GRPC_RULES = {
     "ChangeCollection": (MANAGE, {"name": "shoes", "metadata": '{"a":1}'}),
     "DropCollection": (MANAGE, {"name": "shoes"}),
     "CreatePayloadIndex": (
-        INDEX,
+        CHANGE_PAYLOAD_INDEXES,
         SHOES | {"field": "color", "index": {"type": "PAYLOAD_TYPE_KEYWORD"}},
     ),
-    "DropPayloadIndex": (INDEX, SHOES | {"field": "color"}),
+    "DropPayloadIndex": (CHANGE_PAYLOAD_INDEXES, SHOES | {"field": "color"}),
     "ClusterStatus": (READ_CLUSTER, {}),
     "ChangeCluster": (MANAGE_CLUSTER, {"undrain_node": {"node_id": 1}}),
     "VerifyShard": (MANAGE_CLUSTER, SHOES | {"shard_id": 999}),
@@ -196,8 +201,8 @@ QDRANT_RULES = {
         WRITE,
         COLLECTION_NAME | {"operations": [{"clear_payload": {"points": SELECTOR}}]},
     ),
-    "Points/CreateFieldIndex": (INDEX, FIELD | {"field_type": "FieldTypeKeyword"}),
-    "Points/DeleteFieldIndex": (INDEX, FIELD),
+    "Points/CreateFieldIndex": (CHANGE_PAYLOAD_INDEXES, FIELD | {"field_type": "FieldTypeKeyword"}),
+    "Points/DeleteFieldIndex": (CHANGE_PAYLOAD_INDEXES, FIELD),
     "Points/CreateVectorName": (
         MANAGE,
         COLLECTION_NAME | {"vector_name": "terms", "sparse_config": {}},
@@ -244,8 +249,8 @@ QDRANT_METHODS = {
     for method in service.methods
 }
 
-# These operations look the collection up in the list of collections. That list omits collections
-# that the caller has no permissions on, so the caller gets 404 instead of 403.
+# The server implements these operations by listing the collections that the caller may access and
+# searching that list. A caller without permissions on the collection thus gets 404 instead of 403.
 NOT_FOUND_WITHOUT_PERMISSIONS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"Collections/ListCollectionAliases", "Collections/Update"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
@@ -259,7 +264,8 @@ OPERATIONS = {
 }
 PARAMETERS = {"id": 1, "name": "team-a", "field_name": "color", "key_name": "example"}
 PARAMETERS |= {"backup_name": "missing", "snapshot_name": "missing", "job_id": "missing"}
-# The node and the shard do not exist, so the shared server is never drained.
+# Node 999 and shard 999 do not exist, so the requests to drain a node or move a shard have no
+# effect on the server, which other tests also use.
 PARAMETERS |= {"node_id": 999, "shard_id": 999, "file": "index.html", "vector_name": "extra"}
 GRPC_DENIALS = {"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "COLLECTION_NOT_FOUND": 404}
 
@@ -304,8 +310,8 @@ def credentials(manager):
 def check_roles(name, allowed, manager, credentials, attempt):
     """Checks that exactly the roles in `allowed` may use the operation `name`.
 
-    `attempt(key)` calls the operation and returns an HTTP status. gRPC errors must be mapped to
-    401, 403, 404 or 500 where one of those applies.
+    `attempt(key)` calls the operation and returns an HTTP status. For a gRPC method, it must
+    translate the result to the equivalent HTTP status.
     """
     manager.send(*example_request("PUT ~"))
     set_tenant = {"payload": {"tenant": "acme"}, "filter": {"must": [{"has_id": [1, 2, 3]}]}}

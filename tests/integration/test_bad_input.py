@@ -13,7 +13,7 @@ POINT = {"id": 1, "vector": [1, 2, 3, 4]}
 
 @pytest.fixture(scope="module")
 def points(shared_server):
-    """The path of a collection with two points, which no test may change."""
+    """The URL path of the points endpoint of a two-point collection. Tests must not change it."""
     path = "/collections/bad_input"
     settings = {"vectors": {"size": 4, "distance": "Euclid"}}
     assert shared_server.http("PUT", path, settings)[0] == 200
@@ -30,13 +30,14 @@ def query(**fields):
     return "POST", "/query", {"query": [1, 2, 3, 4], **fields}
 
 
+# Maps a case name to (request, strings). The error message must contain one of the strings.
 CASES = {
     "wrong dimension": (
         put(POINT, {"id": 7, "vector": [1, 2]}),
         ["point 1", "id 7", "dimension 2"],
     ),
     "wrong dimension of a query": (query(query=[1, 2]), ["dimension 2", "expected 4"]),
-    "larger than a float": (put({"id": 7, "vector": [1, 2, 3, 1e39]}), ["vector"]),
+    "float32 overflow": (put({"id": 7, "vector": [1, 2, 3, 1e39]}), ["vector"]),
     "null in a vector": (put({"id": 7, "vector": [1, 2, 3, None]}), ["vector"]),
     "empty batch": (put(), ["point"]),
     "negative id": (put({"id": -1, "vector": [1, 2, 3, 4]}), ["id"]),
@@ -45,7 +46,7 @@ CASES = {
     "non-object payload": (put({**POINT, "payload": [1]}), ["payload"]),
     "unknown field": (put({**POINT, "pay_load": {}}), ["pay_load"]),
     "unknown field of a query": (query(limits=3), ["limits"]),
-    "k of 0": (query(limit=0), ["k is 0", "limit"]),
+    "limit of 0": (query(limit=0), ["k is 0", "limit"]),
     "ef out of range": (query(params={"hnsw_ef": 2**32}), ["4294967296", "4294967295"]),
 }
 

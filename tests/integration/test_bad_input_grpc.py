@@ -271,6 +271,8 @@ def test_missing_and_existing_collections_have_distinct_errors(stub, v1, collect
 
 
 def test_write_sessions_are_validated_and_stale_sequences_fail_fast(stub, v1, collection):
+    """A write session numbers a client's writes so that the server can deduplicate retries."""
+
     def delete_request(**session):
         return v1.DeleteVectorsRequest(
             collection=collection, ids=[v1.PointId(number=99)], session=v1.WriteSession(**session)
@@ -402,12 +404,14 @@ def test_truncated_request_changes_nothing(shared_server, stub, v1, collection):
     request = framed(
         v1.StoreVectorRequest(collection=collection, points=[point(v1, 9, [9, 9, 9, 9])])
     )
-    # The stream ends in mid-message, the client disconnects, or there is no message at all.
+    # The stream ends in the middle of the message.
     with RawCall(shared_server, "StoreVector") as call:
         call.send(request[:-3], end=True)
         assert call.status() not in (None, grpc.StatusCode.OK.value[0])
+    # The client disconnects in the middle of the message.
     with RawCall(shared_server, "StoreVector") as call:
         call.send(request[:-3])
+    # The stream ends without any message.
     with RawCall(shared_server, "StoreVector") as call:
         call.send(b"", end=True)
         assert call.status() == grpc.StatusCode.INVALID_ARGUMENT.value[0]

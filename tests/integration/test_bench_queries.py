@@ -93,5 +93,6 @@ def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
     assert completed.returncode == 0, completed.stdout + completed.stderr
     result = json.loads(out.read_text())
     assert (result["filters"]["recall"], result["filters"]["filter_violations"]) == (1, 0)
-    assert result["words"]["both_us"] > 0 and result["fields"]["points"] == 400
+    assert result["words"]["both_us"] > 0  # CPU time of a hybrid (dense and BM25) search.
+    assert result["fields"]["points"] == 400  # Points stored by the payload index benchmark.
     assert "worst filter" in completed.stdout and "a keyword index" in completed.stdout

@@ -29,7 +29,8 @@ def send_expensive_grpc_requests(server, grpc_api):
         case: v1.QueryPointsRequest(collection=name, queries=trees).SerializeToString()
         for case, trees in queries.items()
     }
-    # Two bytes on the wire for each submessage, and three for each unknown field.
+    # These messages need far more memory once parsed than on the wire, where an empty submessage
+    # takes two bytes and an unknown field takes three.
     empty_query = v1.QueryPointsRequest(queries=[v1.QueryTree()]).SerializeToString()
     messages["empty submessages"] = empty_query * 4_000_000
     messages["unknown fields"] = b"\xc2\x3e\x00" * 4_000_000
@@ -69,7 +70,7 @@ def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_serv
         send_expensive_grpc_requests(server, grpc_api)
     if not has_sanitizer(server):
         assert server.memory_bytes("VmHWM") - before < 700 << 20
-    # A large query still succeeds, so the failed requests have released their memory.
+    # Check that the failed requests have released their memory: a large query must still succeed.
     assert (
         server.http(
             "POST", expensive.COLLECTION + "/points/query", {"limit": 1_000, "with_payload": True}
@@ -168,7 +169,8 @@ def test_large_limits_are_accepted_within_the_budgets(make_server):
     assert query({"query": mmr, "limit": 2}) == [0, ids[-1]]
     assert query(exact | {"query": {"recommend": {"positive": [0] * 2_000}}, "limit": 1}) == [1]
 
-    # The 20 matrix rows exceed --batch-queries-max, so they are computed in several batches.
+    # The distance matrix needs one query for each of its 20 rows. That exceeds
+    # --batch-queries-max, so the server runs the queries in several batches.
     matrix = {"sample": 10**9, "limit": 10**9, "filter": {"must": [{"has_id": ids[:20]}]}}
     pairs = call("/search/matrix/pairs", matrix)["pairs"]
     assert sorted((pair["a"], pair["b"], round(pair["score"])) for pair in pairs) == [
@@ -179,7 +181,7 @@ def test_large_limits_are_accepted_within_the_budgets(make_server):
 
 
 @pytest.mark.parametrize("has_explicit_index", [False, True])
-def test_filter_scans_when_its_index_exceeds_the_memory_limit(make_server, has_explicit_index):
+def test_filter_falls_back_to_a_scan_if_its_index_does_not_fit(make_server, has_explicit_index):
     server = make_server("--memory-limit-bytes", "256MiB").start()
     if has_sanitizer(server):
         pytest.skip("a sanitizer's own memory exceeds the limit")

@@ -12,7 +12,7 @@ from vectron_tools import vectron_process
 
 @pytest.fixture(scope="module")
 def loaded_server(shared_server, vectors, tmp_path_factory):
-    """(server with the collection `small`, ground truth file, result of the ingestion)."""
+    """Loads the collection `small`. Returns (server, ground truth file, `bench ingest` output)."""
     truth = tmp_path_factory.mktemp("truth") / "truth.ivecs"
     subprocess.run(
         [
@@ -271,7 +271,7 @@ def test_admin_shows_every_replica_of_a_shard(loaded_server, vectors):
 
     # The Qdrant-compatible REST endpoints.
     cluster = server.http("GET", "/cluster")[1]["result"]
-    # Clustering is disabled if another process already has the default internal port.
+    # The server disables clustering if its default node-to-node port is already in use.
     assert cluster == {"status": "disabled"} or list(cluster["peers"]) == [str(cluster["peer_id"])]
     local = server.http("GET", "/collections/small/cluster")[1]["result"]["local_shards"]
     assert [shard["state"] for shard in local] == ["Active", "Active"]
@@ -328,7 +328,7 @@ def test_version_describes_the_build(run):
     assert as_json["version"] in text.stdout and as_json["vector_instructions"]
 
 
-def test_version_reports_the_kernels_in_use(run):
+def test_version_reports_the_simd_instruction_set_in_use(run):
     completed = run("version", "--json", env={"VECTRON_ISA": "scalar"})
     assert json.loads(completed.stdout)["vector_instructions"] == "scalar"
 

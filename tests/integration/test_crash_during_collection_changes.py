@@ -1,4 +1,4 @@
-"""Sends SIGKILL and SIGTERM while clients create, fill and drop collections.
+"""Stops the server with SIGKILL or SIGTERM while clients create, fill and drop collections.
 
 Acknowledged changes must survive each restart, and clients must read their own writes.
 """
@@ -20,7 +20,8 @@ class Client(threading.Thread):
         self.server = server
         self.collection = f"c{number}"
         self.random = random.Random(seed)
-        self.exists = None  # None: the outcome of the last change is unknown
+        # Whether the collection exists, or None if the last create or drop was not acknowledged.
+        self.exists = None
         self.acknowledged_points = 0
         self.errors = []
 
@@ -43,9 +44,7 @@ class Client(threading.Thread):
     def cycle(self):
         self.exists = None
         self.call("DELETE", "")
-        self.exists = False
         self.acknowledged_points = 0
-        self.exists = None
         self.call(
             "PUT",
             "",

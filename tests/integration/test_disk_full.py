@@ -13,7 +13,7 @@ import time
 import pytest
 
 MIB = 1 << 20
-RESERVE = 64 * MIB
+RESERVE = 64 * MIB  # --disk-reserve-bytes: upserts are rejected if less space is free
 DIMENSION = 32
 
 
@@ -176,7 +176,8 @@ def test_filling_disk_rejects_upserts_then_deletes_but_allows_drops(small_disk_s
     assert model.delete(1)[0] == 200
     model.check()
 
-    # Below a quarter of the reserve, point deletes are rejected too, but drops still work.
+    # With less than a quarter of the reserve free, point deletes are rejected too. A collection can
+    # still be dropped.
     ballast.leave_free(RESERVE // 4 - 2 * MIB)
     body = eventually(lambda: model.delete(max(model.points)), 507)
     assert "16 MiB" in body["status"]["error"], body
@@ -184,7 +185,7 @@ def test_filling_disk_rejects_upserts_then_deletes_but_allows_drops(small_disk_s
     model.check()
     assert server.http("GET", "/readyz")[0] == 200
 
-    # Writes resume when free space exceeds the reserve by an eighth.
+    # Writes resume only when 9/8 of the reserve (72 MiB) is free.
     ballast.leave_free(RESERVE + 2 * MIB)
     time.sleep(2)
     assert model.write()[0] == 507
@@ -195,7 +196,7 @@ def test_filling_disk_rejects_upserts_then_deletes_but_allows_drops(small_disk_s
 
 def test_compaction_frees_space_without_needing_space_for_a_full_copy(small_disk, make_server):
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start()
-    count, dimension = 3000, 4096  # 47 MiB in the store, and as much in the index checkpoint
+    count, dimension = 3000, 4096  # 47 MiB in RocksDB, and another 47 MiB in the index checkpoint
     config = {
         "vectors": {"size": dimension, "distance": "Euclid"},
         "hnsw_config": {"m": 4, "ef_construct": 8},
@@ -257,7 +258,7 @@ def test_completely_full_disk_loses_nothing_and_allows_drops(small_disk_server):
 
 
 def test_running_out_of_space_mid_write_loses_nothing(small_disk, make_server):
-    """With --disk-reserve-bytes 0, the log and the stores run out of space during a write."""
+    """With --disk-reserve-bytes 0, the Raft log and RocksDB run out of space during a write."""
     server = make_server("--disk-reserve-bytes", "0", data_dir=small_disk / "data").start()
     model = Model(server)
     assert model.create()[0] == 200

@@ -237,7 +237,7 @@ def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, t
     # verification succeeds.
     assert_shard_fails(server, str(table), "offset")
     assert server.stop() == 0
-    flip_bytes(table, table.stat().st_size // 2)
+    flip_bytes(table, table.stat().st_size // 2)  # flipping the same bytes again repairs the file
     server.start()
     assert server.http("POST", f"/collections/{COLLECTION}/points/query", query)[0] == 200
 

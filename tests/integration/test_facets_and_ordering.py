@@ -9,7 +9,7 @@ COUNT = 400
 
 
 def create_collection(server, shards):
-    """Creates a collection of random payloads, the same for any `shards`, and returns its path."""
+    """Creates a collection and returns its URL path. Every call inserts the same random points."""
     path = f"/collections/values_{shards}"
     settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": shards}
     assert server.http("PUT", path, settings)[0] == 200

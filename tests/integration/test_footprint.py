@@ -11,4 +11,5 @@ def test_restart_does_not_rewrite_on_disk_vectors(binary, tmp_path, monkeypatch)
     flags = ["--count", count, "--dimension", dimension, "--queries", 10]
     footprint.main(list(map(str, [*flags, "--binary", binary, "--out", out])))
     result = json.loads(out.read_text())
-    assert result["restart_written_bytes"] < count * dimension * 4 / 2
+    vector_bytes = count * dimension * 4  # float32
+    assert result["restart_written_bytes"] < vector_bytes / 2

@@ -1,4 +1,4 @@
-"""Our gRPC server against the official Python client, with and without TLS.
+"""Tests Vectron's gRPC server with the official Python gRPC client, with and without TLS.
 
 The tests are named after the cases in gRPC's interop-test-descriptions.md and use their message
 sizes. The server is src/net/testing/interop_server.cc.
@@ -49,7 +49,7 @@ def unary(channel, method, request, **options):
 
 @contextlib.contextmanager
 def open_stream(channel, method, timeout=TIMEOUT_S):
-    """Yields (send, call) for a bidirectional call. send(None) ends the request."""
+    """Yields (send, call) for a bidirectional call. send(None) half-closes the stream."""
     requests = queue.SimpleQueue()
     start = channel.stream_stream(f"/test.Interop/{method}")
     try:

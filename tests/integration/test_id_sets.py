@@ -1,4 +1,4 @@
-"""Filtering by stored id sets, on several shards and across a crash."""
+"""Tests filtering by id sets, which are named sets of point ids stored in a collection."""
 
 import grpc
 
@@ -38,6 +38,7 @@ def nearest(server, condition, **options):
 def test_id_set_filter_applies_on_every_shard_and_after_a_crash(server):
     make_points(server)
     allowed = {"must": [{"has_id_set": "team a"}]}
+    # A filter that refers to a set that does not exist is an error, even under must_not.
     status, body = server.http(
         "POST",
         "/collections/docs/points/query",
@@ -45,7 +46,7 @@ def test_id_set_filter_applies_on_every_shard_and_after_a_crash(server):
     )
     assert (status, body["status"]["reason"]) == (404, "INVALID_ARGUMENT")
 
-    # Build a new set in pages, then swap it in with a rename.
+    # Build the set "next" with two requests, then replace "team a" by renaming "next".
     ok(server.http("PUT", f"{SETS}/team%20a", {"ids": [1, 2, 3]}))
     ok(server.http("PUT", f"{SETS}/next", {"ids": list(range(500, 1000))}))
     assert ok(server.http("POST", f"{SETS}/next/add", {"ids": list(range(990, 3000))})) == {
@@ -80,7 +81,7 @@ def test_id_set_filter_applies_on_every_shard_and_after_a_crash(server):
     assert seen == [501, *range(503, 3000)]
 
 
-def test_writes_by_a_filter_over_grpc(server, grpc_api):
+def test_grpc_writes_that_select_points_with_a_filter(server, grpc_api):
     make_points(server)
     m = grpc_api.messages
     with grpc.insecure_channel(server.grpc_address) as channel:

@@ -12,7 +12,7 @@ def connect(server):
 
 
 def read_response(sock):
-    """(status, body) of one response; (None, b"") when the connection was closed."""
+    """Returns (status, body) of one response, or (None, b"") if the connection was closed."""
     data = b""
     while b"\r\n\r\n" not in data:
         try:
@@ -217,13 +217,13 @@ def test_payload_bytes_max_limits_the_stored_payload(make_server):
         )[0]
 
     assert upsert({"a": large}) == 200
-    assert change("POST", "/payload", payload={"b": large})[0] == 400  # more than 4 MiB together
+    assert change("POST", "/payload", payload={"b": large})[0] == 400  # a + b exceeds 4 MiB
     assert change("PUT", "/payload", payload={"a": large})[0] == 200
     assert change("POST", "/payload", payload={"b": "x" * 10})[0] == 200
     assert change("POST", "/payload/delete", keys=["b"])[0] == 200
     server.stop()
 
-    # With a lower limit, an existing payload may shrink but not grow.
+    # The stored payload now exceeds the limit. A write may shrink it, but not enlarge it.
     server = make_server("--payload-bytes-max", "1000").start()
     assert change("POST", "/payload", payload={"b": "x" * 10})[0] == 400
     assert change("POST", "/payload", payload={"a": "x" * 500})[0] == 200
@@ -263,10 +263,11 @@ def test_unread_responses_share_a_memory_limit(make_server):
         codes = []
         for sock in open_sockets:
             codes.append(sock.recv(12, socket.MSG_PEEK)[9:12])
+        # Each response is 30 MB, so at most 17 fit in the 512 MiB limit for unread responses.
         assert set(codes) == {b"200", b"429"} and codes.count(b"200") <= 17, codes
         assert server.memory_bytes() < 900 << 20
         assert_alive(server)
-        # Unread responses do not delay shutdown either.
+        # Unread responses do not delay shutdown.
         start = time.monotonic()
         server.stop()
         assert time.monotonic() - start < 6

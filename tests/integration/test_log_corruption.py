@@ -1,6 +1,7 @@
 """Corruption at the end of the Raft log, where no later record reveals the loss.
 
-Startup must fail with exit code 4, name the file and leave it unchanged.
+Startup must fail with exit code 4, name the corrupt file and leave that file unchanged. The
+exception is a torn last write after a crash, which is dropped.
 """
 
 import shutil
@@ -130,7 +131,8 @@ def test_torn_tail_is_dropped_reported_and_saved(make_server, two_segments):
     size = last.stat().st_size
     truncate_to(size - 1000)(last)
     server.start()
-    # The truncation hits either the last write or only the commit records after it.
+    # The truncated bytes may include part of the last upsert, or only the commit index records that
+    # follow it in the log.
     assert points - 1 <= count(server) <= points
     output = server.log()
     copy = last.with_name(last.name + ".dropped")
@@ -139,6 +141,7 @@ def test_torn_tail_is_dropped_reported_and_saved(make_server, two_segments):
 
 
 def test_missing_durable_watermark_prevents_startup(make_server, two_segments):
+    """The watermark file records how much of the log has been synced to disk."""
     server, _ = server_on_copy(make_server, two_segments)
     watermark = server.data_dir / "raft" / "SYNCED"
     watermark.unlink()

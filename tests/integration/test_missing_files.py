@@ -1,7 +1,9 @@
-"""A missing shard file fails that shard, and any other missing file prevents startup.
+"""Tests starting a server whose data directory has missing files.
 
-The error names the file. Files left half created or half deleted by a crash must not prevent
-startup.
+If the file belongs to a shard, the server starts, but requests to that shard fail. If any other
+file is missing, the server does not start. In both cases the error names the file.
+
+A crash while a collection is being created or dropped must not prevent the next start.
 """
 
 import random
@@ -46,14 +48,15 @@ def shard_dir(data):
 
 
 def store_dir(data):
+    """Returns the directory of the shard's store, which is a RocksDB database."""
     return only((shard_dir(data)).glob("state-*/store"))
 
 
-# case -> function of the data directory that returns (path to remove, path in the error)
+# Each function takes the data directory and returns (path to remove, path expected in the error).
 CASES = {
     "the manifest of a store": lambda data: (only(store_dir(data).glob("MANIFEST-*")),) * 2,
     "the store's CURRENT": lambda data: (store_dir(data) / "CURRENT",) * 2,
-    "a table of a store": lambda data: (next(store_dir(data).glob("*.sst")),) * 2,
+    "an SST file of a store": lambda data: (next(store_dir(data).glob("*.sst")),) * 2,
     "a store": lambda data: (store_dir(data),) * 2,
     "a shard's state": lambda data: (store_dir(data).parent,) * 2,
     "a shard's CURRENT": lambda data: (shard_dir(data) / "CURRENT",) * 2,
@@ -62,7 +65,7 @@ CASES = {
     "the raft log": lambda data: (data / "raft",) * 2,
     "the files of the raft log": lambda data: (only((data / "raft").glob("*.log")), data / "raft"),
     "the FORMAT file": lambda data: (data / "FORMAT",) * 2,
-    "the catalog": lambda data: (data / "placement",) * 2,
+    "the cluster metadata": lambda data: (data / "placement",) * 2,
 }
 
 
@@ -70,13 +73,14 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_missing_file_is_reported(server, case, stop):
     fill(server)
-    # A clean shutdown flushes the store, so it has table files even in the kill9 case.
+    # First restart cleanly. This flushes the store, so that SST files exist in the kill9 case too.
     assert server.stop() == 0
     server.start()
     getattr(server, stop)()
     path, reported = CASES[case](server.data_dir)
     moved = path.with_name(path.name + ".moved")
-    if path.parent.name == "shards":  # unexpected entries in shards/ are an error too
+    # Move a shard directory out of shards/, where an unexpected name would cause a different error.
+    if path.parent.name == "shards":
         moved = server.data_dir.with_name("moved")
     shutil.move(path, moved)
     for _ in range(2):  # the second start must fail in the same way

@@ -51,7 +51,7 @@ def test_collections_are_rejected_before_file_descriptors_run_out(make_limited_s
         )
         assert code == 200, body
 
-    # Descriptors remain for client connections while all collections are in use.
+    # Even with all these collections open, file descriptors are left for client connections.
     open_sockets = []
     try:
         for _ in range(20):

@@ -1,4 +1,4 @@
-"""Runs examples/package-search as a user would, with its own environment and a real model."""
+"""Runs examples/package-search as a user would, in its own virtualenv and with a real model."""
 
 import json
 import os
@@ -21,7 +21,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 
 @pytest.fixture
 def start(binary):
-    """start(*arguments) -> the example's process.
+    """Yields a function that starts the example with the given arguments and returns its process.
 
     The example's dependencies are kept between test runs, but its data is not.
     """
@@ -41,7 +41,8 @@ def start(binary):
                 stdout=subprocess.PIPE,
                 text=True,
                 start_new_session=True,
-                # Background jobs ignore SIGINT, and the child would inherit that.
+                # If pytest runs as a background job, it ignores SIGINT. The example must not
+                # inherit that setting, because the test stops it with SIGINT.
                 preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
         )

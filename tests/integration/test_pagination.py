@@ -10,7 +10,7 @@ import pytest
 def collection(shared_server):
     """Stores 600 points with many tied distances.
 
-    Returns their REST path, and their ids sorted by distance from the origin.
+    Returns the REST path of the collection's points, and the ids sorted by distance from (0, 0).
     """
     path = "/collections/pages"
     settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 3}
@@ -26,7 +26,7 @@ def test_pages_return_every_point_once(shared_server, collection):
     for route, field in (("/query", "query"), ("/search", "vector")):
         ids, after = [], None
         for page in itertools.count():
-            # Selecting payloads does not affect pagination.
+            # Request payloads on every other page, to check that this does not affect pagination.
             body = {field: [0, 0], "limit": 70, "after": after, "with_payload": page % 2 == 0}
             code, response = shared_server.http("POST", path + route, body)
             assert code == 200, response

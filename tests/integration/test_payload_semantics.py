@@ -1,4 +1,4 @@
-"""Integers, UUIDs and text mean the same in every operation, over REST and gRPC."""
+"""All operations, over REST and gRPC, treat integers, UUIDs and text in payloads consistently."""
 
 import operator
 import uuid
@@ -28,7 +28,7 @@ RANGE_OPERATORS = {"gt": operator.gt, "gte": operator.ge, "lt": operator.lt, "lt
 
 
 class Collection:
-    """Point i has values[i] in the field `v`, and again in the nested field `items[].v`."""
+    """A collection in which point i has values[i] in the payload fields `v` and `items[].v`."""
 
     def __init__(self, server, values, index=None):
         self.server = server
@@ -160,7 +160,7 @@ def test_uuid_index_matches_all_uuid_formats(shared_server):
 
 
 @pytest.mark.parametrize("index", [None, {"type": "text", "phrase_matching": True}])
-def test_text_tokens_span_array_elements_but_phrases_do_not(shared_server, index):
+def test_text_match_spans_array_elements_but_phrase_match_does_not(shared_server, index):
     points = Collection(shared_server, [["red apple", "green pear"], "Good cheap coffee"], index)
     assert points.find(match={"text": "red pear"}) == [0]
     assert points.find(match={"text": "good coffee"}) == [1]

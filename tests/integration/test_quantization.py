@@ -30,7 +30,10 @@ def search(server, query, **params):
 
 
 def estimation_error(server):
-    """Returns the mean score error without rescoring. Its size identifies the quantizer."""
+    """Returns the mean absolute error of the scores that a search returns without rescoring.
+
+    Fewer bits per dimension give a larger error, so the error shows which quantization is in use.
+    """
     errors = []
     for query in QUERIES:
         for row, score in search(server, query, quantization={"rescore": False}).items():

@@ -35,7 +35,7 @@ QUERIES_BY_KIND = {
 
 @pytest.fixture(scope="module")
 def db(shared_server, grpc_api):
-    """A stub for a server with collections c1, c4 and c16, which have the same points."""
+    """Returns a gRPC client. Collections c1, c4 and c16 hold the same points in 1, 4, 16 shards."""
     rng = random.Random(1)
     points = [
         {
@@ -238,7 +238,8 @@ def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
 
 
 def test_grpc_validates_the_payload_selector_before_reading(db, v1):
-    # A read would fail for another reason, because the collection does not exist.
+    # The collection does not exist, so a request that got as far as reading would fail with a
+    # different error.
     select = {"payload": True, "payload_include": ["a..b"]}
     nearest = {"nearest": {"vector": {"id": {"number": 7}}}}
     groups = {"group_by": "group", "query": nearest}
@@ -328,6 +329,7 @@ def test_strict_mode_limits_a_matrix_request_but_not_its_internal_searches(share
     try:
         assert len(rest("points/search/matrix/pairs", matrix)["result"]["pairs"]) == 20
         rejected = rest("points/search/matrix/pairs", matrix | {"limit": 3}, status=400)
+        # 10 sampled points with 3 neighbors each exceed max_query_limit.
         assert "30 > 20" in rejected["status"]["error"]
     finally:
         set_mode(enabled=False)

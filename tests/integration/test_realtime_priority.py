@@ -22,7 +22,7 @@ def thread_policies(pid):
 
 
 def wait_for_raft_policy(pid, policy):
-    """Waits until all Raft threads have `policy`. Each thread sets its own after it starts."""
+    """Waits until all Raft threads have `policy`. Each thread sets its policy after it starts."""
     expected = {(name, policy) for name in RAFT_THREADS}
     deadline = time.monotonic() + 10
     while {pair for pair in thread_policies(pid) if pair[0] in RAFT_THREADS} != expected:
@@ -47,7 +47,8 @@ def test_flag_enables_sched_fifo_or_fails_without_permission(make_server):
     if may_use_sched_fifo():
         server.start()
         wait_for_raft_policy(server.pid, os.SCHED_FIFO)
-        assert os.sched_getscheduler(server.pid) == os.sched_getscheduler(0)  # The main thread.
+        # The server's main thread keeps the policy that it inherited from this process.
+        assert os.sched_getscheduler(server.pid) == os.sched_getscheduler(0)
     else:
         server.spawn()
         assert server.wait_exit() == 2

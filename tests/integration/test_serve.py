@@ -39,7 +39,7 @@ def test_listens_on_loopback_only(server):
         with open(f"/proc/net/{table}", encoding="ascii") as file:
             for line in file.readlines()[1:]:
                 fields = line.split()
-                if fields[3] == "0A" and fields[9] in inodes:
+                if fields[3] == "0A" and fields[9] in inodes:  # 0A is the LISTEN state.
                     listening.append(fields[1].partition(":")[0])
     assert listening, "the server has no listening socket"
     # 127.0.0.1, in IPv4 and IPv4-mapped IPv6 form.
@@ -55,7 +55,7 @@ def open_files(pid):
 
 
 def begin_request(sock):
-    """Starts a request whose body never completes. Returns once the server is waiting for it."""
+    """Starts a request whose body never completes. Returns once the server awaits the body."""
     sock.sendall(
         b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
         b"Content-Length: 1000\r\nExpect: 100-continue\r\n\r\n"
@@ -66,7 +66,7 @@ def begin_request(sock):
 
 @contextlib.contextmanager
 def endless_stream(server):
-    """Keeps a gRPC request in flight until the block ends."""
+    """Keeps a gRPC request in flight until the `with` block ends."""
     ended = threading.Event()
 
     def requests():
@@ -90,9 +90,9 @@ def wait_until(condition, timeout_s=20):
         time.sleep(0.005)
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_signal_stops_the_server_gracefully(server, number):
-    server.process.send_signal(number)
+@pytest.mark.parametrize("signal_number", [signal.SIGTERM, signal.SIGINT])
+def test_signal_stops_the_server_gracefully(server, signal_number):
+    server.process.send_signal(signal_number)
     assert server.wait_exit(30) == 0
     # The data directory can be reopened.
     server.start()
@@ -114,10 +114,10 @@ def test_second_signal_exits_immediately(make_server):
 def test_rest_and_grpc_drain_within_one_deadline(make_server):
     server = make_server("--drain-seconds", "2").start()
     with (
-        socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as partial,
+        socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as sock,
         endless_stream(server),
     ):
-        begin_request(partial)
+        begin_request(sock)
         start = time.monotonic()
         server.process.send_signal(signal.SIGTERM)
         assert server.wait_exit(20) == 0
@@ -155,8 +155,8 @@ def test_port_in_use_is_reported(make_server, flag):
         taken.bind(("127.0.0.1", 0))
         taken.listen()
         address = f"127.0.0.1:{taken.getsockname()[1]}"
+        # This flag overrides the listen address that make_server passes by default.
         server = make_server(flag, address)
-        # The later flag overrides the one from make_server.
         server.spawn()
         assert server.wait_exit(30) == 1
         assert address in server.log()
@@ -250,12 +250,12 @@ def create(server, name, dimension):
     assert code == 200, body
 
 
-def test_total_metrics_are_counters(server):
+def test_metric_names_end_in_total_if_and_only_if_they_are_counters(server):
     def metric_types():
         text = server.http("GET", "/metrics")[1]
         return dict(line.split()[2:4] for line in text.splitlines() if line.startswith("# TYPE "))
 
-    # The worker's metrics appear after a few seconds.
+    # The storage metrics appear a few seconds after startup.
     wait_until(lambda: "vectron_store_stall_seconds_total" in metric_types())
     kinds = metric_types()
     for name in ("process_cpu_seconds", "store_flush_written_bytes", "store_stall_seconds"):

@@ -33,7 +33,7 @@ def health(channel):
 def test_starting_server_listens_immediately_and_reports_starting(server, vectors):
     server.bench("ingest", "--create", "--input", vectors.base, "--quiet")
     server.kill9()
-    # Hold the lock of a shard's store. The server keeps trying to open the store, so its startup
+    # Lock a shard's RocksDB database. The server keeps trying to open the database, so its startup
     # does not finish.
     with (
         open(next((server.data_dir / "shards").rglob("LOCK")), "r+b") as lock,
@@ -87,7 +87,7 @@ def test_starting_server_listens_immediately_and_reports_starting(server, vector
 
 
 def test_failed_startup_releases_its_ports(server):
-    """With a corrupt log, the server reports the error and exits instead of staying unready."""
+    """With a corrupt Raft log, the server logs the error and exits instead of staying unready."""
     assert server.stop() == 0
     segment = next((server.data_dir / "raft").rglob("*.log"))
     data = bytearray(segment.read_bytes())

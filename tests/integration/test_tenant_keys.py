@@ -1,4 +1,7 @@
-"""A tenant credential can neither see nor change other tenants' points."""
+"""A client with a tenant's credential can neither see nor change other tenants' points.
+
+The `manager` fixture is a client whose API key permits every operation.
+"""
 
 import itertools
 import threading
@@ -52,7 +55,7 @@ class Collection:
     def send(self, method, path, body=None):
         """Returns the status and the result of a request by the tenant."""
         if isinstance(body, dict) and "with_lookup" in body:
-            body = body | {"with_lookup": self.name}
+            body = body | {"with_lookup": self.name}  # Replaces the placeholder in READS.
         status, response = self.tenant.send(method, self.path + path, body)
         return status, response["result"]
 
@@ -75,6 +78,7 @@ def without_versions(value):
 
 NEAR_OTHER_TENANT = {"query": [12, 1]}
 GROUPS = NEAR_OTHER_TENANT | {"group_by": "parent"}
+# Each entry is (expected HTTP status, method, path, body).
 READS = [
     (200, "GET", "/points/1", None),
     (404, "GET", "/points/11", None),

@@ -23,7 +23,7 @@ def tenant_filter(tenant, **fields):
 
 
 def payload(tenant, writer):
-    """Other tenants must never see `secret`, which is always written together with `tenant`."""
+    """Returns a payload whose `secret` field names the tenant, so that a leak can be detected."""
     return {"tenant": tenant, "secret": f"of {tenant}", "writer": writer}
 
 
@@ -71,9 +71,9 @@ class Writer(Client):
     def step(self):
         self.random.choice(
             [
-                self.store,
-                self.store,
-                self.store,
+                self.upsert,
+                self.upsert,
+                self.upsert,
                 self.reassign,
                 self.reassign_by_filter,
                 self.delete,
@@ -85,23 +85,23 @@ class Writer(Client):
         ids = range(self.number * POINTS_PER_WRITER, (self.number + 1) * POINTS_PER_WRITER)
         return self.random.sample(ids, 40)
 
-    def store(self):
-        """Inserts points, or overwrites them with a new vector and a random tenant."""
-        owners = {number: self.random.choice(TENANTS) for number in self.random_ids()}
+    def upsert(self):
+        """Inserts or overwrites points, giving each a random vector and a random tenant."""
+        owners = {id_: self.random.choice(TENANTS) for id_ in self.random_ids()}
         self.call(
             "PUT",
             "/points",
             {
                 "points": [
-                    {"id": number, "vector": self.vector(), "payload": payload(owner, self.number)}
-                    for number, owner in owners.items()
+                    {"id": id_, "vector": self.vector(), "payload": payload(owner, self.number)}
+                    for id_, owner in owners.items()
                 ]
             },
         )
         self.tenants.update(owners)
 
     def reassign(self):
-        ids = [number for number in self.random_ids() if number in self.tenants]
+        ids = [id_ for id_ in self.random_ids() if id_ in self.tenants]
         owner = self.random.choice(TENANTS)
         if ids:
             self.call(
@@ -120,20 +120,18 @@ class Writer(Client):
                 "filter": tenant_filter(old, writer=self.number),
             },
         )
-        self.tenants = {
-            number: new if owner == old else owner for number, owner in self.tenants.items()
-        }
+        self.tenants = {id_: new if owner == old else owner for id_, owner in self.tenants.items()}
 
     def delete(self):
         ids = self.random_ids()
         self.call("POST", "/points/delete", {"points": ids})
-        for number in ids:
-            self.tenants.pop(number, None)
+        for id_ in ids:
+            self.tenants.pop(id_, None)
 
     def delete_by_filter(self):
         tenant = self.random.choice(TENANTS)
         self.call("POST", "/points/delete", {"filter": tenant_filter(tenant, writer=self.number)})
-        self.tenants = {n: owner for n, owner in self.tenants.items() if owner != tenant}
+        self.tenants = {id_: owner for id_, owner in self.tenants.items() if owner != tenant}
 
 
 class Reader(Client):
@@ -143,9 +141,9 @@ class Reader(Client):
         tenant = self.random.choice(TENANTS)
         for read in (
             self.search,
-            self.fuse,
+            self.fusion_query,
             self.scroll,
-            self.count_others,
+            self.count_leaked_points,
             self.facet,
             self.groups,
         ):
@@ -156,7 +154,7 @@ class Reader(Client):
             found = point["payload"]
             assert (found["tenant"], found["secret"]) == (tenant, f"of {tenant}"), point
 
-    def search(self, tenant, condition):
+    def search(self, tenant, filter_):
         for limit in (5, 500):
             self.check(
                 tenant,
@@ -166,13 +164,13 @@ class Reader(Client):
                     {
                         "query": self.vector(),
                         "limit": limit,
-                        "filter": condition,
+                        "filter": filter_,
                         "with_payload": True,
                     },
                 )["points"],
             )
 
-    def fuse(self, tenant, condition):
+    def fusion_query(self, tenant, filter_):
         self.check(
             tenant,
             self.call(
@@ -182,14 +180,14 @@ class Reader(Client):
                     "prefetch": [{"query": self.vector(), "limit": 50}, {"query": self.vector()}],
                     "query": {"fusion": "rrf"},
                     "limit": 50,
-                    "filter": condition,
+                    "filter": filter_,
                     "with_payload": True,
                 },
             )["points"],
         )
 
-    def scroll(self, tenant, condition):
-        body = {"limit": 30, "filter": condition, "with_payload": True}
+    def scroll(self, tenant, filter_):
+        body = {"limit": 30, "filter": filter_, "with_payload": True}
         while body:
             page = self.call("POST", "/points/scroll", body)
             self.check(tenant, page["points"])
@@ -199,24 +197,24 @@ class Reader(Client):
             self.call(
                 "POST",
                 "/points/scroll",
-                {"limit": 30, "filter": condition, "order_by": "writer", "with_payload": True},
+                {"limit": 30, "filter": filter_, "order_by": "writer", "with_payload": True},
             )["points"],
         )
 
-    def count_others(self, tenant, condition):
+    def count_leaked_points(self, tenant, filter_):
         own_condition = {"key": "secret", "match": {"value": f"of {tenant}"}}
         assert (
-            self.call(
-                "POST", "/points/count", {"filter": condition | {"must_not": [own_condition]}}
-            )["count"]
+            self.call("POST", "/points/count", {"filter": filter_ | {"must_not": [own_condition]}})[
+                "count"
+            ]
             == 0
         )
 
-    def facet(self, tenant, condition):
-        hits = self.call("POST", "/facet", {"key": "secret", "filter": condition})["hits"]
+    def facet(self, tenant, filter_):
+        hits = self.call("POST", "/facet", {"key": "secret", "filter": filter_})["hits"]
         assert {hit["value"] for hit in hits} <= {f"of {tenant}"}, hits
 
-    def groups(self, tenant, condition):
+    def groups(self, tenant, filter_):
         groups = self.call(
             "POST",
             "/points/query/groups",
@@ -225,7 +223,7 @@ class Reader(Client):
                 "group_by": "secret",
                 "group_size": 5,
                 "limit": 4,
-                "filter": condition,
+                "filter": filter_,
                 "with_payload": True,
             },
         )["groups"]
@@ -260,7 +258,7 @@ def test_tenants_never_see_each_others_data(server):
         assert client.count >= 5, "too few operations for a meaningful test"
 
     # After the writes have stopped, every point has the tenant that its writer expects.
-    expected = {number: owner for writer in writers for number, owner in writer.tenants.items()}
+    expected = {id_: owner for writer in writers for id_, owner in writer.tenants.items()}
     for tenant in TENANTS:
         _, response = server.http(
             "POST",
@@ -268,5 +266,5 @@ def test_tenants_never_see_each_others_data(server):
             {"limit": 10_000, "filter": tenant_filter(tenant)},
         )
         assert {point["id"] for point in response["result"]["points"]} == {
-            number for number, owner in expected.items() if owner == tenant
+            id_ for id_, owner in expected.items() if owner == tenant
         }

@@ -41,7 +41,7 @@ def wait_for(description, condition):
 
 
 class Release:
-    """The release "vectron" in `namespace` of the context VECTRON_KUBE_CONTEXT."""
+    """The Helm release "vectron" in `namespace`. $VECTRON_KUBE_CONTEXT is the kubectl context."""
 
     def __init__(self, namespace):
         self.namespace = namespace
@@ -88,7 +88,7 @@ class Release:
         self.kubectl("annotate", "pods", "--all", "--overwrite", f"refreshed={time.time()}")
 
     def nodes(self):
-        """The catalog's nodes, other than removed ones, by pod name."""
+        """Returns the Vectron nodes that have not been removed, keyed by pod name."""
         nodes = [node for node in self.admin("status")["workers"] if node["state"] != "removed"]
         by_pod = {node["internal_address"].partition(".")[0]: node for node in nodes}
         assert len(by_pod) == len(nodes), nodes
@@ -104,11 +104,15 @@ class Release:
 
     @contextlib.contextmanager
     def endpoint(self):
-        """Yields an Endpoint: the Service's cluster IP if routable, else the API server's proxy."""
+        """Yields an Endpoint for the Service.
+
+        Uses the Service's cluster IP if $VECTRON_KUBE_ROUTABLE is set, and the Kubernetes API
+        server's proxy otherwise.
+        """
         api_key = self.secret("vectron-api-key", "api-key")
         if os.environ.get("VECTRON_KUBE_ROUTABLE"):
             tls = ssl.create_default_context(cadata=self.secret("vectron-tls", "ca.crt"))
-            tls.check_hostname = False  # the certificate has the Service's names, not its address
+            tls.check_hostname = False  # the certificate lists DNS names, not the cluster IP
             address = self.get("service/vectron")["spec"]["clusterIP"]
             yield Endpoint(f"https://{address}:6333", api_key, tls)
             return

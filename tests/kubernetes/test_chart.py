@@ -1,4 +1,4 @@
-"""The chart's optional parts, which need Helm to render."""
+"""Renders the Helm chart with its optional features and checks the resulting resources."""
 
 import pytest
 import yaml

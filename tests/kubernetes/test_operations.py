@@ -16,7 +16,7 @@ from vectron_tools import ROOT, local_minio
 
 
 @contextlib.contextmanager
-def installed(name, values, secrets_by_name=None):
+def installed_release(name, values, secrets_by_name=None):
     """Yields a Helm release in a new namespace.
 
     Afterwards, saves the pods' logs to build/kubernetes/`name`.log and deletes the namespace.
@@ -74,7 +74,7 @@ def running_load(release):
 
 @pytest.fixture(params=["combined", "separate"])
 def release(request):
-    with installed(request.param, {"topology": request.param}) as release:
+    with installed_release(request.param, {"topology": request.param}) as release:
         yield release
 
 
@@ -85,8 +85,10 @@ def load(release):
 
 
 def test_planned_operations(release, load):
+    # In the "separate" topology, gateways, workers and placement drivers run in different pods. In
+    # the "combined" topology, every pod runs all three.
     is_separate = release.values["topology"] == "separate"
-    replicas = "worker.replicas" if is_separate else "combined.replicas"
+    pod_count_key = "worker.replicas" if is_separate else "combined.replicas"
     workers = "vectron-worker" if is_separate else "vectron"
     pods = release.nodes()
     assert len(pods) == (6 if is_separate else 3)
@@ -94,7 +96,7 @@ def test_planned_operations(release, load):
         assert node["http_address"] == f"{pod}.vectron-peers:6333"
         assert "no such setting" not in release.kubectl("logs", pod)
 
-    def have_replicas(*ordinals):
+    def pods_host_shard_replicas(*ordinals):
         nodes = release.nodes()
         hosts = {
             replica["node_id"]
@@ -115,18 +117,18 @@ def test_planned_operations(release, load):
 
     with load.expect_no_errors("scale from 3 to 5"):
         names = ["vectron-api-key", "vectron-tls", "vectron-node-tls"]
-        generated = [release.get("secret", name)["data"] for name in names]
-        release.upgrade({replicas: 5, "gateway.replicas": 3})
-        assert [release.get("secret", name)["data"] for name in names] == generated
-        wait_for("rebalancing", lambda: have_replicas(3, 4))
+        secrets_before = [release.get("secret", name)["data"] for name in names]
+        release.upgrade({pod_count_key: 5, "gateway.replicas": 3})
+        assert [release.get("secret", name)["data"] for name in names] == secrets_before
+        wait_for("rebalancing", lambda: pods_host_shard_replicas(3, 4))
 
     with load.expect_no_errors("scale from 5 to 3"):
-        release.upgrade({replicas: 3, "gateway.replicas": 2})
+        release.upgrade({pod_count_key: 3, "gateway.replicas": 2})
         assert release.nodes().keys() == pods.keys()
 
     with load.expect_no_errors("refuse to scale below the replication factor"):
         with pytest.raises(AssertionError, match="only 2 would remain"):
-            release.upgrade({replicas: 2})
+            release.upgrade({pod_count_key: 2})
         assert release.get("statefulset", workers)["spec"]["replicas"] == 3
 
     with load.expect_no_errors("replace every volume"):
@@ -139,21 +141,25 @@ def test_planned_operations(release, load):
         release.admin("verify")
 
     with load.expect_no_errors("scale up, reusing the volume of a decommissioned node"):
-        release.upgrade({replicas: 4})
-        wait_for("rebalancing", lambda: have_replicas(3))
+        release.upgrade({pod_count_key: 4})
+        wait_for("rebalancing", lambda: pods_host_shard_replicas(3))
 
     for pod in release.get("pods", "--selector=app.kubernetes.io/name=vectron")["items"]:
         assert pod["status"]["containerStatuses"][0]["restartCount"] == 0, pod["metadata"]["name"]
 
 
 def new_certificates(directory):
-    """Returns a new CA's certificate, and a certificate and key for client and node TLS."""
+    """Creates a CA and a certificate signed by it. Returns [CA certificate, certificate, key].
+
+    The certificate is valid both for the client-facing ports and for connections between nodes.
+    """
 
     def openssl(*args):
         key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
         run("openssl", "req", "-x509", *key, *args)
 
-    paths = ca_cert, ca_key, cert, key = [directory / name for name in ("ca", "cak", "crt", "key")]
+    file_names = ("ca.crt", "ca.key", "tls.crt", "tls.key")
+    paths = ca_cert, ca_key, cert, key = [directory / name for name in file_names]
     usage = "keyUsage=critical,keyCertSign"
     openssl("-subj", "/CN=next CA", "-addext", usage, "-keyout", ca_key, "-out", ca_cert)
     names = "subjectAltName=DNS:node.vectron.internal,DNS:localhost"
@@ -165,7 +171,7 @@ def new_certificates(directory):
 
 
 def rotate_ca(release, endpoint, directory):
-    """Replaces the CA of both Secrets, following the steps in the security guide."""
+    """Replaces the CA for client TLS and for node-to-node TLS, as the security guide describes."""
     ca_cert, cert, key = new_certificates(directory)
     names = ("vectron-tls", "vectron-node-tls")
     bundle = ca_cert + "".join(release.secret(name, "ca.crt") for name in names)
@@ -177,15 +183,19 @@ def rotate_ca(release, endpoint, directory):
         logs = [release.kubectl("logs", pod) for pod in pods]
         return [log.count(f"loaded the {kind} certificate") for log in logs for kind in kinds]
 
-    def step(files, *kinds):
+    def update_secrets(files, *kinds):
+        """Writes `files` to both Secrets and waits until every pod has reloaded its certificates.
+
+        `kinds` lists the certificates to wait for: "node", "client" or both.
+        """
         before = reload_counts(kinds)
         for name in names:
             release.update_secret(name, files)
         wait_for("a reload", lambda: all(map(operator.gt, reload_counts(kinds), before)))
 
-    step({"ca.crt": bundle}, "node")
-    step({"tls.crt": cert, "tls.key": key}, "node", "client")
-    step({"ca.crt": ca_cert}, "node")
+    update_secrets({"ca.crt": bundle}, "node")
+    update_secrets({"tls.crt": cert, "tls.key": key}, "node", "client")
+    update_secrets({"ca.crt": ca_cert}, "node")
 
 
 def all_points(endpoint):
@@ -200,7 +210,7 @@ def all_points(endpoint):
 
 @pytest.fixture
 def bucket(tmp_path):
-    """The URL of a bucket in a MinIO that runs on the cluster's only node."""
+    """The URL of a bucket on a MinIO server that runs on the only Kubernetes node."""
     if not (os.environ.get("VECTRON_KUBE_ROUTABLE") and local_minio.PROGRAM):
         pytest.skip("needs the local cluster and MinIO")
     addresses = Release("default").get("nodes")["items"][0]["status"]["addresses"]
@@ -221,7 +231,7 @@ def test_disaster_recovery_drill(bucket, tmp_path):
     def backup(release, *args):
         release.kubectl("exec", "service/vectron", "--", "vectron", "backup", *args)
 
-    with installed("drill-original", values, {"s3": keys}) as release:
+    with installed_release("drill-original", values, {"s3": keys}) as release:
         with running_load(release) as load:
             with load.expect_no_errors("backup"):
                 wait_for("writes", lambda: len(load.acknowledged) > 100)
@@ -236,8 +246,9 @@ def test_disaster_recovery_drill(bucket, tmp_path):
             original = all_points(endpoint)
         assert original.keys() == set(load.acknowledged)
 
+    larger_cluster_values = values | {"combined.replicas": 4}
     with (
-        installed("drill-replacement", values | {"combined.replicas": 4}, {"s3": keys}) as release,
+        installed_release("drill-replacement", larger_cluster_values, {"s3": keys}) as release,
         release.endpoint() as endpoint,
     ):
         wait_until_reachable(endpoint)

@@ -1,4 +1,4 @@
-"""Servers and clusters with TLS on every port and an API key."""
+"""Fixtures for servers and clusters that require an API key and use TLS on every port."""
 
 import contextlib
 
@@ -35,7 +35,7 @@ def tls_server(binary, credentials, tmp_path_factory):
 
 @pytest.fixture
 def start_cluster(binary, tmp_path):
-    """start_cluster(name, node_count, *flags) returns a running cluster and its own Credentials."""
+    """start_cluster(name, node_count, *flags) returns a running cluster and new Credentials."""
     clusters = []
 
     def start(name, node_count, *flags, env=None):
@@ -47,5 +47,5 @@ def start_cluster(binary, tmp_path):
     yield start
     for cluster in clusters:
         for node in cluster.nodes:
-            print(node.log_tail())  # pytest shows it after a failure
+            print(node.log_tail())  # pytest shows this output only if the test fails.
         cluster.delete()

@@ -9,7 +9,8 @@ from tls_support import POINTS, call, point
 
 from vectron_tools import ROOT
 
-# Use an existing collection. With a random name, requests would fail early with "not found".
+# Make Schemathesis use "load", a collection that exists on the test server. With a random
+# collection name, requests would fail early with "not found".
 SCHEMATHESIS_CONFIG = """
 [[operations]]
 include-path-regex = "/(points|facet|id-sets)"

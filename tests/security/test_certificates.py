@@ -1,4 +1,4 @@
-"""`vectron cert`, startup with bad certificates, and rotation."""
+"""Tests the `vectron cert` command, startup with bad certificates, and certificate rotation."""
 
 import re
 import ssl
@@ -111,7 +111,7 @@ def test_no_request_fails_during_certificate_rotation(binary, start_cluster, tmp
             credentials.renew()
         rotate_ca(nodes, credentials, Credentials(binary, tmp_path / "next"))
         assert not any(gauge(node, "reload_failed", "node") for node in nodes)
-        # The restarted node has seen only the new CA, and all its connections are new.
+        # Restart a node to force new TLS handshakes in which it trusts only the new CA.
         nodes[2].restart()
         cluster.wait_healthy()
     cluster.check_replicas()

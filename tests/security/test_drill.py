@@ -1,4 +1,4 @@
-"""A secured cluster is backed up under load, rotates its CA, is destroyed, and is restored."""
+"""Backs up a TLS cluster under load, rotates its CA, destroys it, and restores the backups."""
 
 import pytest
 from tls_support import POINTS, call, create_collection, expect_no_errors, point, rotate_ca

@@ -1,4 +1,7 @@
-"""TLS handshakes must not pile up on a busy node, or a cluster that uses TLS cannot bootstrap."""
+"""Checks that a slow node does not accumulate a backlog of abandoned TLS handshakes.
+
+Such a backlog would prevent a cluster that uses TLS from bootstrapping.
+"""
 
 import contextlib
 import os
@@ -28,8 +31,8 @@ def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(
     with contextlib.ExitStack() as stack:
         peer = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         peer.settimeout(60)
-        own, absent = (f"127.0.0.1:{port}" for port in local_cluster.free_ports(2))
-        flags = [f"--internal-listen={own}", f"--peers={own},{absent}"]
+        own_address, unused_address = (f"127.0.0.1:{port}" for port in local_cluster.free_ports(2))
+        flags = [f"--internal-listen={own_address}", f"--peers={own_address},{unused_address}"]
         flags += [f"{flag}=127.0.0.1:{peer.getsockname()[1]}"]
         server = vectron_process.Server(
             binary, tmp_path / "data", tmp_path / "log", flags, credentials.environment()
@@ -48,6 +51,8 @@ def test_handshake_is_skipped_for_a_disconnected_client(tls_server):
     with contextlib.suppress(ssl.SSLWantReadError):
         client.do_handshake()
     with contextlib.ExitStack() as stack:
+        # Pause the server, so that the client has already disconnected when the server reads the
+        # ClientHello. The server must then close the connection without sending a ServerHello.
         tls_server.process.send_signal(signal.SIGSTOP)
         try:
             os.waitpid(tls_server.pid, os.WUNTRACED)

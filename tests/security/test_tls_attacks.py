@@ -17,6 +17,7 @@ SETTINGS, GOAWAY = 4, 7
 
 @pytest.fixture(autouse=True)
 def other_clients(tls_server):
+    """Runs a well-behaved client during each test. Any error that it gets fails the test."""
     with expect_no_errors([tls_server]):
         yield
 
@@ -68,7 +69,8 @@ def test_internal_port_accepts_only_node_certificates(
             "CERTIFICATE_EXPIRED",
             issue_certificate(credentials, tmp_path / "expired", f"DNS:{NODE_NAME}", days=0),
         ),
-        # These are signed by the cluster's own CA, and have the node name as their common name.
+        # The next three are signed by the cluster's CA and have NODE_NAME as their common name.
+        # They are rejected because their subject alternative name is not exactly NODE_NAME.
         ("BAD_CERTIFICATE", issue_certificate(credentials, tmp_path / "client", "DNS:app.example")),
         ("BAD_CERTIFICATE", issue_certificate(credentials, tmp_path / "address", "IP:127.0.0.1")),
         (
@@ -112,7 +114,7 @@ def test_plaintext_grpc_gets_a_tls_required_error(tls_server, port):
             channel.unary_unary(HEALTH)(b"", timeout=30)
 
 
-def test_commands_use_tls(tls_server, credentials, other_ca_credentials, run, vectors):
+def test_cli_commands_use_tls(tls_server, credentials, other_ca_credentials, run, vectors):
     status = [
         "admin",
         "status",
@@ -128,7 +130,7 @@ def test_commands_use_tls(tls_server, credentials, other_ca_credentials, run, ve
         (["--ca-cert", other_ca_credentials.ca_cert, "--timeout=0.3"], "not signed by --ca-cert"),
         (
             ["--ca-cert", credentials.ca_cert, "--tls-server-name=x", "--timeout=0.3"],
-            "lacks this name",
+            "issued for another host name",
         ),
     ]:
         completed = run(*status, *flags)
@@ -166,7 +168,8 @@ def test_rapid_reset_ends_the_connection(tls_server, credentials):
     """CVE-2023-44487: opens streams and cancels them at once."""
     fields = {":method": "POST", ":scheme": "https", ":path": HEALTH, ":authority": "h"}
     fields["content-type"] = "application/grpc"
-    # Never-indexed fields do not change the HPACK dynamic table, so the block can be repeated.
+    # True marks a header as "never indexed". Such headers do not change the HPACK dynamic table, so
+    # every stream can send the same header block.
     block = hpack.Encoder().encode([(name, value, True) for name, value in fields.items()])
     cancel = (8).to_bytes(4)
     received = b""

@@ -19,7 +19,7 @@ def wait_until(description, condition):
 
 
 def issue_certificate(authority, stem, names, days=1):
-    """Returns the paths of a new certificate and its key. With `days=0`, it has expired."""
+    """Returns the paths of a new certificate and its key. `days=0` makes it expired already."""
     cert, key = stem.with_suffix(".crt"), stem.with_suffix(".key")
     request = subprocess.check_output(
         "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split()
@@ -40,7 +40,7 @@ def replace(path, text):
 
 @contextlib.contextmanager
 def expect_reload(servers, *kinds):
-    """Waits after the block until every server has reloaded each of the certificate `kinds`.
+    """On exit, waits until every server has reloaded its certificate of each kind in `kinds`.
 
     The kinds are "node" (for connections between nodes) and "client" (for the client ports).
     """
@@ -51,7 +51,10 @@ def expect_reload(servers, *kinds):
 
 
 def rotate_ca(servers, credentials, new):
-    """Rotates `servers` from `credentials` to `new`, following the security guide."""
+    """Switches `servers` to the CA, certificate and key in `new` by overwriting `credentials`.
+
+    The servers first trust both CAs, then switch certificates, and finally drop the old CA.
+    """
     with expect_reload(servers, "node"):
         replace(credentials.ca_cert, credentials.ca_cert.read_text() + new.ca_cert.read_text())
     with expect_reload(servers, "node", "client"):
@@ -78,9 +81,10 @@ def point(number):
 
 @contextlib.contextmanager
 def expect_no_errors(servers, first_id=0):
-    """Writes points and reads them back, each request on a new connection. Any failure raises.
+    """Writes points and reads them back in the background while the `with` block runs.
 
-    Yields the ids that have been acknowledged so far.
+    Each request uses a new connection. Raises on exit if any request failed. Yields a list to which
+    the id of each acknowledged point is appended.
     """
     acknowledged = []
     stop = threading.Event()

@@ -30,14 +30,15 @@ def test_allowed_includes_pass(tmp_path):
     assert result.returncode == 0, result.stdout
 
 
-def test_forbidden_include_is_named(tmp_path):
+def test_forbidden_include_is_reported_with_its_location(tmp_path):
     write(tmp_path, "gateway/a.cc", '#include "consensus/host.h"\n')
     result = run(tmp_path)
     assert result.returncode == 1
     assert "src/gateway/a.cc:1: src/gateway must not include consensus/host.h" in result.stdout
 
 
-def test_roles_do_not_include_each_other(tmp_path):
+def test_includes_between_server_roles_are_reported(tmp_path):
+    """Each server role has its own directory, which must not include another role's headers."""
     roles = ["placement", "worker", "gateway"]
     for role in roles:
         for other in roles:
@@ -46,7 +47,7 @@ def test_roles_do_not_include_each_other(tmp_path):
     assert run(tmp_path).stdout.count("must not include") == 6
 
 
-def test_clocks_threads_and_missing_include_guards_are_found(tmp_path):
+def test_std_clocks_std_threads_and_missing_pragma_once_are_reported(tmp_path):
     write(tmp_path, "index/a.cc", "auto t = std::chrono::steady_clock::now();\n")
     write(tmp_path, "worker/b.cc", "std::thread t;\n")
     write(tmp_path, "net/d.h", "int x;\n")

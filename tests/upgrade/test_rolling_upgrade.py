@@ -1,8 +1,8 @@
 """A cluster under load moves to the next cluster version, one node at a time.
 
-By default the old release is the binary under test with `--cluster-version-max 1`. Set
-VECTRON_OLD_BINARY to start from another build, which must support cluster version 1. That build is
-started with the same flag.
+By default, the old release is simulated by running the binary under test with
+`--cluster-version-max 1`. To use a real older build instead, set VECTRON_OLD_BINARY. That build
+must support cluster version 1, because it is also run with `--cluster-version-max 1`.
 """
 
 import concurrent.futures
@@ -41,8 +41,9 @@ def versions(node):
 
 
 class Load:
-    """One client per node writes new points and finds each with a filter on another node.
+    """Runs as many clients as there are nodes.
 
+    A client repeatedly writes a new point through one node and searches for it through another.
     Clients exclude the node that is being restarted, as a load balancer would, and never retry.
     """
 
@@ -65,7 +66,10 @@ class Load:
             client.result()
 
     def exclude(self, node):
-        """Returns once no request uses `node`. None puts all nodes back into service."""
+        """Stops sending requests to `node` and waits for the requests in flight.
+
+        `exclude(None)` puts all nodes back into service.
+        """
         self._in_service = [each for each in self._nodes if each is not node]
         for lock in self._busy:
             with lock:
@@ -155,7 +159,8 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
         assert status == 400, response
         assert "requires cluster version 2" in response["status"]["error"]
 
-        # Once the first node is rolled back, it alone blocks the version upgrade.
+        # Roll back the first node and upgrade the third. One old node is enough to keep the cluster
+        # at version 1.
         restart(first, old_binary, pin_version=True)
         restart(third, binary, pin_version=False)
         assert versions(third) == (1, [1, newest, newest])
@@ -170,7 +175,7 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
         wait_until(lambda n=node: gauge(n, "vectron_cluster_version") == newest, "the metric")
     assert f"cluster version {newest}" in first.client("admin", "status").stdout
 
-    # The old release can neither open an upgraded data directory nor join.
+    # The old release can neither open an upgraded data directory nor join the upgraded cluster.
     refusal = f"incompatible versions: the cluster is at version {newest}, but this node supports 1"
     assert third.stop() == 0
     install(third, old_binary, pin_version=True)

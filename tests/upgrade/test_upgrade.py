@@ -1,11 +1,12 @@
 """Data directories written by earlier versions must still open, with all their data.
 
 Each archive in this directory is named after the commit or version that wrote it. See
-upgrade_workload.py for their contents and for how to add one. Never regenerate an archive to make
-this test pass: a failure means that existing deployments cannot upgrade.
+upgrade_workload.py for what the archives contain and how to add one. Never regenerate an archive to
+make this test pass: a failure means that existing deployments cannot upgrade.
 
-The index checkpoints contain HNSW graphs, which are loaded and extended here. The collections are
-small enough that searches scan them, so this test does not measure recall.
+The archives include index checkpoints with HNSW graphs. The server loads these graphs and inserts
+new points into them. However, the collections are so small that searches use brute force instead of
+the graphs, so this test does not check the graphs' recall.
 """
 
 import math
@@ -69,7 +70,7 @@ def check_catalog(server, model):
     indexes = {field: index["data_type"] for field, index in docs["payload_schema"].items()}
     assert indexes == model.payload_indexes
 
-    # Strict mode is still enforced.
+    # The collection's strict mode setting, which caps a query's `limit`, is still enforced.
     query = note(0)["vector"]
     assert search(server, "notes", query=query, limit=model.query_limit)
     body = {"query": query, "limit": model.query_limit + 1}
@@ -77,7 +78,7 @@ def check_catalog(server, model):
 
 
 def with_normalized_vectors(points):
-    """Normalizes each point's vector in the cosine vector field "text", as REST responses do."""
+    """Normalizes each point's "text" vector, because the REST API normalizes cosine vectors."""
 
     def convert(point):
         if not isinstance(point["vector"], dict) or "text" not in point["vector"]:
@@ -144,8 +145,8 @@ def check(server, model):
     check_points(server, model)
     check_filters(server, model)
     check_searches(server, model)
-    # A shard that cannot read its index checkpoint rebuilds the index and passes the checks above.
-    # The only sign is a warning that names the shard's directory.
+    # A shard that cannot read its index checkpoint rebuilds the index, so the checks above would
+    # still pass. Detect that case by the logged warning, which contains the shard's directory.
     assert str(server.data_dir.resolve() / "shards") not in server.log()
 
 
@@ -154,6 +155,7 @@ def test_data_directory_from_earlier_version_opens(archive, make_server, tmp_pat
     with tarfile.open(archive) as tar:
         tar.extraction_filter = getattr(tarfile, "data_filter", None)  # Added in Python 3.11.4.
         tar.extractall(tmp_path)
+    # Replay the archived workload in memory, without a server, to compute the expected data.
     model = Workload()
     model.before_restart()
     model.before_crash()
@@ -165,7 +167,7 @@ def test_data_directory_from_earlier_version_opens(archive, make_server, tmp_pat
     model.after_upgrade()
     check(server, model)
 
-    # The log now has entries from both versions.
+    # Crash the server, so that it recovers from a Raft log with entries from both versions.
     server.kill9()
     check(server.start(), model)
 

@@ -1,6 +1,7 @@
-"""The workload that writes the archived data directories, and a model of their contents.
+"""The workload for the upgrade test, and a model of the data that it writes.
 
-To archive a data directory written by another version, run from the repository root:
+The upgrade test starts the current server on archived data directories. Each archive was created by
+running this workload on an earlier version. To create an archive, run from the repository root:
 
     PYTHONPATH=python python3 tests/upgrade/upgrade_workload.py BINARY tests/upgrade/VERSION.tar.xz
 
@@ -26,7 +27,8 @@ DOCS_CONFIG = {
     "shard_number": 2,
     "hnsw_config": {"m": 4, "ef_construct": 32},
     "vectors": {
-        # Integer components, and large enough for RocksDB blob files.
+        # These vectors have integer components, and are large enough that RocksDB stores them in
+        # blob files.
         "image": {"size": 64, "distance": "Euclid"},
         "text": {"size": 6, "distance": "Cosine", "on_disk": True},
         "tokens": {"size": 2, "distance": "Dot", "multivector_config": {"comparator": "max_sim"}},
@@ -73,8 +75,8 @@ def ids(*point_numbers):
 def doc(number, version=1):
     seed = f"{number} {version}"
     vector = {"text": floats(f"text {seed}", 6)}
-    # Few points get the large vector, to keep the archive small: the Raft log is XORed with a
-    # pseudorandom stream, so it does not compress.
+    # To keep the archive small, only some points get the large "image" vector. xz cannot compress
+    # the vectors in the Raft log, because the server scrambles the log with pseudorandom bytes.
     if number % 10 in (0, 2, 9):
         vector["image"] = numbers(f"image {seed}", 8, 16) + [0] * 56
     if number % 2 == 0:
@@ -102,15 +104,15 @@ class Workload:
         self.server = server
         self.points = {"docs": {}, "notes": {}}  # collection -> id -> point
         self.aliases = {}
-        # The id sets, payload indexes and metadata of the collection "docs".
+        # The id sets (named sets of point ids), payload indexes and metadata of collection "docs".
         self.id_sets = {}
         self.payload_indexes = {}
         self.metadata = dict(DOCS_CONFIG["metadata"])
-        # The strict mode limit of "notes".
+        # The maximum number of results that a query on the collection "notes" may request.
         self.query_limit = NOTES_CONFIG["strict_mode_config"]["max_query_limit"]
 
     def before_restart(self):
-        """Writes the data that a clean shutdown then saves in stores and index checkpoints."""
+        """Writes the data that a clean shutdown then saves in RocksDB and index checkpoints."""
         self.send("PUT", "docs", DOCS_CONFIG)
         self.send("PUT", "notes", NOTES_CONFIG)
         self.create_index("color", {"type": "keyword"})
@@ -304,7 +306,8 @@ def write_data_directory(binary, data_dir, log_path):
     # RocksDB records the host name in its files, so run the server under a generic host name.
     launcher = ["unshare", "--map-root-user", "--uts"]
     launcher += ["sh", "-c", 'hostname fixture && exec "$@"', "sh"]
-    # A small disk reserve keeps the ballast files small, because their size is proportional to it.
+    # The server creates ballast files, which it deletes to free space if the disk fills up. Their
+    # size is proportional to this flag, so a low value keeps them small.
     flags = ["--disk-reserve-bytes", str(1 << 20)]
     server = vectron_process.Server(binary, data_dir, log_path, flags, launcher=launcher)
     try:

@@ -36,13 +36,13 @@ function Summary({ status }: { status: ClusterStatus }) {
   );
 }
 
-/** A log of recent cluster changes. The shard map shows a failover for only a second or two. */
+/** Lists recent cluster changes, because a failover is too brief to notice in the shard map. */
 function Events({ status }: { status: ClusterStatus }) {
   const [events, setEvents] = useState<{ time: string; text: string }[]>([]);
   const previous = useRef<ClusterStatus>(null);
   useEffect(() => {
-    // While the placement driver is unavailable, the status is only this node's local view, so do
-    // not log changes in it.
+    // While the placement driver is unavailable, `status` is only this node's local view. Comparing
+    // it with the previous status would report changes that did not happen.
     if (status.placement_error) return;
     const time = new Date().toLocaleTimeString();
     const changes = describeChanges(previous.current ?? status, status);

@@ -8,12 +8,12 @@ import { formatCount, plural } from "../format";
 
 function IndexingProgress({ collection }: { collection: Collection }) {
   const { status, points_count, indexed_vectors_count, unindexed_payloads_count } = collection;
-  // An upper bound, because a point need not have a vector in every vector field.
+  // An upper bound on the number of vectors: a point need not have a vector in every vector field.
   const total = points_count * vectorFields(collection).length;
   const percent =
     status === "green" ? 100 : Math.min(99, Math.floor((100 * indexed_vectors_count) / total) || 0);
   const payloads = unindexed_payloads_count
-    ? `, ${plural(unindexed_payloads_count, "payload")} left`
+    ? `, ${plural(unindexed_payloads_count, "payload")} left to index`
     : "";
   return (
     <Stat

@@ -86,8 +86,8 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
   const [field, setField] = useState(fields[0].name);
   const query = useQuery({
     queryKey: ["similar", name, filter, toJson(id), field],
-    // Fetches the point's vector and searches with it. A query by id would not work for every
-    // point, because it rejects some ids that the gRPC API accepts.
+    // Fetches the point's vector and searches with it. A REST query by point id would be simpler,
+    // but accepts only integers and UUIDs. Points written through gRPC can have any string as id.
     queryFn: async ({ signal }) => {
       const isSource = [{ has_id: [id] }];
       const [source] = await pointsWithVector(name, field, { filter: { must: isSource } }, signal);

@@ -8,7 +8,7 @@ const EXTENSIONS = [
   linter(jsonParseLinter()),
   EditorView.lineWrapping,
   EditorView.contentAttributes.of({ "aria-label": "Request body" }),
-  // Ctrl+Enter runs the query (see QueryForm), so it must not insert a line.
+  // Stop CodeMirror from inserting a line on Ctrl+Enter. QueryForm uses this key to run the query.
   Prec.highest(keymap.of([{ key: "Mod-Enter", run: () => true }])),
 ];
 
@@ -19,7 +19,7 @@ export default function JsonEditor(props: { value: string; onChange: (value: str
       height="320px"
       theme={useComputedColorScheme()}
       extensions={EXTENSIONS}
-      indentWithTab={false} // Tab must move the focus.
+      indentWithTab={false} // Let Tab move the focus out of the editor.
     />
   );
 }

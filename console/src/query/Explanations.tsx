@@ -7,7 +7,10 @@ import { formatCount, formatSeconds, sum } from "../format";
 
 const totalUs = ({ phases_us }: Explanation) => sum(Object.values(phases_us));
 
-/** Draws each step of a query on each shard. All bars have the same scale. */
+/**
+ * Shows a query's `explain` output, with one row per step that a shard executed. Each row has a bar
+ * that shows the time spent in each phase of the step. All bars have the same scale.
+ */
 export function Explanations({ steps }: { steps: Explanation[] }) {
   const phases = [...new Set(steps.flatMap(({ phases_us }) => Object.keys(phases_us)))];
   const colorOf = (phase: string) => PALETTE[phases.indexOf(phase) % PALETTE.length];

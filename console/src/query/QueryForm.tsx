@@ -14,7 +14,7 @@ import { formatSeconds, plural } from "../format";
 import { Explanations } from "./Explanations";
 import { RecallPanel } from "./RecallPanel";
 
-// The editor is the largest library, so it is loaded only when needed.
+// The JSON editor is this web app's largest dependency, so it is loaded only when needed.
 const JsonEditor = lazy(() => import("../components/JsonEditor"));
 
 const ROWS_MAX = 200;

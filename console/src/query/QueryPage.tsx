@@ -10,7 +10,7 @@ import { QueryForm } from "./QueryForm";
 
 const pathOf = (name: string) => `/query/${encodeURIComponent(name)}`;
 
-function WithExamples({ name, collection }: CollectionProps) {
+function ExamplesLoader({ name, collection }: CollectionProps) {
   const query = useQuery({
     queryKey: ["examples", name],
     queryFn: () => loadExamples(name, collection),
@@ -22,10 +22,10 @@ function WithExamples({ name, collection }: CollectionProps) {
   );
 }
 
-function WithCollection({ name }: { name: string }) {
+function CollectionLoader({ name }: { name: string }) {
   return (
     <QueryResult query={useCollection(name)}>
-      {(collection) => <WithExamples name={name} collection={collection} />}
+      {(collection) => <ExamplesLoader name={name} collection={collection} />}
     </QueryResult>
   );
 }
@@ -47,7 +47,7 @@ export function QueryPage({ name }: { name?: string }) {
         )}
       </Group>
       {name ? (
-        <WithCollection key={name} name={name} />
+        <CollectionLoader key={name} name={name} />
       ) : (
         <QueryResult query={names}>
           {([first]) =>

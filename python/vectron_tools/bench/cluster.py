@@ -38,7 +38,7 @@ class Bench:
         self.measure_idle_shards()
         return self.result
 
-    # Failures ---------------------------------------------------------------
+    # Faults -----------------------------------------------------------------
 
     def load_collection(self, cluster):
         status, response = cluster.nodes[0].http(
@@ -192,19 +192,20 @@ def table_rows(result):
         met = median <= goal_median and (goal_max is None or longest <= goal_max)
         rows.append((label, measured, goal, met))
 
-    def add_failure_row(name, label):
+    def add_failed_requests_row(name, label):
         count = sum(run["failed"] for run in result[name])
         total = sum(run["requests"] for run in result[name])
         rows.append((label, f"{count} of {total:,} requests", "0", count == 0))
 
     row("no_fault", "no fault: slowest write", "write_s")
     row("no_fault", "no fault: slowest search", "search_s")
+    # The "busiest leader" is the node that leads the most shards.
     row("kill", "kill -9 of the busiest leader: slowest write", "write_s", 0.15, 0.5)
     row("kill", "kill -9 of the busiest leader: slowest search", "search_s", 0.15, 0.5)
-    add_failure_row("kill", "kill -9 of the busiest leader: failures")
+    add_failed_requests_row("kill", "kill -9 of the busiest leader: failures")
     row("pause", "paused node: slowest write through the other nodes", "write_s", 0.6, 1.2)
-    add_failure_row("pause", "paused node: failures")
-    add_failure_row("stop", "rolling restart: failures")
+    add_failed_requests_row("pause", "paused node: failures")
+    add_failed_requests_row("stop", "rolling restart: failures")
     idle = result["idle"]
     rows.append(
         (
@@ -234,6 +235,8 @@ def parse_arguments():
     parser.add_argument("--quick", action="store_true", help="smoke test with few faults")
     add_common_arguments(parser, "cluster")
     arguments = parser.parse_args()
+    if arguments.kills < 1:
+        parser.error("--kills must be at least 1")
     if arguments.quick:
         arguments.kills = min(arguments.kills, 3)
     return arguments

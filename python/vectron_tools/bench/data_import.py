@@ -18,11 +18,11 @@ import pyarrow.parquet as pq
 from vectron_tools import vectron_process
 from vectron_tools.bench import reporting
 
-TARGET_RATIO = 0.7
+TARGET_RATIO = 0.7  # the minimum for the import's throughput divided by that of `bench ingest`
 
 
 def write_parquet(source, row_count, path):
-    """Converts up to `row_count` rows of a .fvecs or .bvecs file, and returns their number."""
+    """Converts up to `row_count` rows of a .fvecs or .bvecs file. Returns the actual row count."""
     dimension = int(np.fromfile(source, "<i4", 1)[0])
     component = "u1" if source.suffix == ".bvecs" else "<f4"
     rows = np.memmap(source, [("size", "<i4"), ("values", component, (dimension,))], "r")

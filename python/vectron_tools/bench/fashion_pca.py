@@ -5,7 +5,8 @@
 Writes base.fvecs (the 60,000 training images), query.fvecs (the 10,000 test images) and
 groundtruth.ivecs (the 100 nearest neighbors by L2, computed by brute force in double precision).
 The components are fitted on the training images. As in typical embeddings, the values are not
-integers and their variance is uneven. Needs Debian's dataset-fashion-mnist and numpy.
+integers, and the variance differs between dimensions. Needs numpy and the Debian package
+dataset-fashion-mnist.
 """
 
 import argparse

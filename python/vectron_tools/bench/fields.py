@@ -115,7 +115,7 @@ class PayloadIndexBench:
         begin = time.monotonic()
         store_points(server, COLLECTION, self.count, BATCH, point)
         result = {"acked_s": time.monotonic() - begin, "acked_cpu_s": server.cpu_seconds()}
-        Connection(server).wait_green(COLLECTION)
+        Connection(server).wait_until_indexed(COLLECTION)
         result |= {"indexed_s": time.monotonic() - begin, "indexed_cpu_s": server.cpu_seconds()}
         if with_fields:  # force the indexes to be loaded, so that their memory is counted
             for field in FIELDS:
@@ -129,7 +129,7 @@ class PayloadIndexBench:
         ]["count"]
 
     def measure_index_build(self, server):
-        """Times a new index from creation to its first result, with concurrent searches."""
+        """Measures the time to create a payload index and query it once, while searches run."""
         print_status(f"fields: indexing {LATE_FIELD} during searches")
         searches = BackgroundSearcher(server, self.queries)
         searches.start()
@@ -155,11 +155,12 @@ class PayloadIndexBench:
         }
 
     def measure_restart(self, server):
-        """Times a restart after kill -9 until the first correct filtered search."""
+        """Measures the time from a restart after kill -9 to the first correct filtered search."""
         print_status("fields: kill -9 and restart")
         query = {"query": self.queries[0], "limit": 10, "filter": FILTER, "params": {"exact": True}}
         expected = Connection(server).call("POST", COLLECTION + "/points/query", query)["result"]
-        # A clean restart writes an index checkpoint, which a long-running server would have.
+        # A long-running server would have saved its vector index to disk by the time it crashes.
+        # Restart cleanly once, so that this server saves its index too.
         server.restart(timeout_s=600)
         ready, searchable = [], []
         for _ in range(3):
@@ -181,7 +182,7 @@ class PayloadIndexBench:
 
 
 def table_rows(result):
-    """Returns the table rows; see reporting.report."""
+    """Returns one (description, measured value, target, target met) row per measurement."""
     without, with_fields, index = result["without"], result["with"], result["new_index"]
     restart = result["restart"]
     acked, indexed = (with_fields[key] / without[key] for key in ("acked_cpu_s", "indexed_cpu_s"))

@@ -16,13 +16,13 @@ from vectron_tools import vectron_process
 from vectron_tools.bench import reporting, rest
 
 COLLECTION = "/collections/bench"
-CHUNK_ROWS = 100_000  # Bounds the size of the input file.
+CHUNK_ROWS = 100_000  # Vectors generated at a time, to bound this script's memory use.
 LATENT_DIMENSION = 32
 TIMEOUT_S = 24 * 3600
 
 
 def write_vectors(path, count, dimension, seed):
-    """Writes an .fvecs file of noisy vectors that, like embeddings, lie near a subspace."""
+    """Appends random vectors to an .fvecs file. Like embeddings, they lie near a subspace."""
     basis = np.random.default_rng(0).standard_normal((LATENT_DIMENSION, dimension), np.float32)
     random = np.random.default_rng([1, seed])
     rows = np.empty(count, [("size", "<i4"), ("values", "<f4", (dimension,))])
@@ -81,7 +81,7 @@ def load(server, args, directory):
 
 
 def search(server, args, directory, seed):
-    """Returns the result of `vectron bench search` for queries that were not seen before."""
+    """Runs `vectron bench search` with newly generated queries and returns its result."""
     path = directory / f"queries-{seed}.fvecs"
     write_vectors(path, args.queries, args.dimension, args.count + seed)
     return server.bench("search", "--queries", path, "--quiet", timeout_s=TIMEOUT_S)["runs"][0]
@@ -140,7 +140,7 @@ def main(argv=None):
     parser.add_argument("--dimension", type=int, default=1536)
     parser.add_argument("--queries", type=int, default=1000)
     parser.add_argument("--quantization", type=json.loads, help="a quantization_config, as JSON")
-    parser.add_argument("--in-memory", action="store_true", help="do not set on_disk")
+    parser.add_argument("--in-memory", action="store_true", help="keep the full vectors in memory")
     parser.add_argument("--cgroup-mib", type=int, help="limit the server's memory; needs root")
     reporting.add_common_arguments(parser, "footprint")
     args = parser.parse_args(argv)

@@ -1,4 +1,12 @@
-"""Filter, BM25 and hybrid search benchmark behind bench/queries.sh; see bench/README.md."""
+"""Filter, BM25 and hybrid search benchmark, run by bench/queries.sh; see bench/README.md.
+
+The benchmark has three parts, which --only selects:
+- filters: the cost and recall of filtered dense search.
+- words: the cost of BM25 and hybrid search.
+- fields: the cost of payload indexes.
+
+In the results, a "factor" is a search's server CPU time divided by that of unfiltered dense search.
+"""
 
 import argparse
 import collections
@@ -56,7 +64,7 @@ class Bench:
             self.store_texts(server)
             client = Connection(server)
             print_status("waiting for the index")
-            client.wait_green(COLLECTION)
+            client.wait_until_indexed(COLLECTION)
             for part in parts:
                 print_status(f"{part} ...")
                 measure = {"filters": self.measure_filters, "words": self.measure_bm25}[part]
@@ -151,7 +159,8 @@ class Bench:
         filtered = [
             encode(body | {"filter": query["filter"]}) for body, query in zip(bodies, queries)
         ]
-        # Check the results first. This also loads the payload indexes, a one-time cost.
+        # Check the results before timing the queries. This first pass also makes the server load
+        # the payload indexes, so the timed rounds exclude that one-time cost.
         measured = [
             self.evaluate_query(client, body, query) for body, query in zip(bodies, queries)
         ]
@@ -301,13 +310,13 @@ def parse_arguments():
         "--vectors",
         type=pathlib.Path,
         metavar="DIRECTORY",
-        help="TEXMEX data set for the payload index benchmark (fields)",
+        help="TEXMEX data set for the payload index benchmark (the part 'fields')",
     )
     parser.add_argument("--count", type=int, default=0, help="rows of --vectors to use (0: all)")
     parser.add_argument(
         "--only",
         type=lambda text: text.split(","),
-        help=f"subset of {','.join(PARTS)}; fields requires --vectors",
+        help=f"parts to run, a subset of {','.join(PARTS)}; the part 'fields' requires --vectors",
     )
     parser.add_argument(
         "--keep",
@@ -325,7 +334,7 @@ def parse_arguments():
     if set(arguments.only) - set(PARTS):
         parser.error(f"--only takes {', '.join(PARTS)}")
     if "fields" in arguments.only and not arguments.vectors:
-        parser.error("fields requires --vectors")
+        parser.error("the part 'fields' requires --vectors")
     if arguments.keep:
         arguments.keep.mkdir(parents=True, exist_ok=True)
     return arguments

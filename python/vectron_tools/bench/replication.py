@@ -25,7 +25,8 @@ UPLOAD_BATCH = 500
 UPSERT_COUNT = 1000  # Distinct upsert requests. They are sent repeatedly.
 SEARCH = "linearizable search, payloads"
 UPSERT = "single upsert"
-# Goal for the CPU time of SEARCH on three nodes, relative to one node with as many shards.
+# Goal for the SEARCH workload: the maximum ratio of its CPU time on three nodes to its CPU time on
+# one node, with the same number of shards.
 REPLICATED_RATIO_MAX = 1.3
 # A node whose CPU usage is below this fraction of a core is assumed to have finished indexing.
 IDLE_CORES = 0.05
@@ -50,7 +51,10 @@ def cpu_seconds(cluster):
 
 
 def wait_idle(cluster):
-    """Waits until the cluster is idle. Followers may still be indexing when the status is green."""
+    """Waits until the nodes use almost no CPU.
+
+    Waiting for the collection status "green" is not enough, as followers may still be indexing.
+    """
     interval = 0.2
     deadline = time.monotonic() + IDLE_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
@@ -122,7 +126,7 @@ class Bench:
                 for number in range(self.arguments.rounds):
                     cluster_rounds = list(zip(clusters, result[name]))
                     for cluster, rounds in cluster_rounds[:: -1 if number % 2 else 1]:
-                        rounds.append(self.measure(cluster, requests, settle=name == UPSERT))
+                        rounds.append(self.measure(cluster, requests, until_idle=name == UPSERT))
                 print_status(f"{layout}: {name}: {describe(result[name])}")
             return result
 
@@ -136,19 +140,19 @@ class Bench:
         rest.Connection(cluster.nodes[0]).call("PUT", COLLECTION, settings)
         cluster.wait_healthy(replicas)
         rest.send_all(cluster.nodes[0], self.uploads, clients=2)
-        rest.Connection(cluster.nodes[0]).wait_green(COLLECTION)
+        rest.Connection(cluster.nodes[0]).wait_until_indexed(COLLECTION)
         wait_idle(cluster)
         rest.send_all(cluster.nodes[0], self.workloads[SEARCH][:300], self.arguments.clients)
 
-    def measure(self, cluster, requests, settle):
-        """Runs one round. With `settle`, includes the background work that the requests cause."""
+    def measure(self, cluster, requests, until_idle):
+        """Runs one round. With `until_idle`, the CPU time includes the indexing that follows it."""
         cpu = cpu_seconds(cluster)
         begin = time.monotonic()
         end = begin + self.arguments.seconds
         timed = itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(requests))
         count = rest.send_all(cluster.nodes[0], timed, self.arguments.clients)
         seconds = time.monotonic() - begin
-        if settle:
+        if until_idle:
             wait_idle(cluster)
         return {"cpu_us": 1e6 * (cpu_seconds(cluster) - cpu) / count, "per_second": count / seconds}
 
@@ -206,7 +210,7 @@ def parse_arguments():
         prog="bench/replication.sh",
         description="Measure server CPU time per search and per write for several cluster sizes.",
     )
-    parser.add_argument("texts", type=pathlib.Path, help="a data set as for bench/queries.sh")
+    parser.add_argument("texts", type=pathlib.Path, help="text data set (see bench/README.md)")
     parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
     parser.add_argument(
         "--layouts",

@@ -36,8 +36,10 @@ def print_status(text):
 def report(name, out, measure, table_rows):
     """Runs `measure(directory)`, prints a table and writes the full result to `out`.
 
-    `table_rows(result)` returns rows of (label, measured value, target, target met). The last item
-    is None for a row without a target. Returns the rows, or exits if the measurement fails.
+    `table_rows(result)` must return rows of (label, measured value, target, met). `met` is whether
+    the value meets the target, or None if the row has no target.
+
+    Returns those rows. Exits the process if the measurement fails.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     directory = pathlib.Path(tempfile.mkdtemp(prefix="vectron-bench-"))

@@ -24,7 +24,7 @@ def cpu_clock(server):
 class Connection:
     """A keep-alive connection that can also measure the server CPU time of a request.
 
-    The server closes it after a minute of inactivity.
+    The server closes the connection after a minute of inactivity.
     """
 
     def __init__(self, server):
@@ -44,7 +44,7 @@ class Connection:
         time.sleep(CPU_CLOCK_DELAY_SECONDS)
         return (time.clock_gettime_ns(self._clock) - begin) / 1000
 
-    def wait_green(self, collection):
+    def wait_until_indexed(self, collection):
         """Waits until all vectors of the collection are indexed."""
         while self.call("GET", collection)["result"]["status"] != "green":
             time.sleep(0.5)
@@ -75,7 +75,7 @@ def request(method, path, body):
 def send_all(server, requests, clients):
     """Sends encoded requests in a closed loop over `clients` connections, and returns their count.
 
-    Uses one thread and does not decode the responses, to leave the cores to the server. Raises
+    Uses one thread and does not decode the responses, to take little CPU from the server. Raises
     BenchFailed unless every status is 200.
     """
     requests = iter(requests)
@@ -107,7 +107,7 @@ def send_all(server, requests, clients):
 
 
 def _receive(connection, buffer):
-    """Reads into `buffer`. Clears it and returns True once it holds a whole response."""
+    """Reads into `buffer`. If that completes a response, clears the buffer and returns True."""
     chunk = connection.recv(1 << 16)
     if not chunk:
         raise BenchFailed("the server closed a connection")
@@ -125,7 +125,7 @@ def _receive(connection, buffer):
 
 
 def store_points(server, collection, count, batch, point):
-    """Uploads `point(row)` for `count` rows, using four concurrent clients."""
+    """Uploads `point(0)` to `point(count - 1)`, `batch` points per request, from four threads."""
 
     def store(first):
         rows = range(first, min(first + batch, count))

@@ -1,8 +1,9 @@
-"""Measures the search overhead of TLS and of a running backup, and restore time vs. ingest time.
+"""Measures how much TLS and a running backup slow down searches, and how fast a restore is.
 
 The data set is loaded into one server and backed up. The backup is restored into a second server
-that has TLS and an API key, so both search the same index. Each ratio is the median over several
-rounds; a round measures the two configurations back to back.
+that has TLS and an API key, so both search the same index. The restore time is compared with the
+time of the initial load. Each round of a search comparison measures with and without TLS (or with
+and without a backup) back to back. The reported ratio is the median over the rounds.
 """
 
 import argparse
@@ -104,20 +105,22 @@ class Benchmark:
             "restored_bytes": self.secured.memory_bytes(),
         }
 
-    def measure_tls(self, number):
-        servers = [("plain", self.plain), ("secured", self.secured)][:: -1 if number % 2 else 1]
+    def measure_tls(self, round_number):
+        servers = [("plain", self.plain), ("secured", self.secured)]
+        if round_number % 2:
+            servers.reverse()
         flags = ["--duration", self.args.seconds, "--warm-up", 1000]
         return {name: self.search(server, *flags)["per_second"] for name, server in servers}
 
     def measure_backup(self, rate):
-        """Searches at `rate` per second without a backup and then during full backups."""
+        """Measures p99 latency at `rate` searches per second, without and during full backups."""
         server, ids = self.secured, itertools.count()
         with contextlib.closing(texmex.VectorReader(self.data.base)) as base:
             vector = base.row(0)
 
         def write():
             time.sleep(0.05)
-            # Overwrites a few points, so that the collection keeps its size.
+            # Reuse the same 100 ids, so that the collection does not grow.
             point = {"id": next(ids) % 100, "vector": vector}
             return server.http("PUT", f"{COLLECTION}/points", {"points": [point]})[0] == 200
 
@@ -133,7 +136,7 @@ class Benchmark:
             return self.search(server, "--rate", rate, "--duration", seconds)["latency_ms"]["p99"]
 
         with repeating(write) as writes:
-            # Searches must last for a whole backup, so that they overlap all its phases.
+            # A search run must last at least as long as a backup, to overlap all backup phases.
             seconds = max(self.args.seconds, back_up())
             idle_p99_ms = p99_ms(seconds)
             with repeating(back_up) as backups:

@@ -30,6 +30,7 @@ SEARCH_OVERHEAD_US = 15
 # Target for server CPU time per search, relative to in-process hnswlib at the same recall. It is a
 # ratio because absolute times depend on the machine.
 HNSWLIB_CPU_RATIO_MAX = 0.7
+# How often the CPU time measurements are repeated, and how long each one runs.
 COST_ROUNDS = 15
 COST_SECONDS = 2
 
@@ -127,7 +128,7 @@ class InProcessIndex:
 
 
 class Bench:
-    """One run of the benchmark. The measurements share a server and their results."""
+    """One run of the benchmark. Later measurements reuse the server and earlier results."""
 
     def __init__(self, arguments, directory):
         self.arguments = arguments
@@ -287,14 +288,14 @@ class Bench:
     def measure_cpu_costs(self, server, ef, hnswlib):
         """Measures server CPU time per search against several baselines.
 
-        With 1 client, the baselines are the same search in process, an empty RPC, and an RPC that
-        only searches the index, which is a lower bound for any server. With 8 clients, the baseline
-        is in-process hnswlib at the same recall. The measurements are interleaved because the
-        machine's speed drifts.
+        With 1 client, there are three baselines: the same search in process, an empty RPC, and an
+        RPC that only searches the index. The last one is a lower bound for any server. With 8
+        clients, the baseline is in-process hnswlib at the same recall. The measurements are
+        interleaved because the machine's speed drifts.
 
-        Back-to-back operations benefit from warm caches and busy CPUs, unlike a server that waits
-        for its client. The in-process search and the empty RPC are therefore also measured with the
-        pauses that the server sees ("paced").
+        A server is idle between a client's requests, so its caches go cold and its CPU may sleep.
+        Baselines that run back to back avoid this cost. The in-process search and the empty RPC are
+        therefore also measured with the same idle time between operations ("paced").
         """
         rounds, seconds = (1, 1) if self.arguments.quick else (COST_ROUNDS, COST_SECONDS)
         print_status(f"hnswlib: looking for the smallest ef with recall@{K} >= {TARGET_RECALL}")
@@ -327,8 +328,11 @@ class Bench:
                     sample["search"] - sample["empty_rpc_paced"] - sample["in_process_paced"]
                 ),
             ),
-            ("overhead_vs_bare_search", lambda sample: sample["search"] - sample["bare_search"]),
-            ("ratio_to_hnswlib", lambda sample: sample["busy_search"] / sample["hnswlib"]),
+            (
+                "overhead_vs_bare_search",
+                lambda sample: sample["search"] - sample["search_only_rpc"],
+            ),
+            ("ratio_to_hnswlib", lambda sample: sample["search_8_clients"] / sample["hnswlib"]),
         ):
             values = [derive(sample) for sample in samples]
             result[name] = statistics.median(values)
@@ -358,7 +362,7 @@ class Bench:
         empty_paced = self.empty_rpc(
             server, 1e6 / (pause_us + empty["server_cpu_us_per_op"]), seconds
         )
-        bare = self.search(
+        search_only = self.search(
             in_process,
             "--ef",
             ef,
@@ -376,7 +380,7 @@ class Bench:
             "per_second": search["per_second"],
             "empty_rpc": empty["server_cpu_us_per_op"],
             "empty_rpc_paced": empty_paced["server_cpu_us_per_op"],
-            "bare_search": bare["server_cpu_us_per_op"],
+            "search_only_rpc": search_only["server_cpu_us_per_op"],
             "in_process": in_process.search(ef, int(seconds * 4000))["cpu_us_per_query"],
             "in_process_paced": in_process.search(ef, int(seconds * 2000), pause_us)[
                 "cpu_us_per_query"
@@ -399,7 +403,7 @@ class Bench:
             server.pid,
         )
         return {
-            "busy_search": search["server_cpu_us_per_op"],
+            "search_8_clients": search["server_cpu_us_per_op"],
             "hnswlib": hnswlib.search(hnswlib_ef, int(seconds * 2000))["cpu_us_per_query"],
         }
 
@@ -454,10 +458,10 @@ class Bench:
                 log,
                 "--quiet",
             )
-            first, seconds = batch, 0.2
+            first, kill_delay_max_s = batch, 0.2
             for number in range(1, count + 1):
                 end = min(self.points, first + rows)
-                timer = threading.Timer(rng.uniform(0.0, seconds), server.kill9)
+                timer = threading.Timer(rng.uniform(0.0, kill_delay_max_s), server.kill9)
                 begin = time.monotonic()
                 timer.start()
                 completed = server.client(
@@ -486,7 +490,9 @@ class Bench:
                 timer.join()
                 interrupted = completed.returncode != 0
                 # Adapt the delay so that the next kill is likely to interrupt the ingestion.
-                seconds = max(seconds, 0.9 * elapsed) if interrupted else 0.9 * elapsed
+                kill_delay_max_s = (
+                    max(kill_delay_max_s, 0.9 * elapsed) if interrupted else 0.9 * elapsed
+                )
                 server.kill9()
                 restart = time.monotonic()
                 server.start(timeout_s=600)
@@ -569,7 +575,7 @@ def table_rows(result):
     rows = [
         row("hnswlib, 2 threads", f"{hnswlib['seconds']:.1f} s"),
         row_with_limit(
-            "all acknowledged",
+            "all writes acknowledged",
             acked,
             (0.15, "x"),
             f"{ingest['acked_s']:.2f} s = {acked:.3f} x hnswlib",
@@ -609,7 +615,7 @@ def table_rows(result):
             "server CPU per search, 8 clients",
             costs["ratio_to_hnswlib"],
             (HNSWLIB_CPU_RATIO_MAX, "x"),
-            f"{costs['busy_search']:.1f} us = {costs['ratio_to_hnswlib']:.2f} x hnswlib in process "
+            f"{costs['search_8_clients']:.1f} us = {costs['ratio_to_hnswlib']:.2f} x hnswlib in process "
             f"({low:.2f} to {high:.2f})",
         ),
         # The baseline is a search-only RPC, a lower bound for any server; see bench/README.md.
@@ -617,7 +623,7 @@ def table_rows(result):
             "server CPU per search, 1 client",
             costs["overhead_vs_bare_search"],
             (SEARCH_OVERHEAD_US, "us more"),
-            f"{costs['search']:.1f} us; search-only RPC {costs['bare_search']:.1f}: "
+            f"{costs['search']:.1f} us; search-only RPC {costs['search_only_rpc']:.1f}: "
             f"{difference('overhead_vs_bare_search')}",
         ),
         *(

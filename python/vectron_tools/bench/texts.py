@@ -10,7 +10,7 @@ SCORE_TOLERANCE = 2e-6
 
 
 class TextDataset:
-    """Base vectors with payloads, and query vectors with filters and exact results."""
+    """Base vectors with payloads, and query vectors with filters and ground truth."""
 
     def __init__(self, directory):
         data = texmex.find_texmex(directory)
@@ -31,7 +31,10 @@ class TextDataset:
 
 
 def recall(query, points):
-    """Returns the recall of `points`. A point that ties with the last neighbor counts as a hit."""
+    """Returns the recall of the search results `points`.
+
+    A point whose score ties with that of the k-th true nearest neighbor also counts as correct.
+    """
     nearest, scores = set(query["nearest"]), query["scores"]
     hits = sum(
         point["id"] in nearest or point["score"] >= scores[-1] - SCORE_TOLERANCE for point in points

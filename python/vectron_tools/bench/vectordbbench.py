@@ -1,4 +1,6 @@
-"""Runs the unmodified VectorDBBench against a new local cluster, with its Qdrant REST driver.
+"""Starts a local Vectron cluster and runs the unmodified VectorDBBench against it.
+
+Vectron implements Qdrant's REST API, so this uses VectorDBBench's Qdrant driver.
 
 Options that are not listed here are passed on to `vectordbbench qdrantlocal`.
 """
@@ -23,7 +25,7 @@ NEIGHBOUR_COUNT = 100  # VectorDBBench's default k.
 
 
 def write_table(path, column, rows):
-    """Writes the (n, d) array `rows` as a list column, beside the row numbers as `id`."""
+    """Writes a Parquet file with the row number in `id` and each row of `rows` in `column`."""
     lists = pa.FixedSizeListArray.from_arrays(rows.ravel(), rows.shape[1])
     lists = lists.cast(pa.list_(lists.type.value_type))
     pq.write_table(pa.table({"id": np.arange(len(rows)), column: lists}), path)
@@ -98,7 +100,7 @@ def table_rows(result):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    parser.add_argument("data", type=pathlib.Path, help="a directory of TEXMEX files")
+    parser.add_argument("data", type=pathlib.Path, help="a data set directory such as SIFT1M")
     parser.add_argument("--nodes", type=int, default=1, help="size of the cluster")
     parser.add_argument("--rows", type=int, help="vectors to load (default: all)")
     parser.add_argument("--queries", type=int, default=1000, help="distinct queries")

@@ -1,10 +1,12 @@
 """Compares Vectron with Milvus, Weaviate and Qdrant; docs/comparison.md describes the method.
 
-A cell is one experiment on one system with one set of parameters.
+A cell of the benchmark matrix is one experiment on one system with one set of parameters.
 
-`plan` lists the cells to measure and `runner` measures them. For each cell, `targets` deploys the
-system, and `experiments` uses `load` to send requests through the system's client in `drivers`.
-`results` stores the outcome and `report` presents it.
+Modules:
+- `plan` lists the cells, and `runner` measures them.
+- `targets` deploys the systems, and `drivers` has a client for each system.
+- `experiments` defines the measurements, and `load` generates their requests.
+- `results` stores the measured values, and `report` presents them.
 """
 
 SYSTEMS = ("vectron", "milvus", "weaviate", "qdrant")
@@ -16,7 +18,7 @@ class CompareError(Exception):
 
 
 class MissingDependency(CompareError):
-    """A program or chart is not available. Cells that need it are skipped, not failed."""
+    """A program or Helm chart is not available. Cells that need it are skipped, not failed."""
 
 
 class RequestError(CompareError):

@@ -2,8 +2,9 @@
 
 A cell is one benchmark case: one experiment on one system with one set of parameters.
 
-Exit status: 0 if every cell was measured or skipped, 1 if a cell failed or was not reached or
-all were skipped, 2 for invalid input or a full disk, 130 if interrupted.
+The exit status is 0 on success, even if some cells were skipped. It is 1 if a cell failed, if the
+run ended before it reached every cell, or if all cells were skipped. It is 2 for invalid input or a
+full disk, and 130 if the run was interrupted.
 """
 
 import argparse
@@ -79,7 +80,9 @@ def _add_per_system_option(parser, flag, convert, metavar, description, systems=
 
 def _parse_arguments():
     parser = argparse.ArgumentParser(prog="vectron-compare", description=__doc__)
-    parser.add_argument("--data", help="a TEXMEX directory (default: synthetic vectors)")
+    parser.add_argument(
+        "--data", help="directory of a TEXMEX data set such as SIFT1M (default: synthetic vectors)"
+    )
     parser.add_argument("--out", type=_path, default=BUILD_DIR / "compare", help="output directory")
     parser.add_argument("--resume", action="store_true", help="keep the cells already measured")
     parser.add_argument("--time-limit", type=float, default=math.inf, metavar="MINUTES")
@@ -89,9 +92,11 @@ def _parse_arguments():
     _add_list_option(group, "--experiments", plan.EXPERIMENTS, plan.EXPERIMENTS, "experiments")
     _add_list_option(group, "--topologies", plan.TOPOLOGIES, plan.TOPOLOGIES, "topologies")
     _add_list_option(
-        group, "--grid", plan.TOPOLOGIES, None, "topologies that run all ingestion loads"
+        group, "--grid", plan.TOPOLOGIES, None, "topologies on which to measure all of --loads"
     )
-    _add_list_option(group, "--loads", plan.LOADS, plan.LOADS, "ingestion clients x batch size")
+    _add_list_option(
+        group, "--loads", plan.LOADS, plan.LOADS, "ingestion workloads, as clients x batch size"
+    )
     _add_list_option(
         group, "--quantize", ("weaviate", "qdrant"), [], "systems to run with 8-bit quantization"
     )
@@ -116,10 +121,12 @@ def _parse_arguments():
         group, "--address", _addresses, "HTTP[,GRPC]", "a running server's HOST:PORT"
     )
     _add_per_system_option(
-        group, "--chart", _existing_path, "PATH", "a chart to use without downloading"
+        group, "--chart", _existing_path, "PATH", "a local Helm chart, instead of downloading one"
     )
     _add_per_system_option(group, "--set", str, "KEY=VALUE", "a Helm value for --kubernetes")
-    group.add_argument("--kubernetes", metavar="CONTEXT", help="install the charts in this context")
+    group.add_argument(
+        "--kubernetes", metavar="CONTEXT", help="install the Helm charts in this kubectl context"
+    )
     group.add_argument(
         "--tools",
         type=_path,
@@ -129,7 +136,8 @@ def _parse_arguments():
     group.add_argument(
         "--no-isolation",
         action="store_true",
-        help="use the host's network, where the other databases are exposed without authentication",
+        help="run the servers on the host's network instead of in a private network namespace; "
+        "this exposes Milvus, Weaviate and Qdrant without authentication",
     )
 
     arguments = parser.parse_args()
@@ -154,7 +162,7 @@ def _profile(arguments):
 
 
 def _charts(arguments):
-    """Returns the charts by system, downloading those that the run needs."""
+    """Returns the Helm chart of each system, downloading the charts that the run needs."""
     charts = {}
     for system in arguments.systems:
         chart = CHARTS[system]

@@ -1,4 +1,4 @@
-"""Each system's official Helm chart and the values that the comparison sets."""
+"""The official Helm charts of the databases being compared, and the Helm values to install with."""
 
 import pathlib
 from dataclasses import dataclass, field
@@ -12,7 +12,7 @@ from .util import run
 
 class PodKind(NamedTuple):
     pattern: str  # regular expression for the pod's name
-    roles: tuple
+    roles: tuple  # any of "client" (serves client requests), "control" (metadata) and "data"
     ports: tuple  # HTTP, then gRPC
 
 
@@ -22,18 +22,18 @@ class Chart:
 
     name: str
     pods: tuple
-    single: dict  # values for a single node
-    cluster: dict  # the fewest values that make the deployment highly available
-    benchmark: dict = field(default_factory=dict)  # added when installing for a measurement
-    faults: dict = field(default_factory=dict)  # added for the fault experiment
-    required: dict = field(default_factory=dict)  # examples of values that a user must supply
+    single: dict  # values for a single-node deployment
+    cluster: dict  # the minimal set of values for a highly available deployment
+    benchmark: dict = field(default_factory=dict)  # extra values for all experiments
+    faults: dict = field(default_factory=dict)  # extra values for the fault injection experiment
+    required: dict = field(default_factory=dict)  # values that a user must set, with example data
     preparation: tuple = ()  # commands that precede the installation
     repository: str | None = None
     version: str | None = None
     path: pathlib.Path | None = None
 
     def download(self):
-        """Fetches the pinned version to `path` unless it exists. Raises CompareError."""
+        """Downloads the pinned chart version if `path` is missing. Raises CompareError."""
         if not self.path.exists():
             self.path.parent.mkdir(parents=True, exist_ok=True)
             run(
@@ -52,7 +52,7 @@ class Chart:
         return self.path
 
     def values_for(self, cell):
-        """Returns the Helm values for `cell`: one experiment on one system and topology."""
+        """Returns the Helm values for `cell`, a combination of experiment, system and topology."""
         values = (
             self.cluster | self.benchmark
             if cell.topology == "cluster"
@@ -84,7 +84,7 @@ CHARTS = {
         required={"image.repository": "registry.example/vectron"},
         single={"combined.replicas": 1},
         cluster={},
-        # The other charts set no memory limit, and use neither TLS nor authentication.
+        # Match the other systems' charts, which have no memory limit, TLS or authentication.
         benchmark={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")}
         | {"security.enabled": "false"},
         faults={"topology": "separate"},

@@ -19,6 +19,7 @@ class Dataset:
     name: str
     base: np.ndarray
     queries: np.ndarray
+    # Cached ground truth, keyed by the number of base vectors searched.
     truth_by_size: dict = field(default_factory=dict)
 
     @property
@@ -46,7 +47,7 @@ class Dataset:
 
 
 def exact_neighbours(base, queries, k=K):
-    """Returns the (q, k) rows of `base` nearest to each query, nearest first, by brute force."""
+    """Returns the (q, k) ids of each query's nearest neighbours, nearest first, by brute force."""
     base = base.astype(np.float64)
     half_norms = np.einsum("ij,ij->i", base, base) / 2
     step = max(1, 20_000_000 // len(base))
@@ -60,7 +61,10 @@ def exact_neighbours(base, queries, k=K):
 
 
 def read_vectors(path):
-    """Maps a TEXMEX file as an (n, d) array. Raises texmex.DataError if it is malformed."""
+    """Memory-maps an .fvecs, .bvecs or .ivecs file (the TEXMEX formats) as an (n, d) array.
+
+    Raises texmex.DataError if the file is malformed.
+    """
     component = np.dtype(_COMPONENT_TYPES[path.suffix])
     with open(path, "rb") as file:
         dimension = int.from_bytes(file.read(4), "little", signed=True)

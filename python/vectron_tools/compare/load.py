@@ -1,4 +1,4 @@
-"""The load generator that all systems and experiments share."""
+"""The load generator used in every experiment, for every database that is compared."""
 
 import gc
 import math
@@ -30,10 +30,11 @@ class Sample:
 class Load:
     """Calls `send(index)` for index 0, 1, ... from `clients` threads while the context is open.
 
-    Without `rate` the loop is closed: a client sends when its previous request completes. With
-    it the loop is open: request i is scheduled at `start` + i / rate, and the time it waits for
-    a free client counts as latency, which avoids coordinated omission (Tene, "How NOT to Measure
-    Latency"). A request that has waited `queue_timeout_s` fails without being sent.
+    Without `rate`, the load is closed-loop: a client sends when its previous request completes.
+    With `rate`, the load is open-loop: request i is scheduled at `start` + i / rate. The time that
+    a request waits for a free client counts as latency, which avoids coordinated omission (Tene,
+    "How NOT to Measure Latency"). A request that has waited `queue_timeout_s` fails without being
+    sent.
 
     A RequestError from `send` is recorded in its sample. Any other exception stops the load and
     is raised when the context closes.
@@ -54,7 +55,8 @@ class Load:
         self._threads = [threading.Thread(target=self._client, daemon=True) for _ in range(clients)]
 
     def __enter__(self):
-        gc.freeze()  # A garbage collection of long-lived objects would pause every client.
+        # Exclude existing objects from garbage collection. Scanning them would pause every client.
+        gc.freeze()
         for thread in self._threads:
             thread.start()
         return self
@@ -74,12 +76,12 @@ class Load:
         self._stopped.set()
 
     def completed(self):
-        """Returns the samples by index, up to the first request that is still in flight."""
+        """Returns the samples in index order, up to the first request that is still in flight."""
         ordered = sorted(self._samples, key=lambda sample: sample.index)
         return [sample for index, sample in enumerate(ordered) if sample.index == index]
 
     def run(self, label):
-        """Sends all `count` requests with a progress bar and returns their samples by index."""
+        """Sends all `count` requests with a progress bar. Returns the samples in index order."""
         with tqdm(total=self._count, desc=label, leave=False, disable=None) as bar, self:
             for thread in self._threads:
                 while thread.is_alive():

@@ -1,12 +1,18 @@
-"""Selects and orders the cells (experiment, system and parameters) that a run measures."""
+"""Selects and orders the cells of a benchmark run.
+
+A cell is one experiment on one database system with one set of parameters.
+"""
 
 import itertools
 from dataclasses import dataclass, field, replace
 
+# "operations" measures operational complexity: it counts a deployment's Kubernetes resources.
 EXPERIMENTS = ("ingestion", "search", "faults", "operations")
 TOPOLOGIES = ("single", "cluster")
-FAULTS = ("control", "data")
-REFERENCE_LOAD = (8, 1000)  # clients and batch size of the load that precedes a search
+FAULTS = ("control", "data")  # the node to kill: the control-plane leader or a data node
+# A load is an ingestion workload: (number of clients, batch size). The reference load inserts the
+# data for the search experiment. GRID lists all the loads that the ingestion experiment measures.
+REFERENCE_LOAD = (8, 1000)
 GRID = tuple(itertools.product((1, 8, 32), (100, 1000, 5000)))
 LOADS = tuple(f"{clients}x{batch}" for clients, batch in GRID)
 
@@ -19,18 +25,18 @@ def _option(default, description):
 class Profile:
     """The scale of a run. Each field is also a command-line option."""
 
-    size: int = _option(50_000, "vectors for single-node search and the 8 x 1,000 ingestion")
-    grid_size: int = _option(10_000, "vectors for the other ingestion loads")
-    cluster_size: int = _option(10_000, "vectors for cluster search and the 8 x 1,000 ingestion")
+    size: int = _option(50_000, "vectors to ingest and then search on a single node")
+    grid_size: int = _option(10_000, "vectors for each ingestion-only workload")
+    cluster_size: int = _option(10_000, "vectors to ingest and then search on a cluster")
     fault_size: int = _option(3_000, "vectors loaded before faults are injected")
     queries: int = _option(500, "distinct queries")
     cluster_queries: int = _option(500, "distinct queries on a cluster")
     rate_seconds: float = _option(2, "duration of each fixed-rate search run")
     cluster_rate_seconds: float = _option(2, "duration of each fixed-rate search run on a cluster")
     repetitions: int = _option(2, "repetitions of each fault")
-    fault_rate: int = _option(10, "writes, searches and reads per second each, during faults")
+    fault_rate: int = _option(10, "requests/s of each type (write, search, read) during faults")
     stable_seconds: float = _option(3, "seconds without disruption that count as recovered")
-    outage_seconds: float = _option(60, "timeout for recovery from a fault and for the restart")
+    outage_seconds: float = _option(60, "timeout for failover, and for the killed node to rejoin")
     cell_timeout: float = _option(300, "seconds after which a cell fails")
 
 
@@ -64,7 +70,7 @@ PROFILES = {
 
 @dataclass(frozen=True)
 class Cell:
-    """One experiment on one system with one set of parameters. Stored and resumed as a unit."""
+    """One experiment on one system with one set of parameters. Results are saved per cell."""
 
     experiment: str
     system: str
@@ -112,7 +118,8 @@ def plan(profile, vector_count, systems, experiments, topologies, grid_topologie
         ]
         cluster = [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
         # Loading takes minutes, so the fault cells reuse the search experiment's cluster if
-        # possible. Vectron's fault cells need their own cluster, with separate roles.
+        # possible. Vectron's fault cells need their own cluster, in which the control plane and the
+        # data are on separate nodes. Both branches yield two groups, to keep the zip below aligned.
         if system != "vectron" and baseline.size == cluster[0].size:
             yield from (cluster + faults, [])
         else:

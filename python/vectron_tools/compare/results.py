@@ -1,4 +1,9 @@
-"""results.json: the settings of a run and the outcome of each benchmark case (plan.Cell)."""
+"""Reads, writes and merges results.json, which holds a benchmark run's settings and outcomes.
+
+A "cell" (plan.Cell) is one benchmark case: one experiment on one database system with one set of
+parameters. A "comparison" is the group of cells that the report compares with each other: the same
+experiment, topology, data size and load on all systems.
+"""
 
 import collections
 import dataclasses
@@ -30,7 +35,7 @@ def run_of(document, cell):
 
 
 def _comparisons(document):
-    """Groups the cells that the report compares with each other: one experiment on all systems."""
+    """Returns the cells of `document`, grouped by comparison."""
     groups = collections.defaultdict(dict)
     for key, cell in document["cells"].items():
         name = tuple(cell[f] for f in ("experiment", "topology", "size", "clients", "batch"))
@@ -39,12 +44,14 @@ def _comparisons(document):
 
 
 def merge(older, newer):
-    """Returns `older` with the comparisons that `newer` has finished added or replaced.
+    """Merges the results of two runs. A finished comparison in `newer` replaces the one in `older`.
 
-    Systems are only ever compared within one run, because machines differ in speed. A comparison
-    is therefore taken from `newer` as a whole, and only if none of its cells failed or is pending
-    and it covers every system that it would replace. Raises CompareError if the runs used different
-    data or kinds of machine, or if `newer` contributes nothing.
+    All cells of a comparison must come from the same run, because machines differ in speed. A
+    comparison in `newer` counts as finished if:
+    - none of its cells failed or is pending, and
+    - it measured every system that the same comparison in `older` measured.
+
+    Raises CompareError if the runs differ in _SHARED_SETTINGS or `newer` finished no comparison.
     """
 
     def measured_systems(cells):
@@ -67,10 +74,12 @@ def merge(older, newer):
 
 
 class Results:
-    """Replaces the file atomically after each cell, so a crash or a full disk loses only that cell.
+    """The results file of the current run.
 
-    `settings` holds whatever must be equal for cells to be comparable; resuming with different
-    settings raises CompareError. A new run keeps the old file as results.TIMESTAMP.json.
+    The file is replaced atomically after each cell, so a crash or a full disk loses only that cell.
+    With `resume`, the run continues an existing file, and CompareError is raised if `settings`
+    differs from the stored settings. Otherwise, an existing file is renamed to
+    results.TIMESTAMP.json.
     """
 
     def __init__(self, path, settings, resume):

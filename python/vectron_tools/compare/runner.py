@@ -1,7 +1,8 @@
 """Runs the benchmark cases ("cells") of a plan.
 
-A cell is one experiment on one system with one set of parameters. A cell that fails does not affect
-the others.
+A cell is one experiment on one database system with one set of parameters. The plan is a list of
+groups of cells. The cells of a group share one deployment (a set of running servers), which they
+access through a driver (a client for that system).
 """
 
 import contextlib
@@ -27,7 +28,7 @@ class _Abort(BaseException):
 
 @contextlib.contextmanager
 def _watchdog(find_problem):
-    """Polls `find_problem()` on SIGALRM; raises _Abort in the main thread if it reports one."""
+    """Calls `find_problem()` every second, and raises _Abort if it returns an error message."""
 
     def check(*_):
         if problem := find_problem():
@@ -45,7 +46,11 @@ def _watchdog(find_problem):
 class Runner:
     """Runs cells in the main thread; `deployment_for(cell)` returns an unstarted Deployment.
 
-    A cell that fails is recorded and its deployment is discarded. The next cell gets a new one.
+    If a cell fails, the failure is recorded and the next cell gets a new deployment. If a
+    deployment fails to start, the remaining cells of its group get the same outcome.
+
+    `charts` maps each system to its Helm chart. `quantized` lists the systems that use vector
+    quantization.
     """
 
     def __init__(self, *, profile, data, results, deployment_for, charts, directory, quantized):
@@ -89,10 +94,11 @@ class Runner:
             if outcome["status"] != "ok":
                 if self._driver is None:
                     start_failure = outcome
-                self._tear_down()  # before recording, because it frees disk space
+                self._tear_down()  # Frees disk space, which recording the outcome may need.
                 if time.monotonic() >= deadline:
                     return
             elif outcome["result"].get("healed") is False:
+                # The cluster did not recover from an injected fault, so it cannot be reused.
                 self._tear_down()
             seconds = time.monotonic() - started
             self._results.record([cell], **outcome, wall_s=seconds)
@@ -137,6 +143,7 @@ class Runner:
         if cell.experiment == "search":
             result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)
         elif cell.experiment == "faults":
+            # The fault experiment sends its schema changes to a second collection.
             self._schema_driver = self._schema_driver or self._create_collection(cell)
             result = faults.measure(
                 self._deployment, self._driver, self._schema_driver, self._data, cell, self._profile

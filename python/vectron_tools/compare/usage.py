@@ -12,10 +12,11 @@ _SAMPLE_INTERVAL_S = 0.5
 
 
 def generator_limited(generator_cores, machine_cores, core_count):
-    """Returns whether the load generator was the bottleneck, given the average busy cores.
+    """Returns whether the load generator was the bottleneck.
 
-    The generator is a Python process, so it can use at most one core. On a saturated machine it
-    also limits the result by taking CPU time from the servers.
+    `generator_cores` and `machine_cores` are the average numbers of cores that the generator and
+    the whole machine used. The generator is a Python process, so it can use at most one core. On a
+    saturated machine it also lowers the measured throughput by taking CPU time from the servers.
     """
     saturated = machine_cores > 0.8 * core_count
     return generator_cores > 0.8 or (saturated and generator_cores > 0.25 * core_count)

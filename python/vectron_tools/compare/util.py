@@ -14,9 +14,10 @@ _POOL = urllib3.PoolManager(num_pools=32, maxsize=128, retries=False)
 
 
 def http(method, address, path, body=None, timeout_s=10, missing_ok=False):
-    """Sends `body` (bytes or a JSON value) to HOST:PORT once and returns the response's bytes.
+    """Sends a request to `address` (HOST:PORT), without retries, and returns the response body.
 
-    Returns None for status 404 if `missing_ok`. Raises RequestError for any other failure.
+    `body` is bytes, or a value to encode as JSON. Returns None if the status is 404 and
+    `missing_ok` is true. Raises RequestError for any other failure.
     """
     url = f"http://{address}{path}"
     if body is not None and not isinstance(body, bytes):
@@ -70,7 +71,10 @@ def run(program, *arguments, stdin="", timeout_s=120):
 
 
 def wait_for(what, condition, timeout_s=180, interval_s=0.1):
-    """Polls until `condition()` is truthy and returns that value. RequestError means "not yet"."""
+    """Polls until `condition()` returns a truthy value, and returns that value.
+
+    Polling continues if `condition()` raises RequestError.
+    """
     deadline = time.monotonic() + timeout_s
     while True:
         detail = ""

@@ -1,4 +1,4 @@
-"""Crash-safe files: checkpoints and the log of skipped rows."""
+"""Crash-safe files for resuming an import or export: checkpoints and the log of skipped rows."""
 
 import contextlib
 import hashlib
@@ -45,9 +45,10 @@ def digest(value):
 
 
 class SkipLog:
-    """A JSONL file of skipped rows in source order. It is created on the first append.
+    """A JSONL file that lists the skipped input rows in order. It is created on the first append.
 
-    Opening it truncates it to `size_bytes`, because rows after the checkpoint are read again.
+    `size_bytes` is the size that the log had at the last checkpoint. The constructor truncates the
+    log to that size, because a resumed import reads and logs the later rows again.
     """
 
     def __init__(self, path, size_bytes):
@@ -61,7 +62,7 @@ class SkipLog:
             raise TransferError(f"{path} is missing or incomplete. Start again with --restart.")
 
     def append(self, batch, reasons):
-        """Durably records the rows of `batch` that have an entry in `reasons`, keyed by index."""
+        """Durably logs skipped rows. `reasons` maps a row's index in `batch` to its error."""
         with open(self.path, "ab") as file:
             for index, reason in sorted(reasons.items()):
                 entry = {"file": batch.origin, "row": batch.first_row + index, "reason": reason}
@@ -72,6 +73,7 @@ class SkipLog:
             self.size_bytes = file.tell()
 
     def positions(self):
+        """Yields each skipped row's zero-based position in the whole input."""
         if self.size_bytes:
             with open(self.path, "rb") as file:
                 yield from (msgspec.json.decode(line)["position"] for line in file)

@@ -40,7 +40,7 @@ def _add_credentials(group, prefix, variable):
         f"--{prefix}api-key",
         metavar="KEY",
         default=os.environ.get(variable),
-        help=f"API key, which other users can see in the process list (default: ${variable})",
+        help=f"API key (default: ${variable}). Other users can see this flag in the process list.",
     )
     keys.add_argument(
         f"--{prefix}api-key-file", metavar="FILE", type=pathlib.Path, help="file with the API key"
@@ -82,7 +82,7 @@ def _add_command(commands, name, run, description):
         help="maximum number of points per request (default: 1000)",
     )
     parser.add_argument(
-        "--no-verify", action="store_true", help="do not compare every point at the end"
+        "--no-verify", action="store_true", help="skip the final comparison of copy and source"
     )
     return parser
 
@@ -91,7 +91,7 @@ def _add_load_options(parser):
     add = parser.add_argument
     add("--append", action="store_true", help="write into an existing collection")
     add("--skip-bad-rows", action="store_true", help="log bad rows instead of stopping")
-    add("--restart", action="store_true", help="ignore the progress in the checkpoint")
+    add("--restart", action="store_true", help="start over instead of resuming from the checkpoint")
     add(
         "--state-dir",
         metavar="DIR",
@@ -111,7 +111,7 @@ def _add_load_options(parser):
         "--replication-factor",
         metavar="N",
         type=_integer_in_range(1, 7),
-        help="replicas per new shard",
+        help="replicas per shard of a new collection",
     )
 
 
@@ -129,10 +129,11 @@ def _parser():
         metavar="PATH",
         nargs="+",
         type=pathlib.Path,
-        help=".parquet, .jsonl, .jsonl.gz or .npy files, directories of them, or one export",
+        help=".parquet, .jsonl, .jsonl.gz or .npy files, directories of such files, "
+        "or one directory written by the export command",
     )
     _add_load_options(command)
-    add = command.add_argument_group("files that are not an export directory").add_argument
+    add = command.add_argument_group("input options (not for an export directory)").add_argument
     add("--id", metavar="COLUMN", help="id column (default: id, or row numbers from 0)")
     add(
         "--vector",
@@ -143,7 +144,12 @@ def _parser():
     )
     add("--exclude", metavar="COLUMN", action="append", default=[], help="column to leave out")
     add("--distance", choices=METRICS, help="metric of a new collection (default: Cosine)")
-    add("--payloads", metavar="FILE", type=pathlib.Path, help="JSONL rows for one .npy file")
+    add(
+        "--payloads",
+        metavar="FILE",
+        type=pathlib.Path,
+        help="JSONL file with the id and payload of each row of a .npy file",
+    )
 
     command = _add_command(commands, "export", _export, "Write a collection to a directory")
     command.add_argument("collection")
@@ -214,7 +220,8 @@ def _load(args, jobs):
 def _vector_columns(values):
     """Parses the --vector values into a dict from vector field name to column.
 
-    Without NAME=, the vector field is named after its column, or is unnamed if it is the only one.
+    A value without NAME= names the vector field after its column. As an exception, if that is the
+    only --vector value, it defines the unnamed vector field.
     """
     columns = {}
     for value in values:
@@ -266,7 +273,7 @@ def _migrate(args, open_collection):
     endpoint = _endpoint(
         args.source_url, args.source_api_key, args.source_api_key_file, args.source_ca_cert
     )
-    # Fail at once if the address is wrong.
+    # Retry this first request only briefly, so that a wrong address is reported quickly.
     existing = qdrant.list_collections(RestClient(endpoint, Retrier(min(args.retry_seconds, 3))))
     rest = RestClient(endpoint, Retrier(args.retry_seconds))
     names = args.collections or existing

@@ -1,4 +1,4 @@
-"""Clients for REST and for Vectron's gRPC API. Both retry transient errors."""
+"""REST (Vectron or Qdrant) and gRPC (Vectron only) clients that retry transient errors."""
 
 import dataclasses
 import pathlib
@@ -142,8 +142,8 @@ def _declare_vectors_as_bytes(file):
 class GrpcClient:
     """Calls Vectron's gRPC API, with message types obtained from the server by reflection.
 
-    Thread-safe. Each thread has its own connection and its own write session, which is a random id
-    plus a sequence number that the server uses to deduplicate retried writes.
+    Thread-safe. Each thread has its own connection and its own write session. A session has a
+    random id and numbers its writes sequentially, so that the server can deduplicate retries.
     """
 
     def __init__(self, address, endpoint, retrier):
@@ -179,7 +179,7 @@ class GrpcClient:
         return message_factory.GetMessageClass(self._methods[method].input_type)(**fields)
 
     def call(self, method, request=None, /, **fields):
-        """Sends `request`, or one made of `fields`. Returns the response or raises RequestFailed."""
+        """Sends `request`, or builds one from `fields`. Raises RequestFailed on error."""
         data = (request or self.request(method, **fields)).SerializeToString()
         response_type = message_factory.GetMessageClass(self._methods[method].output_type)
         stub = self._channel().unary_unary(f"/{_SERVICE}/{method}", None, response_type.FromString)
@@ -204,7 +204,7 @@ class GrpcClient:
         return self._call_in_session(method, request)
 
     def _call_in_session(self, method, request):
-        self._channel()
+        self._channel()  # Creates this thread's session on first use.
         self._local.sequence += 1
         request.session.session = self._local.session
         request.session.sequence = request.session.acked_below = self._local.sequence
@@ -228,7 +228,7 @@ class GrpcClient:
         return local.channel
 
     def _fetch_descriptors(self):
-        # Versions v1 and v1alpha of the reflection service have the same messages.
+        # Calls the v1 reflection service with the v1alpha message classes, which are identical.
         stub = self._channel().stream_stream(
             "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
             reflection_pb2.ServerReflectionRequest.SerializeToString,

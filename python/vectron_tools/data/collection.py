@@ -1,8 +1,9 @@
 """Reads and writes one Vectron collection.
 
-Points use gRPC, because REST accepts no string ids, converts floats to text and normalizes Cosine
-vectors. Payload indexes, strict mode and aliases use REST, because Qdrant describes them in the
-same format.
+Points are transferred over gRPC, because the REST API rejects arbitrary string ids, converts floats
+to text and normalizes the vectors of Cosine collections. Payload indexes, aliases and strict mode
+(per-collection request limits) are set over REST. The REST API is compatible with Qdrant's, so
+settings read from a Qdrant server need no conversion.
 """
 
 import itertools
@@ -22,7 +23,7 @@ class Settings(msgspec.Struct):
     """Everything that defines a collection, except for its name and its data."""
 
     config: dict  # vectron.v1.CollectionConfig in protobuf's JSON format
-    payload_indexes: dict[str, dict | str] = {}  # a REST `field_schema` by field
+    payload_indexes: dict[str, dict | str] = {}  # payload field -> its REST `field_schema`
     metadata: str = ""  # a JSON object
     strict_mode: dict = {}
 
@@ -101,7 +102,10 @@ class Collection:
         self._path = collection_path(name)
 
     def unique_id(self):
-        """Returns a value that changes if the collection is recreated, or None if it is absent."""
+        """Returns an id that changes when the collection is recreated.
+
+        Returns None if the collection does not exist.
+        """
         try:
             description = self._describe()
         except RequestFailed as error:
@@ -129,7 +133,8 @@ class Collection:
         try:
             self._grpc.call("CreateCollection", request)
         except RequestFailed as error:
-            if error.reason != "COLLECTION_EXISTS":  # An earlier attempt may have created it.
+            # An earlier attempt of this request may have created the collection.
+            if error.reason != "COLLECTION_EXISTS":
                 raise
 
     def set_indexes_and_metadata(self, settings):
@@ -172,18 +177,22 @@ class Collection:
         self._grpc.write("StoreVector", request)
 
     def get(self, ids):
-        """Returns the points that exist, by id."""
+        """Returns a dict from id to point, without the ids that do not exist."""
         ids = list(map(_encode_id, ids))
         response = self._grpc.call("GetVectors", collection=self.name, ids=ids, select=_SELECT_ALL)
         return {point.id: point for point in self._decode(response.points)}
 
     def scroll(self, first_id, page_size):
-        """Yields (points, first id of the next page or None), from `first_id` or the start."""
+        """Yields (points, next_id) for each page, starting at `first_id` if it is not None.
+
+        `next_id` is the first id of the next page, or None on the last page.
+        """
         for page in self._pages("Scroll", first_id, page_size, select=_SELECT_ALL):
             next_id = _decode_id(page.next) if page.HasField("next") else None
             yield self._decode(page.points), next_id
 
     def id_set_names(self):
+        """Lists the id sets: named sets of point ids, stored on the server for use in filters."""
         return [each.name for each in self._grpc.call("ListIdSets", collection=self.name).id_sets]
 
     def read_id_set(self, name):

@@ -10,12 +10,15 @@ PAYLOAD_COLUMN = "payload"
 
 @dataclasses.dataclass(frozen=True)
 class ColumnMapping:
-    id: str | None = None  # None: the column "id", or row numbers if there is none
+    id: str | None = None  # The id column. If None, uses the column "id" or else row numbers.
     vectors: dict[str, str] = dataclasses.field(default_factory=dict)  # vector field name -> column
     excluded: tuple[str, ...] = ()
 
     def resolve(self, path, columns, default_vectors):
-        """Returns the mapping for a file with `columns`, or raises if a mapped column is missing."""
+        """Returns a copy with the defaults filled in for the file `path`, which has `columns`.
+
+        Raises TransferError if the mapping names a column that the file lacks.
+        """
         for column in (self.id, *self.vectors.values(), *self.excluded):
             if column is not None and column not in columns:
                 raise TransferError(

@@ -1,8 +1,10 @@
 """Writes and reads export directories.
 
-A directory has numbered parts with the points in id order, one file per id set (a named set of
-point ids that filters can refer to), and a manifest. The manifest is saved after each part and is
-marked complete at the very end, so it also serves as the checkpoint.
+An export directory contains:
+- the points in id order, split into numbered parts;
+- one file per id set (a named set of point ids that filters can refer to);
+- a manifest. It is saved after each part and is marked complete at the very end, so an interrupted
+  export can resume from it.
 """
 
 import hashlib

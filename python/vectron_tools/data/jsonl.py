@@ -24,7 +24,8 @@ def _decode_members(line):
     try:
         return _decode_object(line)
     except msgspec.DecodeError:
-        # NaN and Infinity are not JSON, but Python's json module writes them.
+        # NaN and Infinity are not valid JSON, but Python's json module writes them. Replace them
+        # with null, except inside strings, and try again.
         return _decode_object(_STRING_OR_NOT_FINITE.sub(lambda found: found[1] or b"null", line))
 
 
@@ -45,7 +46,10 @@ def read_lines(path):
 
 
 class JsonlFile:
-    """Reads a JSONL file, one row per line. The first valid line determines whether rows have ids."""
+    """Reads a JSONL file, one row per line.
+
+    If the first valid line has an id, every row must have one. Otherwise no row may have one.
+    """
 
     def __init__(self, path, mapping):
         self.path = path
@@ -54,7 +58,10 @@ class JsonlFile:
         self._mapping = mapping.resolve(path, self.columns, {"": "vector"})
 
     def rows(self, start, first_id):
-        """Yields a Point, a BadRow or, for a blank line, None. See `FileSource`."""
+        """Skips `start` lines, then yields a Point, a BadRow or None (if blank) for each line.
+
+        If rows have no ids, a row's id is `first_id` plus its zero-based line number.
+        """
         lines = itertools.islice(read_lines(self.path), start, None)
         for default_id, line in enumerate(lines, first_id + start):
             try:
@@ -98,7 +105,7 @@ def _vector_json(vector):
 
 
 def write(file, rows):
-    """Writes points in the format of the REST API, with the shortest exact form of each float."""
+    """Writes points in the REST API's format. Floats use the fewest digits that round-trip."""
     for point in rows:
         line = {"id": point.id}
         if vectors := {name: _vector_json(vector) for name, vector in point.vectors.items()}:

@@ -1,4 +1,4 @@
-"""Loads a source into a collection."""
+"""Loads the rows of a Source (files or another collection) into a collection."""
 
 import collections
 import concurrent.futures
@@ -23,7 +23,7 @@ class LoadOptions:
     skip_log_path: pathlib.Path
     batch_size: int
     parallel: int  # requests in flight
-    config_overrides: dict  # replace the same keys of the source's Settings.config
+    config_overrides: dict  # take precedence over the collection config that the source provides
     skip_bad_rows: bool
     append: bool  # accept a collection that this job did not create
     restart: bool  # read the source from the beginning
@@ -37,7 +37,7 @@ class _State(msgspec.Struct):
     creates_collection: bool
     collection_id: str | None  # None until the collection is known to exist
     position: int = 0
-    cursor: object = None
+    cursor: object = None  # source-specific state for resuming at `position`
     written_count: int = 0
     skipped_count: int = 0
     skip_log_bytes: int = 0
@@ -50,7 +50,7 @@ class Loader:
     """One resumable import. The caller deletes the checkpoint when it no longer needs it.
 
     The calling thread reads the source and owns the checkpoint. Pool threads send the batches.
-    Rows after the checkpoint may be written twice, which is harmless because they are upserts.
+    A resumed import may write some rows again, which is harmless because the writes are upserts.
     """
 
     def __init__(self, source, collection, options):
@@ -74,8 +74,8 @@ class Loader:
                 collection.write_id_set(name, ids)
             if self._options.verify:
                 self._verify()
-            # Strict mode and aliases are set last: strict mode's limits could reject the requests
-            # above, and an alias must not expose a partly loaded collection.
+            # Strict mode (per-collection request limits) is set last because it could reject the
+            # requests above. Aliases are set last so that they never expose a partial collection.
             if settings:
                 collection.set_strict_mode(settings.strict_mode)
             for alias in self._source.aliases:
@@ -131,7 +131,8 @@ class Loader:
     def _prepare_collection(self):
         settings = self._source.settings()
         if self._state.collection_id is None:
-            self._save()  # After a crash, this shows that the collection belongs to this job.
+            # Save first, so that a run resumed after a crash knows that it created the collection.
+            self._save()
             try:
                 self._collection.create(settings.config | self._options.config_overrides)
             except RequestFailed as error:
@@ -168,7 +169,8 @@ class Loader:
             while pending:
                 finish_oldest()
         finally:
-            pool.shutdown(wait=False, cancel_futures=True)  # Closing the client ends the requests.
+            # Do not wait for requests in flight. They end when the caller closes the HTTP client.
+            pool.shutdown(wait=False, cancel_futures=True)
             bar.close()
         self._save()
 
@@ -182,7 +184,7 @@ class Loader:
             if not indexes:
                 return
             if reasons and not self._options.skip_bad_rows and min(reasons) < indexes[0]:
-                return  # The import stops at that earlier row.
+                return  # An earlier row is bad, and the import will stop there.
             try:
                 return self._collection.upsert([rows[index] for index in indexes])
             except RequestFailed as error:

@@ -26,9 +26,9 @@ def _read_vectors(path, start):
     row_count, dimension = _open_matrix(path).shape
     step = max(1, _CHUNK_BYTES // (dimension * FLOAT.itemsize))
     for first in range(start, row_count, step):
-        # Mapping the file again for each chunk keeps the resident memory bounded.
         # A value too large for float32 becomes infinity, which the server rejects.
         with np.errstate(over="ignore"):
+            # Mapping the file again for each chunk keeps the resident memory bounded.
             chunk = np.array(_open_matrix(path)[first : first + step], FLOAT, order="C")
         for row, is_absent in zip(chunk, np.isnan(chunk).all(axis=1).tolist()):
             yield None if is_absent else row.tobytes()
@@ -53,7 +53,10 @@ class NumpyFile:
                 raise TransferError(f"{self.path} has {self.row_count} rows but {path} has {count}")
 
     def rows(self, start, first_id):
-        """Yields a Point or a BadRow. See `FileSource`."""
+        """Skips `start` rows, then yields a Point or a BadRow for each remaining row.
+
+        If the rows have no ids, a row's id is `first_id` plus its zero-based position.
+        """
         if self._companion:
             rows = self._companion.rows(start, first_id)
         else:

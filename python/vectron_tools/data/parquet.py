@@ -13,7 +13,8 @@ from vectron_tools.data.points import FLOAT, BadRow, Point
 
 # Schema metadata key in exported files. Its value is a JSON map from vector field name to column.
 _VECTORS_KEY = b"vectron.vectors"
-# A column has one type, so exported files have integer ids in "id" and string ids in this column.
+# A Parquet column cannot mix integers and strings, so exported files have integer ids in the "id"
+# column and string ids in this column.
 _TEXT_ID_COLUMN = "id_text"
 
 _CHUNK_BYTES = 4 << 20
@@ -105,7 +106,8 @@ def _payload_text(value):
 class ParquetFile:
     """Reads a Parquet file a few megabytes at a time, whatever the size of the row groups.
 
-    `partition` adds Hive partition columns. Each has the same value (a string or None) in all rows.
+    `partition` maps the names of Hive partition columns to their values (a string or None). These
+    columns are added to every row.
     """
 
     def __init__(self, path, mapping, partition=None):
@@ -122,7 +124,8 @@ class ParquetFile:
             default_vectors = msgspec.json.decode(exported, type=dict[str, str])
         else:
             default_vectors = {} if mapping.vectors else self._guess_vector_column(schema, mapping)
-        # The first call fills in the default columns. The second checks that they exist.
+        # resolve() checks that the mapped columns exist and then fills in the default columns.
+        # Call it twice, so that the default columns are checked too.
         mapping = mapping.resolve(path, schema.names, default_vectors)
         self._mapping = mapping.resolve(path, schema.names, {})
         self._payload_columns = self._mapping.payload_columns(schema.names)
@@ -136,7 +139,10 @@ class ParquetFile:
                 )
 
     def rows(self, start, first_id):
-        """Yields a Point or a BadRow. See `FileSource`."""
+        """Skips `start` rows, then yields a Point or a BadRow for each remaining row.
+
+        If the file has no id column, a row's id is `first_id` plus its 0-based position.
+        """
         row = start
         try:
             for chunk in self._chunks(start):
@@ -187,7 +193,7 @@ class ParquetFile:
                     skip = max(0, skip - len(chunk))
 
     def _convert(self, chunk, first_id):
-        """Converts whole columns at once, and bisects the chunk to isolate a bad row."""
+        """Converts whole columns at once. If that fails, bisects the chunk to find the bad rows."""
         try:
             return list(
                 map(Point, self._ids(chunk, first_id), self._vectors(chunk), self._payloads(chunk))
@@ -226,7 +232,7 @@ class ParquetFile:
 
 
 def _float_lists(vectors):
-    """Converts float32 bytes, or None, to an Arrow array of lists."""
+    """Converts a list of vectors, each float32 bytes or None, to an Arrow array of lists."""
     data = b"".join(vector or b"" for vector in vectors)
     values = pa.Array.from_buffers(
         pa.float32(), len(data) // FLOAT.itemsize, [None, pa.py_buffer(data)]
@@ -256,7 +262,7 @@ def _vector_column(vectors, config):
 
 
 def write(file, rows, vector_configs):
-    """Writes a list of points. `vector_configs` are the "vectors" of Settings.config."""
+    """Writes the points in `rows`. `vector_configs` has the settings of each vector field."""
     columns = {
         "id": pa.array([p.id if type(p.id) is int else None for p in rows], pa.uint64()),
         _TEXT_ID_COLUMN: pa.array([p.id if type(p.id) is str else None for p in rows], pa.string()),

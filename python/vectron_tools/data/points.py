@@ -1,8 +1,8 @@
 """Points in memory, and their conversion from decoded JSON.
 
-Vector components are little-endian float32 bytes, as in Arrow, NumPy and protobuf. They move
-between these without conversion, and `==` compares them bit by bit. A dense vector is plain bytes.
-Payloads stay JSON text, so that numbers keep all of their digits.
+Vector components are stored as little-endian float32 in a `bytes` object. Arrow, NumPy and protobuf
+use the same layout, so no conversion is needed, and `==` compares vectors bit by bit. A dense
+vector is just such an object. Payloads stay JSON text, so that numbers keep all of their digits.
 """
 
 import re
@@ -35,7 +35,7 @@ class Point(NamedTuple):
     payload: str  # a JSON object, or "" for none
 
     def size_bytes(self):
-        """Returns the approximate size in memory, which exceeds the size in a request."""
+        """Returns the approximate size in memory. The point takes fewer bytes in a request."""
         size = 300 + len(self.payload)
         for vector in self.vectors.values():
             size += len(vector) if type(vector) is bytes else len(vector.values)
@@ -68,8 +68,9 @@ def parse_id(value):
     )
 
 
-# The shortest decimal form of this float32 rounds to its neighbor if it is first parsed as a
-# float64, as JSON parsers do.
+# One float32 value does not survive a round trip through its shortest decimal form. JSON parsers
+# read that decimal as a float64, and rounding the float64 to float32 gives the adjacent float32.
+# _pack_float32 restores the original value.
 _DOUBLE_ROUNDED_DECIMAL = 7.038531e-26
 _DOUBLE_ROUNDED_FLOAT = np.uint32(0x15AE43FD).view(np.float32)
 
@@ -99,7 +100,7 @@ def round_vector(vector, datatype):
 
 
 def join_multivector(rows):
-    """Returns the multivector of dense `rows`, or raises ValueError."""
+    """Joins the dense vectors in `rows` into one MultiVector, or raises ValueError."""
     if not rows or not all(row and len(row) == len(rows[0]) for row in rows):
         raise ValueError("a multivector must have one or more vectors of the same length")
     return MultiVector(len(rows), b"".join(rows))
@@ -142,6 +143,6 @@ def parse_vectors(value, name=""):
 
 
 def parse_payload(raw):
-    """Returns JSON bytes as text, or "" for null. The server checks that it is an object."""
+    """Returns JSON bytes as text, or "" for null. The server rejects non-object payloads."""
     text = str(raw, "utf-8")
     return "" if text == "null" else text

@@ -34,6 +34,7 @@ _BIT_WIDTH_OPTIONS = {
     "product": ("compression", "x4"),
     "turbo": ("bits", "bits4"),
 }
+# For each value of those options: the closest number of bits per dimension that Vectron supports.
 _BITS = {
     **dict.fromkeys(("one_bit", "x32", "x64", "bits1"), 1),
     **dict.fromkeys(("one_and_half_bits", "two_bits", "x16", "bits1_5", "bits2"), 2),
@@ -56,7 +57,7 @@ def _parse_record(record):
 
 def _dense_config(name, params, defaults, warn):
     """Converts a dense vector field's Qdrant settings. `defaults` is the collection's config."""
-    label = f"the vector '{name}'" if name else "the vector"
+    label = f"the vector field '{name}'" if name else "the vector field"
     hnsw = (defaults.get("hnsw_config") or {}) | without_nulls(params.get("hnsw_config") or {})
     config = {"name": name, "dimension": params["size"], "metric": METRICS[params["distance"]]}
     config["hnsw"] = {}
@@ -66,7 +67,7 @@ def _dense_config(name, params, defaults, warn):
     ):
         if (value := hnsw.get(qdrant_key)) is None:
             continue
-        if value:  # 0 disables Qdrant's graph. Vectron's default applies.
+        if value:  # In Qdrant, 0 disables the HNSW graph. For 0, keep Vectron's default.
             config["hnsw"][vectron_key] = min(max(value, low), high)
         if not low <= value <= high:
             used = config["hnsw"].get(vectron_key, "the default")
@@ -79,7 +80,7 @@ def _dense_config(name, params, defaults, warn):
         if bits < 8:
             config["quantization"] = f"QUANTIZATION_RABITQ{bits}"
         warn(f"{label} has {kind} quantization. Vectron uses its own {bits}-bit codes.")
-    # Only a Vectron server, read through its Qdrant-compatible API, reports this setting.
+    # The source can also be a Vectron server. Only Vectron reports the "quantization" key.
     if not quantization and defaults.get("quantization") == "Disabled":
         config["quantization"] = "QUANTIZATION_NONE"
     datatype = params.get("datatype")

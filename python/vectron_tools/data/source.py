@@ -29,8 +29,8 @@ _DIRECTORY_SUFFIXES = (".parquet", ".pq", ".jsonl", ".ndjson", ".npy")
 class Batch(NamedTuple):
     """Consecutive rows from one file or collection."""
 
-    origin: str
-    first_row: int  # of `origin`, counting from 1
+    origin: str  # identifies the file or collection in messages
+    first_row: int  # the row number of rows[0] within `origin`, counting from 1
     position: int  # the number of rows that precede the batch in the whole source
     rows: list[Point | BadRow | None]  # None is a blank line
     cursor: object = None  # source-specific state for resuming after this batch
@@ -40,12 +40,12 @@ class Batch(NamedTuple):
 
 
 class Source(abc.ABC):
-    """A sequence of rows that can be read repeatedly, and from any batch boundary."""
+    """A sequence of rows that can be read more than once. Reading can resume after any batch."""
 
     row_count: int  # may be an estimate
     fingerprint: object  # JSON value that identifies the input; a change invalidates checkpoints
     has_unique_ids = True
-    expects_vectors = False  # whether a point without a vector suggests a mistake
+    expects_vectors = False  # whether to warn about points that have no vector
     aliases = ()
 
     @abc.abstractmethod
@@ -57,12 +57,18 @@ class Source(abc.ABC):
         """Yields batches of at most `size` rows."""
 
     def id_sets(self):
-        """Yields the name of each id set and an iterator over its ids, in the server's order."""
+        """Yields (name, ids) for each id set, a named set of point ids stored in a collection.
+
+        `ids` is an iterator, sorted in the order in which the server lists ids.
+        """
         return ()
 
 
 def file_batches(file, first_id, size, start):
-    """Yields the rows of `file` from `start`, in batches bounded by `size` and by bytes."""
+    """Yields the rows of `file` in batches, skipping the first `start` rows.
+
+    A batch ends when it reaches `size` rows or _BATCH_BYTES bytes.
+    """
     rows, size_bytes = [], 0
     for row in file.rows(start, first_id):
         rows.append(row)
@@ -78,7 +84,7 @@ def file_batches(file, first_id, size, start):
 
 class InputFile(NamedTuple):
     path: pathlib.Path
-    partition: dict[str, str | None]  # from directories named KEY=VALUE, as Hive and Spark write
+    partition: dict[str, str | None]  # Hive-style partition columns, from KEY=VALUE directories
 
 
 def _suffix(path):
@@ -125,10 +131,13 @@ def _vector_shape(vector):
 
 
 class FileSource(Source):
-    """Parquet, JSONL or .npy files that are not an export directory, read in order.
+    """Reads a list of Parquet, JSONL or .npy files in order.
 
-    A file has a `path`, `columns`, a `row_count` and a method `rows(start, first_id)`, which yields
-    one item per row after skipping `start` rows. Default ids count up from `first_id`.
+    The output directory of the `export` command is read by a different Source.
+
+    Each object that `open_file` returns has a `path`, `columns`, a `row_count` and a method
+    `rows(start, first_id)`, which yields one item per row after skipping `start` rows. If the file
+    has no id column, its rows get consecutive ids, and its first row gets `first_id`.
     """
 
     has_unique_ids = False
@@ -145,7 +154,7 @@ class FileSource(Source):
         ]
 
     def settings(self):
-        """Infers each vector field's kind and dimension: the most common in the first rows."""
+        """Gives each vector field the kind and dimension that are most common in the first rows."""
         shapes, problems = collections.defaultdict(collections.Counter), []
         for batch in self.batches(_SAMPLE_ROWS):
             for index, row in enumerate(batch.rows):

@@ -1,4 +1,4 @@
-"""Compares a source with a collection."""
+"""Verifies an import or export by comparing the rows of a data source with a collection."""
 
 import contextlib
 import itertools
@@ -16,7 +16,7 @@ class VerificationFailed(TransferError):
 
 
 def _normalize_payload(payload):
-    """Replaces line breaks, which JSONL cannot preserve, and maps an empty payload to {}."""
+    """Replaces line breaks, which JSONL cannot preserve, with spaces. Returns "{}" if empty."""
     return payload.translate(_LINE_BREAKS).strip() or "{}"
 
 
@@ -33,7 +33,7 @@ def _difference(expected, stored, datatypes):
 
 
 def _expected_points(batches, skipped_positions):
-    """Yields each batch with its points by id, as (index, point), omitting skipped rows."""
+    """Yields (batch, {point id: (row index in the batch, point)}), omitting skipped rows."""
     skipped = next(skipped_positions, None)
     for batch in batches:
         expected = {}
@@ -51,8 +51,8 @@ def verify_points(source, collection, batch_size, skipped_positions=()):
     """Checks that each stored point equals the last source row with its id, or raises.
 
     Vectors are rounded to the collection's datatypes and then compared bit by bit.
-    `skipped_positions` are the rows to ignore, in ascending order. Returns the number of points
-    that were compared.
+    `skipped_positions` are the positions of the source rows to ignore, in ascending order. Returns
+    the number of points that were compared.
     """
     configs = collection.settings().vector_configs
     datatypes = {config.get("name", ""): config.get("datatype") for config in configs}

@@ -85,7 +85,7 @@ def load_data_set(arguments, directory):
 
 
 def ingest(server, data, directory):
-    print_status("\nIngesting: 8 clients, 1,000 points per request, acknowledged once on disk")
+    print_status("\nIngesting: 8 clients, 1,000 points per request, acknowledged after fsync")
     return server.bench(
         "ingest",
         "--create",
@@ -109,7 +109,7 @@ def ingest(server, data, directory):
 
 
 def search(server, data, directory):
-    """Finds the ef for the target recall, saves the search results and measures speed."""
+    """Finds the HNSW ef that reaches the target recall, saves the results and measures speed."""
     print_status(f"\nSearching: finding the smallest ef with recall@{K} >= {TARGET_RECALL}")
     common = ["search", "--collection", COLLECTION, "--queries", data.queries, "--k", K]
     recall_run = server.bench(
@@ -222,7 +222,7 @@ def crash_and_restart(server, data, directory):
 
 
 def add_labels(server, data):
-    """Stores each point's class, if the data set has classes, so the console can color points."""
+    """Stores each point's class label, if any, so that the web console can color the points."""
     for label, name in enumerate(texmex.FASHION_LABELS):
         rows = [row for row, each in enumerate(data.base_labels or ()) if each == label]
         for start in range(0, len(rows), 1000):

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from vectron_tools import cluster_load, local_cluster, texmex
 
 COLLECTION = "demo"
-# Rows written one at a time during the failover. The others are ingested beforehand.
+# Number of data set rows that are written one at a time during the failover test. The other rows
+# are ingested before the test.
 ROWS_UNDER_LOAD = 3_000
 LOAD_SECONDS = 3  # duration of the load before the kill, and again after it
 
@@ -28,10 +29,11 @@ class Outcome:
     search_gap_s: float
     slowest_write_s: float
     slowest_search_s: float
-    failed: int
+    failed: int  # number of failed requests
     successes: list  # (seconds since the kill, "write" or "search") per successful request
 
     def rows(self):
+        """Returns the (label, value) rows of the results table."""
         return [
             (
                 "cluster of 3 nodes, 3 replicas",
@@ -63,7 +65,7 @@ def run(binary, directory, data, print_status):
         print_status(
             "\nStarted a three-node cluster: " + ", ".join(node.http_url for node in cluster.nodes)
         )
-        stored = cluster.nodes[0].bench(
+        ingest = cluster.nodes[0].bench(
             "ingest",
             "--create",
             "--collection",
@@ -81,7 +83,7 @@ def run(binary, directory, data, print_status):
             timeout_s=7200,
             progress=True,
         )
-        outcome = kill_under_load(cluster, reader, preloaded, stored["acked_seconds"], print_status)
+        outcome = kill_under_load(cluster, reader, preloaded, ingest["acked_seconds"], print_status)
         cluster.down()
         return outcome
 
@@ -124,7 +126,7 @@ def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
     span = (killed - 0.5, killed + LOAD_SECONDS)
     print_status("Restarting the node and reading every point through it")
     victim.start()
-    points = check_points(victim, reader, preloaded, load.written)
+    points = check_points(victim, reader, preloaded, load.writes_started)
     return Outcome(
         points=points,
         ingest_s=ingest_s,
@@ -165,20 +167,20 @@ def failover_chart(outcome, width=900, height=160):
     first, last = -20, 25  # tenths of a second
     step = width / (last - first)
     parts = []
-    for kind, label, color, floor in (
+    for kind, label, color, base_y in (
         ("search", "searches", "var(--accent)", 70),
         ("write", "writes", "var(--right)", 140),
     ):
-        tenths = [math.floor(seconds * 10) for seconds, each in outcome.successes if each == kind]
+        tenths = [math.floor(seconds * 10) for seconds, op in outcome.successes if op == kind]
         counts = [tenths.count(tenth) for tenth in range(first, last)]
         for index, count in enumerate(counts):
             bar_height = 52 * count / max(*counts, 1)
             parts.append(
-                f'<rect x="{index * step + 1:.1f}" y="{floor - bar_height:.1f}" '
+                f'<rect x="{index * step + 1:.1f}" y="{base_y - bar_height:.1f}" '
                 f'width="{step - 2:.1f}" height="{bar_height:.1f}" fill="{color}">'
                 f"<title>{count} {label}</title></rect>"
             )
-        parts.append(f'<text x="2" y="{floor - 56}" fill="currentColor">{label}</text>')
+        parts.append(f'<text x="2" y="{base_y - 56}" fill="currentColor">{label}</text>')
     kill = -first * step
     parts.append(
         f'<line x1="{kill}" x2="{kill}" y1="0" y2="140" stroke="var(--wrong)" '

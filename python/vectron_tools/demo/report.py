@@ -91,7 +91,11 @@ class Grader:
 
 
 def choose_queries(data, results):
-    """Samples queries evenly across the file, or across the classes if there are labels."""
+    """Returns the indices of the queries to show.
+
+    If the queries have class labels, takes queries from each class in turn. Otherwise takes evenly
+    spaced queries.
+    """
     if data.query_labels is None:
         step = max(1, len(results) // QUERIES_SHOWN)
         return list(range(0, len(results), step))[:QUERIES_SHOWN]
@@ -166,8 +170,8 @@ img { display: block; image-rendering: pixelated; border-radius: .25rem; backgro
 def render(data, rows, results, k, failover):
     """Returns the HTML page.
 
-    `rows` is the results table, `results` has the hits of each query, and `failover` is an SVG
-    chart.
+    `rows` has the (name, value) pairs for the table of measurements, `results` has the search
+    results of each query, and `failover` is an SVG chart.
     """
     grader = Grader(data, k)
     queries, base = texmex.VectorReader(data.queries), texmex.VectorReader(data.base)
@@ -203,8 +207,8 @@ def render(data, rows, results, k, failover):
 network, the Raft log, storage and the index.</p>
 <table><caption hidden>Results</caption><tbody>{table_html}</tbody></table>
 <h2>Failover in a three-node cluster</h2>
-<p>Successful requests per 100 ms, before and after the node that led the most shards was killed
-with <code>kill -9</code>.</p>
+<p>Successful requests per 100 ms, before and after one node was killed with <code>kill -9</code>.
+That node was the Raft leader of the most shards.</p>
 {failover}
 <h2>{len(chosen)} queries and their {k} nearest neighbors</h2>
 <p>{html.escape(grader.rule())} Matches below: {matches} of {total}.

@@ -1,1 +1,4 @@
-"""Generates the reference pages of the documentation site. mkdocs.yml loads `hooks`."""
+"""Generates the reference pages of the documentation site.
+
+The entry point is the `hooks` module of this package, which MkDocs loads (see mkdocs.yml).
+"""

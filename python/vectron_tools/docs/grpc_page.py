@@ -1,4 +1,4 @@
-"""Renders a .proto file and its comments as Markdown blocks."""
+"""Renders a .proto file and its comments as Markdown blocks (headings, paragraphs and tables)."""
 
 import pathlib
 import tempfile
@@ -61,8 +61,11 @@ class _Page:
         for _, blocks in sorted(self._definitions(self.file, "message_type", (), "")):
             yield from blocks
 
-    def _definitions(self, parent, messages, parent_location, prefix):
-        """Yields (name, blocks) for the messages and enums in `parent`, recursively."""
+    def _definitions(self, parent, messages_field, parent_location, prefix):
+        """Yields (name, blocks) for the messages and enums in `parent`, recursively.
+
+        `messages_field` is the name of the descriptor field that lists the messages in `parent`.
+        """
         for enum, location in _children(parent, "enum_type", parent_location):
             rows = (
                 [f"`{value.name}`", str(value.number), self.comments[value_location]]
@@ -71,7 +74,7 @@ class _Page:
             yield self._section(
                 prefix + enum.name, location, ["Value", "Number", "Description"], rows
             )
-        for message, location in _children(parent, messages, parent_location):
+        for message, location in _children(parent, messages_field, parent_location):
             if message.options.map_entry:
                 continue
             name = prefix + message.name

@@ -72,13 +72,13 @@ def _operation(request, operation, components):
     response = operation["responses"]["200"]
     [content] = response["content"].values()
     yield f"**Response:** {response['description']}"
-    # The introduction describes `status` and `time`, which all responses share.
+    # All responses have `status` and `time`, so they are described once, at the top of the page.
     fields = [each for each in _fields(content["schema"]) if each[0] not in ("status", "time")]
     yield _fields_table(fields, schemas)
 
 
 def _json(value, indent=""):
-    """Formats JSON with each value on one line if it fits."""
+    """Formats `value` as indented JSON, but keeps short objects and arrays on one line."""
     text = json.dumps(value)
     if len(indent + text) <= 72 or not isinstance(value, dict | list):
         return text
@@ -130,7 +130,7 @@ def _constraints(schema):
 
 
 def _fields(schema, path=""):
-    """Yields (path, schema, is required) for each field, including those of inline objects."""
+    """Yields (path, schema, is_required) for each field, recursively. Does not follow `$ref`."""
     for name, field in schema.get("properties", {}).items():
         field_path = f"{path}.{name}".lstrip(".")
         yield field_path, field, name in schema.get("required", [])

@@ -35,9 +35,9 @@ METRICS = """\
 # Metrics
 
 Every node serves Prometheus metrics at `GET /metrics` on its REST port. This table is generated
-from the output of a node that has all roles.
+from the output of a node that has all three [roles](../concepts/architecture.md#roles).
 
-A labeled metric is exported only once it has a value. For that reason, the table may lack the
+A metric with labels is not exported until it has a value. For that reason, the table may lack the
 counter `vectron_gateway_retries_total`, which counts retried shard requests by `reason`."""
 
 # An option in CLI11's help: `--name TYPE=default`, then a description on this line or the next.

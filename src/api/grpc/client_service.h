@@ -16,21 +16,22 @@
 
 namespace vectron::api {
 
-// Returns the caller's session, which wraps the gateway and enforces the caller's permissions.
+// Returns the caller's session. It checks the caller's permissions for each operation and then
+// forwards the operation to the gateway, which routes it to the shards.
 template <typename Call>
 auth::Session* SessionOf(Call* call) {
   return static_cast<auth::Session*>(call->context().get());
 }
 
 // The base class of client-facing gRPC services. Each method runs only for an authenticated caller,
-// and its request is parsed and converted within the memory budget `options.decode_budget`.
+// and the memory used to decode its request is limited by `options.decode_budget`.
 class ClientService : public net::Service {
  protected:
   ClientService(std::string name, const GrpcServiceOptions& options)
       : net::Service(std::move(name)), options_(options) {}
 
-  // Registers a unary method. `method` must finish the call, either at once or later. It runs in a
-  // gateway::DecodeScope, so what it decodes counts against the request's memory limit.
+  // Registers a unary method. `method` must finish the call, either at once or later. `method` runs
+  // in a gateway::DecodeScope, so the data that it decodes also counts against the decode budget.
   template <typename Request, typename Response>
   void AddClientMethod(std::string_view name,
                        std::function<void(net::UnaryCall<Request, Response>*)> method) {

@@ -17,13 +17,15 @@ void FillVerifyReport(const gateway::VerifyReport& report, ::vectron::v1::Verify
 void FillCompactReport(const gateway::CompactReport& report,
                        ::vectron::v1::CompactShardResponse* out);
 
-// Returns INVALID_ARGUMENT if the request has no change that this version supports.
+// Returns INVALID_ARGUMENT if the request specifies no change, or a kind of change that this server
+// does not know.
 StatusOr<cluster::ClusterChange> ToClusterChange(
     const ::vectron::v1::ChangeClusterRequest& request);
 
-// Returns INVALID_ARGUMENT for an unknown access level or a tenant field without a tenant value.
+// Returns INVALID_ARGUMENT if an access level is unknown, or if `tenant_field` is set without
+// `tenant_text` or `tenant_integer`.
 StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const ::vectron::v1::CreateApiKeyRequest& request);
-// Omits the hash of the secret.
+// Does not copy the hash of the key's secret to `out`.
 void FillApiKey(const ApiKey& key, ::vectron::v1::ApiKeyInfo* out);
 
 }  // namespace vectron::api

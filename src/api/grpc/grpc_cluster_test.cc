@@ -37,6 +37,7 @@ TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
   EXPECT_THAT(message.workers(0).roles(), testing::ElementsAre(v1::ROLE_WORKER, v1::ROLE_GATEWAY));
   EXPECT_EQ(message.workers(0).grpc_address(), "h:3");
   ASSERT_EQ(message.groups_size(), 2);
+  // The placement driver's Raft group is not a shard, so it has no shard id or hash range.
   EXPECT_EQ(message.groups(0).shard_id(), 0u);
   EXPECT_EQ(message.groups(0).hash_last(), 0u);
   EXPECT_EQ(message.groups(1).ShortDebugString(),

@@ -203,7 +203,7 @@ StatusOr<std::vector<PointId>> ToPointIds(const RepeatedPtrField<v1::PointId>& i
   std::vector<PointId> values;
   values.reserve(static_cast<size_t>(ids.size()));
   for (int i = 0; i < ids.size(); ++i) {
-    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(PointId)));
     StatusOr<PointId> id = ToPointId(ids[i]);
     if (!id.ok()) return Annotate(id.status(), fmt::format("point {}", i));
     values.push_back(*std::move(id));
@@ -218,7 +218,7 @@ StatusOr<std::vector<Point>> ToPoints(const RepeatedPtrField<v1::Point>& points)
     const v1::Point& message = points[i];
     const size_t vector_count = static_cast<size_t>(message.vectors_size()) + 1;
     VECTRON_RETURN_IF_ERROR(
-        gateway::ChargeDecoded(sizeof(Point) + vector_count * sizeof(NamedVector)));
+        gateway::ChargeDecodedBytes(sizeof(Point) + vector_count * sizeof(NamedVector)));
     Point& point = values.emplace_back();
     StatusOr<PointId> id = ToPointId(message.id());
     if (!id.ok()) return Annotate(id.status(), fmt::format("point {}", i));
@@ -311,8 +311,8 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
       return InvalidArgument(
           fmt::format("unknown consistency {}", static_cast<int>(read.consistency())));
   }
-  // Limit the session token's size, because it is scanned once per shard and copied for each stage
-  // of a query.
+  // The session token lists a log index per shard, for read-your-writes consistency. Limit its
+  // size, because the token is scanned once per shard and copied for each stage of a query.
   constexpr int kTokenShardsMax = 65'536;
   if (read.session().shards_size() > kTokenShardsMax) {
     return MakeError(Reason::kLimitExceeded,
@@ -327,7 +327,7 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
 
 StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& queries) {
   const auto count = static_cast<size_t>(queries.size());
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(count * sizeof(SearchQuery)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(count * sizeof(SearchQuery)));
   std::vector<SearchQuery> values(count);
   for (int i = 0; i < queries.size(); ++i) {
     const v1::Query& message = queries[i];
@@ -512,8 +512,8 @@ bool HasMixedOutcomes(const gateway::WriteReport& report) {
 
 v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
                                 const std::vector<PointId>& ids) {
-  // The outcomes are sent in a gRPC trailer, and all trailers together are limited to 8 KiB. This
-  // many outcomes fit, at two bits per point and after base64 encoding.
+  // The outcomes are sent in a gRPC trailer, and all trailers together are limited to 8 KiB. At two
+  // bits per point, 16,384 outcomes take 4 KiB, which still fits after base64 encoding.
   constexpr size_t kPackedOutcomesMax = 16'384;
   absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
   outcomes.reserve(ids.size());

@@ -19,8 +19,8 @@ namespace v1 = ::vectron::v1;
 
 // Normalizes UUIDs to the canonical form that the REST API also uses.
 StatusOr<PointId> ToPointId(const v1::PointId& id);
-// Converts a pagination cursor. UUIDs are not normalized, so a page resumes exactly where the
-// previous one ended.
+// Converts the point id in a pagination cursor. Unlike ToPointId, it does not normalize UUIDs, so
+// that a page resumes exactly where the previous one ended.
 StatusOr<PointId> ToCursorId(const v1::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(
     const google::protobuf::RepeatedPtrField<v1::PointId>& ids);
@@ -31,7 +31,7 @@ StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorRequest& request);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorsRequest& request);
 // Requires that ToPoints has accepted `points`.
 std::vector<PointId> IdsOf(const google::protobuf::RepeatedPtrField<v1::Point>& points);
-// `field` is the name of the message field, used in errors.
+// Parses payload paths. `field` is the name of the protobuf field that holds them, used in errors.
 StatusOr<std::vector<PayloadPath>> ToPaths(
     const google::protobuf::RepeatedPtrField<std::string>& texts, const char* field);
 WriteSession ToWriteSession(const v1::WriteSession& session);

@@ -30,7 +30,8 @@ Status ConvertTimeRange(const v1::TimeRange& in, const std::string& path, model:
   if (!in.gte().empty()) out->mutable_gte()->set_datetime(in.gte());
   if (!in.lt().empty()) out->mutable_lt()->set_datetime(in.lt());
   if (!in.lte().empty()) out->mutable_lte()->set_datetime(in.lte());
-  // Reject a time range without bounds, which would be indistinguishable from a numeric range.
+  // Reject a time range without bounds. model::Range holds both time ranges and numeric ranges, and
+  // only the type of the bounds tells them apart.
   if (out->ByteSizeLong() > 0) return OkStatus();
   return InvalidArgument(fmt::format("the time range of the condition on '{}' is empty", path));
 }
@@ -162,7 +163,7 @@ Status ConvertFilter(const v1::Filter& in, model::Filter* out) {
                                  std::pair(&in.should(), out->mutable_should()),
                                  std::pair(&in.min_should(), out->mutable_min_should())}) {
     for (const v1::Condition& child : *from) {
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(model::Filter)));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(model::Filter)));
       VECTRON_RETURN_IF_ERROR(ConvertCondition(child, to->Add()));
     }
   }

@@ -6,9 +6,9 @@
 
 namespace vectron::api {
 
-// Convert and validate a client's filter or condition. Besides INVALID_ARGUMENT for malformed
-// messages, they return the errors of CompileFilter and of gateway::ChargeDecoded (the request's
-// memory budget).
+// These functions convert and validate a client's filter or condition. They return INVALID_ARGUMENT
+// for a malformed message. They also pass on errors from CompileFilter and from
+// gateway::ChargeDecodedBytes, which enforces the request's memory budget.
 StatusOr<FilterRef> ToFilter(const ::vectron::v1::Filter& filter);
 StatusOr<FilterRef> ToCondition(const ::vectron::v1::Condition& condition);
 

@@ -26,7 +26,7 @@ StatusOr<PayloadPath> ToPath(const std::string& text) {
 }
 
 StatusOr<gateway::VectorInput> ToInput(const v1::VectorInput& message) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(gateway::VectorInput)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(gateway::VectorInput)));
   switch (message.input_case()) {
     case v1::VectorInput::kVector:
       return gateway::VectorInput(
@@ -173,7 +173,7 @@ StatusOr<gateway::Expression> ToQuotient(const v1::Expression::Quotient& message
 }
 
 StatusOr<gateway::Expression> ToExpression(const v1::Expression& message) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(gateway::Expression)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(gateway::Expression)));
   using E = v1::Expression;
   using Op = gateway::Expression::Op;
   switch (message.expression_case()) {
@@ -310,7 +310,7 @@ void FillExplanation(const gateway::SearchReport::Explanation& explanation, v1::
 // The recursion is bounded by the protobuf parser's nesting limit.
 StatusOr<gateway::QueryTree> ToQueryTree(const v1::QueryTree& message) {
   gateway::QueryTree tree;
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(tree)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(tree)));
   for (const v1::QueryTree& prefetch : message.prefetch()) {
     VECTRON_ASSIGN_OR_RETURN(gateway::QueryTree converted, ToQueryTree(prefetch));
     tree.prefetches.push_back(std::move(converted));

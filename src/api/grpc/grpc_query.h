@@ -21,8 +21,9 @@ StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& reque
 void FillFacets(const gateway::AggregationReport& report, ::vectron::v1::FacetResponse* out);
 void FillSearchResponse(gateway::SearchReport report, ::vectron::v1::SearchResponse* out);
 void FillMatrix(gateway::Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
-// A request may name a second collection, in which each group's group_by value is looked up as a
-// point id. `lookup_result` holds the points that were found there.
+// Fills the response to a QueryGroups request, which groups search hits by the value of a payload
+// field. If the request names a lookup collection, each group's value is used as a point id in that
+// collection, and `lookup_result` holds the points that were found.
 void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& lookup_result,
                 ::vectron::v1::QueryGroupsResponse* out);
 

@@ -62,7 +62,7 @@ class GrpcService final : public ClientService {
   explicit GrpcService(const GrpcServiceOptions& options)
       : ClientService("vectron.v1.Vectron", options) {
     Add("StoreVector", &GrpcService::Write<v1::StoreVectorRequest>);
-    AddMethod("StoreVectors", [this] { return MakeStoreStream(options_); });
+    AddMethod("StoreVectors", [this] { return MakeStoreVectorsHandler(options_); });
     Add("DeleteVectors", &GrpcService::Write<v1::DeleteVectorsRequest>);
     Add("SetPayload", &GrpcService::Write<v1::SetPayloadRequest>);
     Add("OverwritePayload", &GrpcService::Write<v1::OverwritePayloadRequest>);
@@ -132,7 +132,7 @@ class GrpcService final : public ClientService {
   }
 
   void ListIdSets(ListIdSetsCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     SessionOf(call)->Aggregate(
@@ -150,7 +150,7 @@ class GrpcService final : public ClientService {
 
   void ScrollIdSet(ScrollIdSetCall* call) {
     const v1::ScrollIdSetRequest& request = call->request();
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(request.read(), &options);
     // Reject an empty name: a ScrollQuery without `id_set` would list all points of the collection.
     if (status.ok()) status = ValidateIdSetName(request.name());
@@ -172,7 +172,7 @@ class GrpcService final : public ClientService {
   }
 
   void Search(SearchCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     options.allow_partial = call->request().allow_partial();
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
@@ -180,10 +180,10 @@ class GrpcService final : public ClientService {
     if (!queries.ok()) return FinishWithError(call, queries.status());
     // Sparse queries, which may need IDF weighting, and queries with `explain` must go through
     // Gateway::Query instead of Gateway::Search.
-    const auto is_plain = [](const SearchQuery& query) {
+    const auto can_use_search = [](const SearchQuery& query) {
       return query.indices.empty() && !query.params.explain();
     };
-    if (!std::all_of(queries->begin(), queries->end(), is_plain)) {
+    if (!std::all_of(queries->begin(), queries->end(), can_use_search)) {
       std::vector<gateway::QueryTree> trees;
       for (SearchQuery& query : *queries) trees.push_back(ToQueryTree(std::move(query)));
       return Query(call, std::move(trees), std::move(options));
@@ -195,7 +195,7 @@ class GrpcService final : public ClientService {
   }
 
   void QueryPoints(QueryCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     options.allow_partial = call->request().allow_partial();
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
@@ -218,7 +218,7 @@ class GrpcService final : public ClientService {
   }
 
   void QueryGroups(GroupsCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<gateway::GroupQuery> query = ToGroupQuery(call->request());
@@ -245,7 +245,7 @@ class GrpcService final : public ClientService {
   }
 
   void DistanceMatrix(MatrixCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request());
@@ -259,7 +259,7 @@ class GrpcService final : public ClientService {
 
   void Facet(FacetCall* call) {
     const v1::FacetRequest& request = call->request();
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(request.read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<AggregationQuery> query = ToFacetQuery(request);
@@ -272,7 +272,7 @@ class GrpcService final : public ClientService {
   }
 
   void GetVectors(GetCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<PointId>> ids = ToPointIds(call->request().ids());
@@ -291,7 +291,7 @@ class GrpcService final : public ClientService {
 
   void Scroll(ScrollCall* call) {
     const v1::ScrollRequest& request = call->request();
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(request.read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     ScrollQuery query{.limit = request.limit()};
@@ -325,7 +325,7 @@ class GrpcService final : public ClientService {
   }
 
   void Count(CountCall* call) {
-    gateway::RequestOptions options = ReadOptionsOf(*call);
+    gateway::RequestOptions options = RequestOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<FilterRef> filter = ToFilter(call->request().filter());
@@ -375,7 +375,7 @@ class GrpcService final : public ClientService {
     const auto apply_change = [call](cluster::CollectionSettings* settings) {
       return ApplyCollectionChange(call->request(), settings);
     };
-    const auto read_back = [call, deadline, name](StatusOr<uint64_t> version) {
+    const auto respond_with_collection = [call, deadline, name](StatusOr<uint64_t> version) {
       if (!version.ok()) return FinishWithError(call, version.status());
       SessionOf(call)->FindCollection(
           name, {.deadline = deadline}, [call](const StatusOr<cluster::CollectionInfo>& info) {
@@ -388,7 +388,7 @@ class GrpcService final : public ClientService {
             call->Finish(grpc::Status::OK);
           });
     };
-    gateway::ChangeSettings(SessionOf(call), name, apply_change, deadline, read_back);
+    gateway::ChangeSettings(SessionOf(call), name, apply_change, deadline, respond_with_collection);
   }
 
   void DropCollection(DropCollectionCall* call) {
@@ -471,7 +471,7 @@ class GrpcService final : public ClientService {
   void CompactShard(CompactShardCall* call) {
     const v1::CompactShardRequest& request = call->request();
     SessionOf(call)->CompactShard(
-        request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
+        request.collection(), ShardId(request.shard_id()), RequestOptionsOf(*call),
         MakeCallback<gateway::CompactReport>(call, [call](const gateway::CompactReport& report) {
           FillCompactReport(report, call->response());
         }));
@@ -480,14 +480,14 @@ class GrpcService final : public ClientService {
   void VerifyShard(VerifyShardCall* call) {
     const v1::VerifyShardRequest& request = call->request();
     SessionOf(call)->VerifyShard(
-        request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
+        request.collection(), ShardId(request.shard_id()), RequestOptionsOf(*call),
         MakeCallback<gateway::VerifyReport>(call, [call](const gateway::VerifyReport& report) {
           FillVerifyReport(report, call->response());
         }));
   }
 
   template <typename CallType>
-  gateway::RequestOptions ReadOptionsOf(const CallType& call) const {
+  gateway::RequestOptions RequestOptionsOf(const CallType& call) const {
     return {.deadline = call.DeadlineFromNow(*options_.clock),
             .cancelled = &call.cancelled(),
             .must_offload = !call.may_run_inline()};
@@ -498,8 +498,8 @@ class GrpcService final : public ClientService {
     call->Finish(net::ToGrpcStatus(status));
   }
 
-  // Returns a callback that fills the response with `fill` and finishes the call, or finishes it
-  // with the error.
+  // Returns a callback for a gateway result. On success, the callback calls `fill` to build the
+  // response and finishes the call. On failure, it finishes the call with the error.
   template <typename T, typename CallType, typename Fill>
   static Callback<T> MakeCallback(CallType* call, Fill fill) {
     return [call, fill = std::move(fill)](StatusOr<T> value) {
@@ -515,8 +515,8 @@ class GrpcService final : public ClientService {
                          [&] { return projection.Apply(report); });
   }
 
-  // Returns a callback that applies `projection` and passes the report to `on_success`, or finishes
-  // the call with the error.
+  // Returns a callback that applies `projection` to the gateway's result and then passes the result
+  // to `on_success`. If the request or the projection fails, it finishes the call with the error.
   template <typename Report, typename CallType, typename OnSuccess>
   static Callback<Report> WithProjection(CallType* call, const PayloadProjection& projection,
                                          OnSuccess on_success) {

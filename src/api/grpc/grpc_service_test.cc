@@ -126,10 +126,10 @@ TEST_F(GrpcServiceTest, StoresSearchesGetsAndDeletes) {
   Create(2);
   v1::StoreVectorRequest store = MakeStoreRequest(0, 20);
   store.mutable_points(5)->set_payload(R"({ "a" : 1.50, "b":["x"] })");
-  v1::Point* named_point = store.add_points();
-  named_point->mutable_id()->set_text("hello");
-  named_point->add_vector(5.1f);
-  named_point->add_vector(1);
+  v1::Point* text_id_point = store.add_points();
+  text_id_point->mutable_id()->set_text("hello");
+  text_id_point->add_vector(5.1f);
+  text_id_point->add_vector(1);
   v1::WriteResponse stored;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::StoreVector, store, &stored).ok());
   EXPECT_EQ(stored.changed_count(), 21u);
@@ -390,6 +390,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   EXPECT_TRUE(cluster_.Writes().empty());
 }
 
+// The cluster version is the feature level that all nodes support. The fake cluster has version 1.
 TEST_F(GrpcServiceTest, ZeroVectorForCosineNeedsClusterVersion2) {
   Create(1, v1::METRIC_COSINE);
   v1::StoreVectorRequest request = MakeStoreRequest(0, 1);
@@ -443,7 +444,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidCollections) {
   v1::CollectionConfig* config = request.mutable_config();
   config->set_name("c");
   // The fake cluster has cluster version 1, which does not support collections without vectors.
-  EXPECT_THAT(std::string(error_of(request).message()), HasSubstr("a collection without vectors"));
+  EXPECT_THAT(std::string(error_of(request).message()), HasSubstr("without vector fields"));
   config->add_vectors()->set_dimension(2);
   EXPECT_THAT(std::string(error_of(request).message()), StartsWith("vector '': metric is missing"));
   config->mutable_vectors(0)->set_metric(static_cast<v1::Metric>(77));
@@ -515,7 +516,7 @@ TEST_F(GrpcServiceTest, PartiallyFailedWriteReportsOutcomePerPoint) {
   ASSERT_TRUE(net::FindDetail(status, &outcome));
   EXPECT_EQ(outcome.done_count() + outcome.not_done_count(), 40u);
   EXPECT_EQ(outcome.unknown_count(), 0u);
-  ASSERT_EQ(outcome.outcomes().size(), 10u);
+  ASSERT_EQ(outcome.outcomes().size(), 10u);  // Two bits for each of the 40 points.
   for (uint64_t i = 0; i < 40; ++i) {
     const int expected = info.shards[0].range.Contains(PointId(i).RingHash())
                              ? v1::WriteOutcome::POINT_OUTCOME_DONE
@@ -524,7 +525,7 @@ TEST_F(GrpcServiceTest, PartiallyFailedWriteReportsOutcomePerPoint) {
   }
 }
 
-TEST_F(GrpcServiceTest, PerPointOutcomesOfLargestWriteFitInTrailers) {
+TEST_F(GrpcServiceTest, PerPointOutcomesOfLargeWriteFitInGrpcTrailers) {
   Create(2);
   cluster_.Inject(cluster_.Info("c").shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   v1::WriteResponse response;
@@ -581,7 +582,7 @@ TEST_F(GrpcServiceTest, CancelledSearchIsNotRetried) {
   context.TryCancel();
   ASSERT_TRUE(wait([&] { return completed.load(); }));
   EXPECT_EQ(status.error_code(), grpc::StatusCode::CANCELLED);
-  // The server stops retrying too.
+  // The gateway stops retrying and counts the request as cancelled.
   EXPECT_TRUE(wait([&] {
     return RenderMetrics(cluster_.metrics)
                .find(
@@ -641,8 +642,8 @@ TEST_F(GrpcServiceTest, StreamAppliesBackpressure) {
     }
     EXPECT_TRUE(stream->WritesDone());
   });
-  // The server must stop reading after stream_writes_max (8) writes. Wait for these, and then a
-  // little longer to check that no further write arrives.
+  // The server must stop reading the stream once 8 writes (stream_writes_max) are in flight. Wait
+  // for 8 writes, and then a little longer to check that no further write arrives.
   Mutex mutex;
   CondVar never_notified;
   {
@@ -702,7 +703,8 @@ TEST_F(GrpcDecodeBudgetTest, AppliesToEachStreamedMessage) {
   EXPECT_EQ(ack.error().reason(), "LIMIT_EXCEEDED");
   EXPECT_THAT(ack.error().message(), HasSubstr("memory budget"));
 
-  message.clear_collection();  // The name is inherited from the rejected message.
+  // The stream remembers the collection name from the first message, although it was rejected.
+  message.clear_collection();
   *message.mutable_points() = MakeStoreRequest(0, 1).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->Read(&ack));

@@ -19,8 +19,9 @@
 namespace vectron::api {
 namespace {
 
-// One message of the stream. The request is kept to report per-point outcomes, and is then reused
-// for a later message to avoid allocations.
+// One message of the stream. `request` is kept until the response is built, because the response
+// may report an outcome for each point id. A Batch is reused for later messages to avoid
+// allocations.
 struct Batch {
   v1::StoreVectorsRequest request;
   v1::StoreVectorsResponse response;
@@ -29,14 +30,16 @@ struct Batch {
   Status parse_status;                   // An error if parsing exceeded the request's limits.
 };
 
-// Handles a StoreVectors stream by reading, writing and acknowledging messages concurrently.
+// Handles a StoreVectors stream. It reads messages, stores their points and sends acknowledgements,
+// all concurrently.
 //
 // Flow control: the next message is read only while fewer than `stream_writes_max` messages are
-// unacknowledged and their total size is below the request size limit. Otherwise, gRPC flow control
-// blocks the client.
+// unacknowledged and their total size is below the request size limit. While reading is paused,
+// gRPC flow control blocks the client.
 //
-// The server calls the On... overrides, and the gateway calls OnStored from any thread. The object
-// lives until the call has ended and no write is in flight.
+// The gRPC server calls the overridden methods. The gateway, which routes writes to the shards,
+// calls OnStored from any thread. This object lives until the call has ended and all of its writes
+// to the shards have finished.
 class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::StoreVectorsResponse>,
                           public std::enable_shared_from_this<StoreStream> {
  public:
@@ -116,7 +119,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
         was_compressed() ? ParseDecompressedRequest(bytes, request) : ParseRequest(bytes, request);
     if (ReasonOf(parsed) == Reason::kInvalidArgument) return false;
     if (!parsed.ok()) {
-      // Reject only this message. Keep its collection name, which later messages may inherit.
+      // The message exceeded a limit. Reject it without ending the stream. Keep its collection
+      // name, which is the default for later messages.
       request->Clear();
       request->set_collection(
           FindStringField(bytes, v1::StoreVectorsRequest::kCollectionFieldNumber));
@@ -235,7 +239,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
       MutexLock lock(mutex_);
       const bool ended = input_ended_ || broken_;
       if (!ended || unacked_count_ > 0 || sending_ || finished_) return;
-      // Wait for a pending read, unless the call is broken.
+      // Wait for a pending read, unless the call was cancelled or a send failed.
       if (reading_ != nullptr && !broken_) return;
       finished_ = true;
       has_parse_error = input_ended_ && malformed();
@@ -267,7 +271,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
 }  // namespace
 
-std::shared_ptr<net::CallHandler> MakeStoreStream(const GrpcServiceOptions& options) {
+std::shared_ptr<net::CallHandler> MakeStoreVectorsHandler(const GrpcServiceOptions& options) {
   return std::make_shared<StoreStream>(options);
 }
 

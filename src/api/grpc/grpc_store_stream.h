@@ -7,7 +7,8 @@
 
 namespace vectron::api {
 
-// Creates the handler for one StoreVectors call.
-std::shared_ptr<net::CallHandler> MakeStoreStream(const GrpcServiceOptions& options);
+// Creates the handler for one call of StoreVectors, the bidirectional streaming RPC that writes
+// points.
+std::shared_ptr<net::CallHandler> MakeStoreVectorsHandler(const GrpcServiceOptions& options);
 
 }  // namespace vectron::api

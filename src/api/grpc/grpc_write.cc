@@ -21,8 +21,8 @@ StatusOr<gateway::WriteRequest> WithSelection(const Request& request, Op op) {
         "a write by filter cannot use a write session: it is not applied exactly once");
   }
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
-  // A client's empty filter matches all points, but in a WriteRequest an empty filter means "select
-  // by id". Therefore replace an empty filter with MatchAll.
+  // In the gRPC API, an empty filter matches all points. In a gateway::WriteRequest, an empty
+  // filter means "select by id", so an explicit MatchAll is needed instead.
   return gateway::WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
 }
 

@@ -5,8 +5,8 @@
 #include "api/grpc/grpc_convert.h"
 #include "gateway/batch_write.h"
 
-// Converts the write messages of vectron.v1 to the gateway's types. Errors are as in
-// grpc_convert.h.
+// Converts the write requests of the vectron.v1 gRPC API to the gateway's types. Malformed messages
+// are rejected with INVALID_ARGUMENT.
 
 namespace vectron::api {
 

@@ -27,14 +27,14 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
                            ToPaths(select.payload_exclude(), "payload_exclude"));
   Select& selected = projection.select_;
   selected = SelectPaths(projection.include_);
-  // If there are include paths, the exclude paths refer to the payload that remains after
-  // inclusion, so the shards cannot apply them. In that case, only Apply() removes them.
+  // `selected` is sent to the shards. It gets the exclude paths only if there are no include paths.
+  // Exclusion must follow inclusion, and inclusion is completed only later, in Apply().
   if (projection.include_.empty()) selected.payload_exclude = projection.exclude_;
   selected.payload = select.payload();
   selected.vectors = select.vectors();
   // The list of vector names is searched for every vector of every record, so it must be short.
-  // Truncating it is safe: a collection has at most kVectorFieldsMax vector fields, so the
-  // truncated list still contains an unknown name and fails validation.
+  // Keep at most kVectorFieldsMax + 1 distinct names. No collection has that many vector fields, so
+  // a truncated list contains an unknown name and fails validation, as the full list would.
   std::vector<std::string>& names = selected.vector_names;
   for (const std::string& name : select.vector_names()) {
     if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);

@@ -15,8 +15,8 @@ namespace {
 using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedInputStream;
 
-// An input stream that counts each block it returns against the current request's CPU work limit
-// (see ChargeWork in base/budget.h). The stream ends early if the limit is exceeded.
+// An input stream that charges the cost of parsing its bytes to the current request's CPU budget
+// (see ChargeWork in base/budget.h). The stream ends early if the budget is exhausted.
 class BudgetedInputStream final : public google::protobuf::io::ZeroCopyInputStream {
  public:
   explicit BudgetedInputStream(std::string_view bytes)
@@ -39,16 +39,17 @@ class BudgetedInputStream final : public google::protobuf::io::ZeroCopyInputStre
 
 Status ParseRequest(std::string_view bytes, google::protobuf::Message* request) {
   return gateway::RunDecoder([&]() -> Status {
+    // Before parsing, charge the message's estimated size to the request's memory budget.
     VECTRON_RETURN_IF_ERROR(
         net::ChargeParsedSize(bytes, *request->GetDescriptor(),
-                              [](size_t size) { return gateway::ChargeDecoded(size); }));
+                              [](size_t size) { return gateway::ChargeDecodedBytes(size); }));
     BudgetedInputStream input(bytes);
     return request->ParseFromZeroCopyStream(&input) ? OkStatus() : net::MalformedMessage();
   });
 }
 
 Status ParseDecompressedRequest(std::string_view bytes, google::protobuf::Message* request) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(bytes.size()));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(bytes.size()));
   return ParseRequest(bytes, request);
 }
 

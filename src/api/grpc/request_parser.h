@@ -11,10 +11,11 @@ class Message;
 
 namespace vectron::api {
 
-// Parses a client's message within this thread's DecodeScope (gateway/decode_budget.h). Two bytes
-// on the wire can become a submessage of hundreds of bytes, so an estimate of the parsed size is
-// charged to the request's memory budget before anything is allocated. Errors: INVALID_ARGUMENT for
-// malformed bytes, and those of ChargeDecoded.
+// Parses a client's protobuf message. Two bytes on the wire can become a submessage of hundreds of
+// bytes, so an estimate of the parsed size is charged to the request's memory budget before
+// anything is allocated. The budget comes from the calling thread's DecodeScope
+// (gateway/decode_budget.h). Errors: INVALID_ARGUMENT for malformed bytes, and any error from
+// ChargeDecodedBytes.
 Status ParseRequest(std::string_view bytes, google::protobuf::Message* request);
 
 // Like ParseRequest, but for a message that arrived compressed. The server has accounted only for

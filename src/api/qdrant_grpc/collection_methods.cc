@@ -108,7 +108,8 @@ Status GetClusterInfo(Rpc<pb::CollectionClusterInfoRequest, pb::CollectionCluste
 
 StatusOr<cluster::AliasChange> ToAliasChange(const pb::AliasOperations& action) {
   cluster::AliasChange change;
-  // Reject empty names: an AliasChange without `collection` and `rename_from` deletes the alias.
+  // An AliasChange in which both `collection` and `rename_from` are empty deletes the alias. Reject
+  // a create or rename action with an empty name, so that it is not mistaken for a deletion.
   bool has_names = action.has_delete_alias();
   if (action.has_create_alias()) {
     change.alias = action.create_alias().alias_name();
@@ -122,7 +123,7 @@ StatusOr<cluster::AliasChange> ToAliasChange(const pb::AliasOperations& action) 
     change.alias = action.delete_alias().alias_name();
   }
   if (!has_names || change.alias.empty()) return InvalidArgument("an alias action lacks a name");
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(change)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(change)));
   return change;
 }
 

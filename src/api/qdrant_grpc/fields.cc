@@ -81,7 +81,7 @@ StatusOr<NamedVector> ToTypedVector(const Message& in, Bm25Role role) {
 }  // namespace
 
 StatusOr<PointId> ToPointId(const pb::PointId& id) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(PointId)));
   if (id.has_num()) return PointId(id.num());
   if (auto uuid = CanonicalUuid(id.uuid())) return PointId(*std::move(uuid));
   return InvalidArgument(rest::kInvalidPointIdMessage);

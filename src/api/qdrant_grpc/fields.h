@@ -14,7 +14,7 @@
 
 // Converters for the protobuf fields that several Qdrant gRPC requests share. They apply the same
 // defaults and validation as the REST parsers in api/rest/qdrant_json. Errors: INVALID_ARGUMENT,
-// UNSUPPORTED, and those of gateway::ChargeDecoded, which enforces the request's memory limit.
+// UNSUPPORTED, and those of gateway::ChargeDecodedBytes, which enforces the request's memory limit.
 
 namespace vectron::api::qdrant_grpc {
 
@@ -24,7 +24,8 @@ using Repeated = google::protobuf::RepeatedPtrField<T>;
 // A string id must be a UUID, and is converted to canonical form.
 StatusOr<PointId> ToPointId(const pb::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(const Repeated<pb::PointId>& ids);
-// A pagination cursor may be any valid string id, and is not normalized.
+// Converts a pagination cursor. Unlike in ToPointId, a string id need not be a UUID and is returned
+// unchanged.
 StatusOr<PointId> ToCursorId(const pb::PointId& id);
 
 // Stores `value` in `out`, clamped to UINT32_MAX. Fails if it is below `min_value`. `name` is the
@@ -58,9 +59,10 @@ Status CheckNoShardKey(const Message& message) {
   return OkStatus();
 }
 
-// The ToVector overloads leave NamedVector::name empty and sort sparse vectors by index.
+// The ToVector overloads leave NamedVector::name empty and sort a sparse vector's elements by
+// index.
 StatusOr<NamedVector> ToVector(const pb::Vector& vector, Bm25Role role);
-// `input` must not be an id.
+// A VectorInput holds either a vector or a point id. `input` must not hold a point id.
 StatusOr<NamedVector> ToVector(const pb::VectorInput& input);
 // Converts a vector in the deprecated flat form, which is sparse if `indices` is not null.
 StatusOr<NamedVector> ToVector(const google::protobuf::RepeatedField<float>& values,

@@ -115,8 +115,8 @@ Status ConvertFieldCondition(const pb::FieldCondition& in, model::FieldCondition
   return OkStatus();
 }
 
-// Accepts string ids that are not UUIDs, because points written through the native API can have
-// them.
+// Unlike Qdrant, accepts any string in the `uuid` field, because points written through Vectron's
+// native API can have string ids that are not UUIDs.
 Status ConvertIds(const pb::HasIdCondition& in, model::IdList* out) {
   for (const pb::PointId& id : in.has_id()) {
     if (id.has_num()) {
@@ -171,7 +171,7 @@ Status ConvertFilter(const pb::Filter& in, model::Filter* out) {
         std::pair(&in.should(), out->mutable_should()),
         std::pair(&in.min_should().conditions(), out->mutable_min_should())}) {
     for (const pb::Condition& element : *from) {
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(model::Filter)));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(model::Filter)));
       VECTRON_RETURN_IF_ERROR(ConvertCondition(element, to->Add()));
     }
   }

@@ -7,8 +7,9 @@
 
 namespace vectron::api::qdrant_grpc {
 
-// Convert and validate a filter or a single condition. A filter without conditions becomes an empty
-// FilterRef. Errors: those of gateway::DecodeFilter.
+// Both functions convert a Qdrant message to Vectron's filter type and validate the result. A
+// filter without conditions becomes an empty FilterRef. A single condition becomes a filter that
+// contains only that condition. Errors: those of gateway::DecodeFilter.
 StatusOr<FilterRef> ToFilter(const pb::Filter& filter);
 StatusOr<FilterRef> ToCondition(const pb::Condition& condition);
 

@@ -11,8 +11,8 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-// Converts the expression of one formula. Use a new instance for each formula, because it counts
-// the terms to enforce their limit.
+// Converts the expression tree of one Qdrant scoring formula. Use a new instance for each formula,
+// because an instance counts the terms (tree nodes) to enforce the limit on terms per formula.
 class ExpressionConverter {
  public:
   Status Convert(const pb::Expression& in, size_t depth, gateway::Expression* out) {

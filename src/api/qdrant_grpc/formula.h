@@ -5,8 +5,9 @@
 
 namespace vectron::api::qdrant_grpc {
 
-// Converts a score formula and its default values to the gateway's type. Errors: INVALID_ARGUMENT,
-// LIMIT_EXCEEDED, and UNSUPPORTED for acosh, max and min.
+// Converts a Qdrant scoring formula, including the default values of its variables. Returns
+// UNSUPPORTED if the formula uses acosh, max or min. Other errors: INVALID_ARGUMENT and
+// LIMIT_EXCEEDED.
 Status ConvertFormula(const pb::Formula& in, gateway::FormulaQuery* out);
 
 }  // namespace vectron::api::qdrant_grpc

@@ -59,7 +59,8 @@ Status UpdateBatch(Rpc<pb::UpdateBatchPoints, pb::UpdateBatchResponse> rpc,
 
 // Payload indexes -------------------------------------------------------------------------------
 
-// Reports the cluster map version that contains a schema change as the change's operation id.
+// Fills the response to a schema change. Qdrant's API requires an operation id, so this uses
+// `version`, the version of the cluster map that contains the change.
 Status FillMapVersion(uint64_t version, pb::PointsOperationResponse* out) {
   FillUpdateResult(version, out->mutable_result());
   return OkStatus();
@@ -273,7 +274,7 @@ Status QueryBatch(Rpc<Request, Response> rpc, const RequestOptions& options) {
 
 template <typename Request, typename Response>
 Status QueryGroups(Rpc<Request, Response> rpc, const RequestOptions& options) {
-  VECTRON_ASSIGN_OR_RETURN(rest::ParsedGroupQuery groups, ToGroups(rpc.request()));
+  VECTRON_ASSIGN_OR_RETURN(rest::ParsedGroupQuery groups, ToGroupQuery(rpc.request()));
   gateway::GroupQuery query = std::move(groups.query);
   std::optional<Select> lookup;
   if (groups.lookup) lookup = rest::MakeSelect(groups.lookup->payload, groups.lookup->vectors);

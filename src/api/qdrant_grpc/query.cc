@@ -25,12 +25,12 @@ Status SetInput(StatusOr<NamedVector> vector, VectorInput* out) {
   } else {
     *out = QueryVector{std::move(vector->values), std::move(vector->indices)};
   }
-  return gateway::ChargeDecoded(sizeof(*out));
+  return gateway::ChargeDecodedBytes(sizeof(*out));
 }
 
 Status ConvertInput(const pb::PointId& in, VectorInput* out) {
   VECTRON_ASSIGN_OR_RETURN(*out, ToPointId(in));
-  return gateway::ChargeDecoded(sizeof(*out));
+  return gateway::ChargeDecodedBytes(sizeof(*out));
 }
 Status ConvertInput(const pb::Vector& in, VectorInput* out) {
   return SetInput(ToVector(in, Bm25Role::kQuery), out);
@@ -61,8 +61,8 @@ Status ConvertPairs(const Repeated<Message>& in, std::vector<gateway::ContextPai
 
 // Query kinds ---------------------------------------------------------------------------------
 
-// Rejects NaN and infinity. The query code is shared with the REST API and does not expect these
-// values, because JSON cannot represent them.
+// Rejects NaN and infinity. The code that runs queries does not check for these values, because it
+// was written for the REST API, where JSON cannot represent them.
 Status ConvertFiniteFloat(std::string_view name, float in, float* out) {
   *out = in;
   return std::isfinite(in) ? OkStatus() : InvalidArgument(fmt::format("{} is not finite", name));
@@ -233,7 +233,7 @@ Status ConvertQueryAndPrefetches(const Message& in, size_t* prefetch_count, Quer
     if (++*prefetch_count >= gateway::kQueryNodesMax) {
       return InvalidArgument(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
     }
-    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(QueryTree)));
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(QueryTree)));
     QueryTree& prefetch = tree->prefetches.emplace_back();
     VECTRON_RETURN_IF_ERROR(ConvertCommonFields(message, &prefetch));
     VECTRON_RETURN_IF_ERROR(ConvertQueryAndPrefetches(message, prefetch_count, &prefetch));
@@ -251,7 +251,7 @@ Status ConvertLegacyDiscover(const pb::DiscoverPoints& in, QueryTree* tree) {
   return ConvertPairs(in.context(), &tree->query.emplace<gateway::ContextQuery>().pairs);
 }
 
-// `Message` is a query, search, recommend or discover request, with or without groups.
+// `Message` is a query, search, recommend or discover request, or the group-by variant of one.
 template <typename Message>
 Status ConvertTree(const Message& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(ConvertCommonFields(in, tree));
@@ -311,13 +311,13 @@ StatusOr<rest::ParsedQuery> ToQuery(const pb::DiscoverPoints& request) {
   return ToParsedQuery(request);
 }
 
-StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::QueryPointGroups& request) {
+StatusOr<rest::ParsedGroupQuery> ToGroupQuery(const pb::QueryPointGroups& request) {
   return ToParsedGroups(request, request.has_group_size());
 }
-StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::SearchPointGroups& request) {
+StatusOr<rest::ParsedGroupQuery> ToGroupQuery(const pb::SearchPointGroups& request) {
   return ToParsedGroups(request, /*has_group_size=*/true);
 }
-StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::RecommendPointGroups& request) {
+StatusOr<rest::ParsedGroupQuery> ToGroupQuery(const pb::RecommendPointGroups& request) {
   return ToParsedGroups(request, /*has_group_size=*/true);
 }
 

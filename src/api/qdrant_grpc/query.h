@@ -12,9 +12,9 @@ StatusOr<rest::ParsedQuery> ToQuery(const pb::SearchPoints& request);
 StatusOr<rest::ParsedQuery> ToQuery(const pb::RecommendPoints& request);
 StatusOr<rest::ParsedQuery> ToQuery(const pb::DiscoverPoints& request);
 
-StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::QueryPointGroups& request);
-StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::SearchPointGroups& request);
-StatusOr<rest::ParsedGroupQuery> ToGroups(const pb::RecommendPointGroups& request);
+StatusOr<rest::ParsedGroupQuery> ToGroupQuery(const pb::QueryPointGroups& request);
+StatusOr<rest::ParsedGroupQuery> ToGroupQuery(const pb::SearchPointGroups& request);
+StatusOr<rest::ParsedGroupQuery> ToGroupQuery(const pb::RecommendPointGroups& request);
 
 StatusOr<gateway::MatrixQuery> ToMatrixQuery(const pb::SearchMatrixPoints& request);
 

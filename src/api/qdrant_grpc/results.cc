@@ -51,8 +51,8 @@ void FillOrderValue(const OrderValue& value, pb::OrderValue* out) {
   out->set_float_(std::visit([](auto number) { return static_cast<double>(number); }, value));
 }
 
-// Converts records to messages, applying one query's payload and vector selectors. Keeps references
-// to its arguments.
+// Converts records to protobuf messages, applying one query's payload and vector selectors. The
+// constructor's arguments must outlive this object.
 class RecordConverter {
  public:
   RecordConverter(const rest::PayloadSelector& payload, const rest::VectorSelector& vectors,
@@ -90,7 +90,7 @@ class RecordConverter {
 
  private:
   // Adds the per-message overhead of multivectors to the request's memory usage. Each vector of a
-  // multivector becomes a message, which can be far larger than its components.
+  // multivector becomes a protobuf message, which can take far more memory than the floats in it.
   Status ChargeMultivectors(const Record& record) const {
     constexpr size_t kMessageBytes = 80;
     size_t count = 0;
@@ -99,10 +99,11 @@ class RecordConverter {
   }
 
   Status FillPayload(const std::string& payload, ValueMap* out) const {
-    // Estimated memory per pb::Value, which can come from as little as two bytes of JSON.
+    // Estimated memory per pb::Value. The size of the JSON text would be a poor estimate, because a
+    // value can take as little as two bytes there.
     constexpr size_t kValueBytes = 64;
     VECTRON_ASSIGN_OR_RETURN(const std::string selected, rest::SelectPayload(payload, payload_));
-    VECTRON_ASSIGN_OR_RETURN(const size_t value_count, FillValues(selected, out));
+    VECTRON_ASSIGN_OR_RETURN(const size_t value_count, ParseValues(selected, out));
     return memory_ == nullptr ? OkStatus() : memory_->Add(value_count * kValueBytes);
   }
 

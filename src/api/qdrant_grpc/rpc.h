@@ -21,11 +21,11 @@ struct Context : ServiceOptions {
 
   // Runs the methods that do blocking I/O on a backup target.
   const std::unique_ptr<ThreadPool> blocking_pool = std::make_unique<ThreadPool>(
-      ThreadPool::Options{.name = "grpc-backup", .thread_count = 1, .queue_count_max = 64});
+      ThreadPool::Options{.name = "grpc-backup", .thread_count = 1, .queue_length_max = 64});
 };
 
-// A copyable handle to one gRPC call, which callbacks capture by value. It must not be used once
-// the call is finished.
+// A copyable handle to one gRPC call. Callbacks capture the handle by value and must not use it
+// after the call has finished.
 template <typename Request, typename Response>
 class Rpc {
  public:
@@ -41,9 +41,9 @@ class Rpc {
   const Context& context() const { return *context_; }
   bool is_cancelled() const { return call_->cancelled().load(); }
 
-  // Builds the request options from the fields that the REST API takes as URL parameters. `wait`,
-  // `ordering` and the consistency level have no effect, because writes and reads always have
-  // consistency guarantees that are at least as strong as those requested.
+  // Builds the request options from the call's deadline and the request's `timeout` field. Qdrant's
+  // `wait`, `ordering` and read consistency fields are ignored, because Vectron's guarantees are
+  // always at least as strong as those that these fields can request.
   StatusOr<gateway::RequestOptions> Options() const {
     const Deadline client_deadline = call_->DeadlineFromNow(*context_->grpc.clock);
     gateway::RequestOptions options{.deadline = client_deadline,
@@ -73,8 +73,9 @@ class Rpc {
   }
 
   // Returns a callback that finishes the call. If the callback receives an error, it sends that
-  // error. Otherwise it calls `fill(const T&, Response*)` and finishes with the returned status. If
-  // the T refers to the request's Budget, the work done by `fill` counts against its work limit.
+  // error. Otherwise it calls `fill(const T& result, Response*)` and finishes with the returned
+  // status. If `result` holds a pointer to the request's Budget (its work and memory limits), the
+  // work done by `fill` is charged to that budget.
   template <typename T, typename Fill>
   Callback<T> Respond(Fill fill) const {
     return [rpc = *this, fill = std::move(fill)](const StatusOr<T>& result) {
@@ -107,8 +108,8 @@ class QdrantService final : public ClientService {
   QdrantService(std::string name, std::shared_ptr<const Context> context)
       : ClientService(std::move(name), context->grpc), context_(std::move(context)) {}
 
-  // If `handler` returns an error, the call is finished with that error. If it returns OK, it is
-  // responsible for finishing the call, possibly asynchronously.
+  // Registers the method `name`. If `handler` returns an error, the service finishes the call with
+  // that error. Otherwise `handler` must finish the call itself, possibly asynchronously.
   template <typename Request, typename Response>
   void Add(std::string_view name,
            Status (*handler)(Rpc<Request, Response>, const gateway::RequestOptions&)) {

@@ -10,7 +10,8 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-// Corresponds to GET /. Clients call it to compare versions.
+// The gRPC equivalent of the REST request "GET /". Clients call it to compare the server's version
+// with their own.
 Status HealthCheck(Rpc<pb::HealthCheckRequest, pb::HealthCheckReply> rpc,
                    const gateway::RequestOptions& /*options*/) {
   rpc.response()->set_title("vectron");

@@ -19,7 +19,7 @@ struct ServiceOptions {
 };
 
 // Creates the services of Qdrant's gRPC API, which behave like the REST API (docs/adr/0065). Serve
-// them with a net::GrpcServer that is configured as described at MakeGrpcService. Methods for
+// them with a net::GrpcServer whose message_bytes_max is Limits::request_bytes_max. Methods for
 // unsupported features are not registered, so the server returns UNIMPLEMENTED for them.
 std::vector<std::unique_ptr<net::Service>> MakeServices(const ServiceOptions& options);
 

@@ -191,7 +191,7 @@ void FillNumber(const pb::Value& value, const FieldDescriptor& field, Message* o
   } else if (field.cpp_type() == FieldDescriptor::CPPTYPE_UINT32) {
     reflection.SetUInt32(out, &field, number < UINT32_MAX ? value.integer_value() : UINT32_MAX);
   } else if (field.cpp_type() == FieldDescriptor::CPPTYPE_UINT64) {
-    // An integer above INT64_MAX was parsed as a double.
+    // ParseValues stores an integer above INT64_MAX as a double. Use UINT64_MAX for such a value.
     reflection.SetUInt64(out, &field,
                          value.has_double_value() ? UINT64_MAX : value.integer_value());
   }
@@ -203,8 +203,8 @@ void FillField(const pb::Value& value, const FieldDescriptor& field, Message* ou
   if (field.is_repeated()) return FillRepeatedField(value, field, out);
   switch (field.cpp_type()) {
     case FieldDescriptor::CPPTYPE_MESSAGE:
-      // Some JSON booleans are empty messages in protobuf, such as KeywordPrefixParams. The message
-      // is present for true and absent for false.
+      // Some settings are a boolean in JSON but an empty message in protobuf (for example
+      // KeywordPrefixParams). The message is present for true and absent for false.
       if (value.has_bool_value() && !value.bool_value()) return;
       return FillMessage(value, reflection.MutableMessage(out, &field));
     case FieldDescriptor::CPPTYPE_ENUM:
@@ -233,7 +233,7 @@ void FillMessage(const pb::Value& value, Message* out) {
   if (value.has_string_value() && type.name() == "OptimizerStatus") {  // The string is "ok".
     return out->GetReflection()->SetBool(out, type.FindFieldByName("ok"), true);
   }
-  if (value.has_string_value() && type.name() == "StopwordsSet") {  // One language.
+  if (value.has_string_value() && type.name() == "StopwordsSet") {  // The string is a language.
     return out->GetReflection()->AddString(out, type.FindFieldByName("languages"),
                                            value.string_value());
   }
@@ -299,7 +299,7 @@ StatusOr<std::string> ToSettingsJson(const Message& message) {
 Status FillMessageFromJson(std::string_view object, Message* out) {
   pb::Value value;
   VECTRON_RETURN_IF_ERROR(
-      FillValues(object, value.mutable_struct_value()->mutable_fields()).status());
+      ParseValues(object, value.mutable_struct_value()->mutable_fields()).status());
   FillMessage(value, out);
   return OkStatus();
 }

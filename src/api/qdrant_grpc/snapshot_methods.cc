@@ -56,12 +56,13 @@ Status RunForCollection(AnyRpc rpc, Deadline deadline,
   return OkStatus();
 }
 
-// Queues a job by calling `start(callback)` and records it in the audit log. Returns an error if
-// the job cannot be queued. Once the job ends, calls `on_success(JobInfo)` if it succeeded, and
-// otherwise finishes the call with the job's error.
+// Queues a backup service job by calling `start(callback)`, and records the job in the audit log.
+// Returns an error if the job cannot be queued. If the job later succeeds, calls
+// `on_success(JobInfo)`. If it fails, finishes the RPC with the job's error.
 template <typename AnyRpc, typename Start, typename OnSuccess>
 Status RunJob(AnyRpc rpc, const Start& start, OnSuccess on_success) {
-  // The job may finish the call, and so release the session, before `start` returns.
+  // Keep the session alive: the job may finish the RPC, which releases the session, before `start`
+  // returns.
   const std::shared_ptr<auth::Session> session = rpc.session()->shared_from_this();
   const StatusOr<backup::JobInfo> job =
       start([rpc, on_success](const StatusOr<backup::JobInfo>& finished) {

@@ -18,7 +18,7 @@ namespace {
 // control character takes six bytes instead of one.
 Status ChargeEscapes(std::string_view text) {
   const auto is_control = [](char c) { return static_cast<unsigned char>(c) < 0x20; };
-  return gateway::ChargeDecoded(5 * std::count_if(text.begin(), text.end(), is_control));
+  return gateway::ChargeDecodedBytes(5 * std::count_if(text.begin(), text.end(), is_control));
 }
 
 Status WriteDouble(double value, JsonWriter* json) {
@@ -48,8 +48,8 @@ class ValueParser {
   size_t value_count() const { return value_count_; }
 
  private:
-  // The maximum depth of a payload, plus a margin for collection metadata, which is parsed as part
-  // of the larger JSON object that describes the collection.
+  // The maximum depth of a payload, plus a margin. The margin is needed because a collection's
+  // user-defined metadata is nested inside the JSON object that describes the collection.
   static constexpr size_t kDepthMax = kPayloadDepthMax + 32;
 
   template <typename ReadItem>
@@ -111,7 +111,7 @@ class ValueParser {
 
 }  // namespace
 
-// The protobuf parser bounds the depth of the recursion.
+// The recursion is bounded, because the protobuf parser has already limited the depth of `value`.
 Status WriteValue(const pb::Value& value, JsonWriter* json) {
   switch (value.kind_case()) {
     case pb::Value::kStructValue:
@@ -160,7 +160,7 @@ StatusOr<std::string> ToJsonObject(const ValueMap& members) {
   return text;
 }
 
-StatusOr<size_t> FillValues(std::string_view object, ValueMap* out) {
+StatusOr<size_t> ParseValues(std::string_view object, ValueMap* out) {
   ValueParser parser(object);
   VECTRON_RETURN_IF_ERROR(parser.ReadObject(0, out));
   return parser.value_count();

@@ -18,7 +18,7 @@ namespace {
 using gateway::WriteRequest;
 
 Status AddVector(const std::string& name, const pb::Vector& in, Point* out) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(NamedVector)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(NamedVector)));
   VECTRON_ASSIGN_OR_RETURN(out->vectors.emplace_back(), ToVector(in, Bm25Role::kDocument));
   out->vectors.back().name = name;
   return OkStatus();
@@ -27,7 +27,7 @@ Status AddVector(const std::string& name, const pb::Vector& in, Point* out) {
 // `Message` is pb::PointStruct or pb::PointVectors.
 template <typename Message>
 Status ConvertPoint(const Message& in, Point* out) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(Point)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(Point)));
   VECTRON_ASSIGN_OR_RETURN(out->id, ToPointId(in.id()));
   if (!in.has_vectors()) return InvalidArgument("'vectors' is missing");
   if (in.vectors().has_vector()) VECTRON_RETURN_IF_ERROR(AddVector("", in.vectors().vector(), out));
@@ -45,7 +45,7 @@ Status ConvertPoint(const Message& in, Point* out) {
 
 // `Op` is UpsertPoints or UpdateVectors.
 template <typename Op, typename Message>
-StatusOr<WriteRequest> WithPoints(Op op, const Message& in) {
+StatusOr<WriteRequest> ToWriteWithPoints(Op op, const Message& in) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   for (int i = 0; i < in.points_size(); ++i) {
     const Status status = ConvertPoint(in.points(i), &op.points.emplace_back());
@@ -55,7 +55,7 @@ StatusOr<WriteRequest> WithPoints(Op op, const Message& in) {
   return WriteRequest{std::move(op)};
 }
 
-// Applies `op` to the points that `selector` selects, by id or by filter.
+// Returns a request that applies `op` to the points that `selector` selects, by id or by filter.
 template <typename Op>
 StatusOr<WriteRequest> WithSelection(Op op, const pb::PointsSelector& selector) {
   if (selector.has_points()) {
@@ -83,7 +83,7 @@ StatusOr<WriteRequest> ToUpsert(const Message& in) {
                                    UpdateMode::kUpdateOnly};
   static_assert(std::size(kModes) == pb::UpdateMode_ARRAYSIZE);
   if (!pb::UpdateMode_IsValid(in.update_mode())) return InvalidArgument("unknown update_mode");
-  return WithPoints(UpsertPoints{.mode = kModes[in.update_mode()]}, in);
+  return ToWriteWithPoints(UpsertPoints{.mode = kModes[in.update_mode()]}, in);
 }
 
 template <typename Message>
@@ -136,7 +136,7 @@ StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
     case Operation::kDeleteDeprecated:
       return WithSelection(DeletePoints{}, in.delete_deprecated());
     case Operation::kUpdateVectors:
-      return WithPoints(UpdateVectors{}, in.update_vectors());
+      return ToWriteWithPoints(UpdateVectors{}, in.update_vectors());
     case Operation::kDeleteVectors:
       return ToDeleteVectors(in.delete_vectors());
     case Operation::kSetPayload:
@@ -164,7 +164,7 @@ StatusOr<WriteRequest> ToWrite(const pb::DeletePoints& request) {
 }
 
 StatusOr<WriteRequest> ToWrite(const pb::UpdatePointVectors& request) {
-  return WithPoints(UpdateVectors{}, request);
+  return ToWriteWithPoints(UpdateVectors{}, request);
 }
 
 StatusOr<WriteRequest> ToWrite(const pb::DeletePointVectors& request) {

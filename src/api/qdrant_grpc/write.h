@@ -6,7 +6,8 @@
 #include "gateway/batch_write.h"
 #include "model/limits.h"
 
-// Converts write requests. The gateway checks everything that depends on the collection's settings.
+// Converts Qdrant's gRPC write requests to gateway::WriteRequest. Validation that depends on the
+// collection's settings is left to the gateway.
 
 namespace vectron::api::qdrant_grpc {
 

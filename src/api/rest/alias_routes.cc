@@ -34,7 +34,7 @@ Status ReadStringMembers(JsonReader* json, std::initializer_list<Member> members
 }
 
 Status ReadAction(JsonReader* json, cluster::AliasChange* change) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(*change)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(*change)));
   int action_count = 0;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     ++action_count;
@@ -75,7 +75,7 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
       OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
-// Lists the aliases of `collection`, or of all collections if it is empty.
+// Lists the aliases of `collection`, or of all collections if `collection` is "".
 void SendAliasList(const RestContext& context, const CallPtr& call, const std::string& collection) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));

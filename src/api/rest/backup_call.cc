@@ -49,8 +49,8 @@ void AddBackupRoute(const RestContext& context, Router* router, std::string_view
 
 void RunBlocking(ThreadPool* pool, const CallPtr& call, std::function<Status()> task) {
   const bool is_queued = pool->TrySubmit([call, task = std::move(task)] {
-    // Skip the task if the client has disconnected. This also drains the queue quickly when the
-    // server stops.
+    // Skip the task if the client has disconnected. A server shutdown disconnects all clients, so
+    // the pool's queue then drains quickly.
     if (call->exchange().client_gone()->load()) return;
     RunCatchingExceptions(call, [&] {
       if (const Status status = task(); !status.ok()) call->SendError(status);

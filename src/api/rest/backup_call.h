@@ -36,8 +36,9 @@ void RunBlocking(ThreadPool* pool, const CallPtr& call, std::function<Status()> 
 
 using JobStarter = std::function<StatusOr<backup::JobInfo>(Callback<backup::JobInfo> done)>;
 
-// Starts a job and records it in the audit log. Calls `respond` with the finished job if `wait` is
-// set, and with the queued job otherwise. Sends an error instead if the job is rejected or fails.
+// Starts a job and records it in the audit log. If `wait` is set, calls `respond` when the job has
+// finished. Otherwise, calls it as soon as the job is queued. Sends an error response instead if
+// the job is rejected, or if it fails while the request is waiting.
 void RunBackupJob(const CallPtr& call, bool wait, const JobStarter& start,
                   std::function<void(const backup::JobInfo&)> respond);
 

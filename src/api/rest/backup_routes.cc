@@ -7,7 +7,8 @@
 #include "api/rest/qdrant_json/backup_json.h"
 #include "model/payload/json_writer.h"
 
-// Routes for backups and their jobs.
+// Routes for backups. Creating, restoring, verifying or deleting a backup runs as a background job,
+// which clients can poll or cancel. The `target` parameter selects where the backups are stored.
 
 namespace vectron::api::rest {
 namespace {
@@ -83,11 +84,12 @@ void GetBackupJob(const RestContext& context, const CallPtr& call, const BackupP
   if (job.has_value()) return call->SendOk(WriteBackupJob(*job));
   call->SendError(MakeError(Reason::kBackupNotFound,
                             "this node has no backup job with that id; a job is known only to the "
-                            "node that started it, until that node restarts"));
+                            "node that started it and is forgotten when that node restarts"));
 }
 
 void CancelBackupJob(const RestContext& context, const CallPtr& call, const BackupParams& params) {
   if (context.backups->Cancel(call->param(0))) {
+    // Record the cancellation in the audit log.
     call->session()->RecordChange("cancel job " + call->param(0), OkStatus());
   }
   GetBackupJob(context, call, params);

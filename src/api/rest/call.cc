@@ -18,24 +18,25 @@ double Call::SecondsSinceReceived() const {
   return std::chrono::duration<double>(clock_->Now() - request().received_at).count();
 }
 
-void Call::Run(const MemoryCharge* report_memory, FairExecutor::Task step) {
+void Call::Run(const MemoryCharge* result_memory, FairExecutor::Task step) {
   constexpr size_t kInlineBytesMax = 64 << 10;
-  // The CPU work that the request has used so far serves as an estimate of the encoding cost: a
-  // payload projection that was expensive in the shard is expensive here, too.
+  // Estimate the cost of encoding the result from the CPU work that the request has used so far.
+  // Encoding selects the requested payload fields, as the shard did. If that selection was
+  // expensive in the shard, it is expensive here, too.
   constexpr uint64_t kInlineWorkMax = 2'000'000;
   // A null budget is unlimited.
-  const Budget* budget = report_memory == nullptr ? nullptr : report_memory->budget();
-  const bool is_large_report =
-      (report_memory != nullptr && report_memory->bytes() > kInlineBytesMax) ||
+  const Budget* budget = result_memory == nullptr ? nullptr : result_memory->budget();
+  const bool is_large_result =
+      (result_memory != nullptr && result_memory->bytes() > kInlineBytesMax) ||
       (budget != nullptr && budget->work_used() > kInlineWorkMax);
   const bool is_large_request =
       request().body.size() > kInlineBytesMax || request().decompressed_bytes_max > 0;
-  if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
-  // The report (the gateway's result) was allocated on a search thread. When it is freed, its
-  // memory stays in that thread's malloc arena and cannot be reused for encoded responses. Without
-  // trimming the heap, a burst of large responses would double the resident memory.
+  if (!is_large_result && !is_large_request) return exchange_->Run(std::move(step));
+  // The result was allocated on a search thread. When the result is freed, its memory stays in that
+  // thread's malloc arena and cannot be reused for encoded responses. Return the free memory to the
+  // operating system. Otherwise a burst of large responses would double the resident memory.
   constexpr size_t kHeapTrimThresholdBytes = 16 << 20;
-  if (report_memory != nullptr && report_memory->bytes() > kHeapTrimThresholdBytes) {
+  if (result_memory != nullptr && result_memory->bytes() > kHeapTrimThresholdBytes) {
     step = [encode = std::move(step)]() mutable {
       std::exchange(encode, nullptr)();
       ReleaseFreeHeap();
@@ -65,7 +66,7 @@ void Call::Send(HttpResponse response) {
   for (auto& header : headers_) response.headers.push_back(std::move(header));
   headers_.clear();
   metrics_->Observe(response.status, SecondsSinceReceived());
-  // For a smaller body, compression would add more latency than it saves on a fast network.
+  // Below this body size, compression would add more latency than it saves on a fast network.
   constexpr size_t kGzipBytesMin = 32 << 10;
   if (!request().accepts_gzip || response.streamed_bytes > 0 ||
       response.body.size() < kGzipBytesMin) {

@@ -20,8 +20,8 @@ namespace vectron::api::rest {
 
 class RouteMetrics;
 
-// A routed request, as seen by its route handler. Only the first Send* call produces a response.
-// Shared by all callbacks that may still need to respond.
+// An HTTP request that has matched a route, as seen by the route's handler. All callbacks that may
+// need to respond share this object. Only the first use of a Send* method produces a response.
 class Call {
  public:
   using QueryParams = std::vector<std::pair<std::string, std::string>>;
@@ -48,11 +48,11 @@ class Call {
   const std::string& param(size_t index) const { return params_.at(index); }
   const QueryParams& query() const { return query_; }
 
-  // Runs one step of the handler on the connection's thread, or on a codec thread (the pool that
-  // decodes and encodes large bodies) if the request or the result to encode is large.
-  // `report_memory` tracks the size of that result and may be null. The step is dropped if the
-  // server has stopped.
-  void Run(const MemoryCharge* report_memory, FairExecutor::Task step);
+  // Runs one step of the handler, normally on the connection's thread. If the request or the result
+  // to encode is large, the step runs on a codec thread instead. Codec threads form a pool that
+  // decodes and encodes large bodies. `result_memory` gives the size of the result and may be null.
+  // The step is dropped if the server has stopped.
+  void Run(const MemoryCharge* result_memory, FairExecutor::Task step);
 
   // `result` is JSON text. `extra` optionally holds further top-level members of the response.
   void SendOk(std::string result, std::string_view extra = {});
@@ -94,8 +94,8 @@ void RunCatchingExceptions(const CallPtr& call, Body body) {
 }
 
 // Returns a callback for a Gateway request made on behalf of `call`. The callback passes the
-// StatusOr<T> to `next` through Call::Run, off the thread that completed the request. `next` is not
-// invoked if the server has stopped.
+// StatusOr<T> to `next`. It uses Call::Run, so `next` runs on the connection's thread or on a codec
+// thread. `next` is not invoked if the server has stopped.
 template <typename T, typename Next>
 Callback<T> OnResult(CallPtr call, Next next) {
   return [call = std::move(call), next = std::move(next)](StatusOr<T> result) mutable {
@@ -113,7 +113,7 @@ Callback<T> OnResult(CallPtr call, Next next) {
   };
 }
 
-// Like OnResult, but sends an error as the response and calls `next(T)` only on success.
+// Like OnResult, but calls `next(T)` only on success. On failure, sends the error as the response.
 template <typename T, typename Next>
 Callback<T> OnSuccess(CallPtr call, Next next) {
   return OnResult<T>(call, [call, next = std::move(next)](StatusOr<T> result) mutable {

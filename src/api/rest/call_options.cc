@@ -44,8 +44,8 @@ StatusOr<bool> ParseBool(std::string_view name, std::string_view value) {
 }
 
 StatusOr<Consistency> ParseConsistency(std::string_view value) {
-  // All of Qdrant's consistency levels are weaker than a linearizable read, so a linearizable read
-  // satisfies each of them.
+  // Qdrant's consistency levels are "majority", "quorum", "all" and a number of replicas. A
+  // linearizable read is stronger than each of them, so they all map to it.
   for (std::string_view level : {"", "linearizable", "majority", "quorum", "all"}) {
     if (value == level) return Consistency::kLinearizable;
   }

@@ -22,21 +22,22 @@ inline constexpr std::initializer_list<QueryParam> kWriteParams = {
     QueryParam::kTimeout, QueryParam::kWait, QueryParam::kOrdering};
 inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::kTimeout};
 
-// Parses the URL's query parameters. Returns INVALID_ARGUMENT, naming the parameter, if it is not
-// in `allowed`, is repeated or has an invalid value.
+// Parses the URL's query parameters. Returns INVALID_ARGUMENT if a parameter is not in `allowed`,
+// is repeated or has an invalid value. The error message names the parameter.
 StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
                                                    std::initializer_list<QueryParam> allowed,
                                                    Duration default_timeout);
 // Applies a timeout that the client specified.
 void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions* options);
-// Returns only the deadline. An invalid timeout is ignored here and reported by ParseCallOptions.
+// Returns the call's deadline without parsing the other options. Ignores an invalid timeout
+// parameter, which ParseCallOptions reports.
 Deadline DeadlineOf(const Call& call, Duration default_timeout);
 
 // Returns true if the query string contains `name`=true.
 bool HasFlag(const Call& call, std::string_view name);
 
-// Converts a session token to and from the Vectron-Session header format, a list of
-// <shard id>:<Raft log index> pairs such as "17:42,18:3".
+// Converts a session token (used for read-your-writes consistency) to and from the format of the
+// Vectron-Session header: a list of <shard id>:<Raft log index> pairs such as "17:42,18:3".
 std::string FormatSessionToken(const SessionToken& token);
 StatusOr<SessionToken> ParseSessionToken(std::string_view text);
 

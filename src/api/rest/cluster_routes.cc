@@ -19,8 +19,8 @@ void GetCluster(const RestContext& context, const CallPtr& call) {
                             }));
 }
 
-// Ignores all query parameters except `timeout`, because the others select details of Qdrant's own
-// engine.
+// Implements Qdrant's GET /telemetry. Only the `timeout` query parameter is used. The other
+// parameters ask for details of Qdrant's internals, which do not exist in Vectron.
 void GetTelemetry(const RestContext& context, const CallPtr& call) {
   call->session()->ClusterStatus(
       DeadlineOf(*call, context.default_timeout),

@@ -18,7 +18,8 @@ class ClusterRoutesTest : public RestFixture {
     return replica;
   }
 
-  // Returns a cluster of three nodes. Node 1 is the local node and node 2 is the leader.
+  // Returns a cluster of three nodes. Node 1 is the local node. Node 2 leads the placement group,
+  // which is the Raft group that stores the cluster's metadata.
   static Status Cluster() {
     Status status;
     for (uint64_t id = 1; id <= 3; ++id) {
@@ -28,7 +29,7 @@ class ClusterRoutesTest : public RestFixture {
       node.alive = true;
     }
     Status::Group& group = status.groups.emplace_back();
-    group.group = kPlacementGroup;  // The Raft group of the placement driver.
+    group.group = kPlacementGroup;
     group.leader = NodeId(2);
     group.term = Term(7);
     group.replicas = {ReplicaOnNode(1), ReplicaOnNode(2), ReplicaOnNode(3)};
@@ -53,7 +54,7 @@ TEST_F(ClusterRoutesTest, StandaloneNodeReportsClusterDisabled) {
 TEST_F(ClusterRoutesTest, ReportsPeersAndRaftState) {
   Status status = Cluster();
   status.nodes[2].info.state = cluster::NodeState::kRemoved;
-  // Node 4 has no address, which happens when another node has taken the address over.
+  // Node 4 has no address. A node loses its address when another node registers with the same one.
   status.nodes.emplace_back().info.node = NodeId(4);
   gateway_.SetClusterStatus(status);
   const std::string result = Result("GET", "/cluster");
@@ -131,7 +132,7 @@ TEST_F(ClusterRoutesTest, StatusReportsNodesLeadersAndLag) {
       R"("failure":"corrupt"}]}]})");
 }
 
-// tests/console covers successful drains and moves on a real cluster.
+// The web console's tests (tests/console) cover successful drains and moves on a real cluster.
 TEST_F(ClusterRoutesTest, DrainAndMoveRejectInvalidRequests) {
   for (const char* id : {"x", "-1", "1x", "18446744073709551616"}) {
     EXPECT_THAT(Error("PUT", fmt::format("/cluster/nodes/{}/drain", id)),

@@ -88,8 +88,9 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
   call->session()->DropCollection(call->param(0), options.deadline, std::move(done));
 }
 
-// Returns the callback for requests that create or delete a payload index or a vector field. They
-// use the response format of point writes, with the cluster map version as the operation id.
+// Returns the callback for requests that create or delete a payload index or a vector field. Their
+// responses have the same format as responses to point writes. The "operation_id" in the response
+// is the version of the cluster map (the cluster's metadata) after the change.
 Callback<uint64_t> MakeSchemaChangeCallback(const CallPtr& call) {
   return OnSuccess<uint64_t>(call,
                              [call](uint64_t map_version) { SendCompleted(call, map_version); });

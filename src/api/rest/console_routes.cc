@@ -17,7 +17,8 @@ namespace {
 
 constexpr std::string_view kConsoleIndex = "index.html";
 
-// Inline styles are allowed because the component library and the editor create style elements.
+// Inline styles are allowed because the console's UI component library and its code editor create
+// <style> elements.
 constexpr char kConsoleSecurityPolicy[] =
     "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self'; "
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -34,8 +35,7 @@ const char* ConsoleMediaType(std::string_view name) {
 void SendConsoleFile(std::span<const ConsoleFile> files, std::string_view name, Call* call) {
   for (const ConsoleFile& file : files) {
     if (file.name != name) continue;
-    // The bundler puts a content hash in the name of every file except HTML files, so those other
-    // files can be cached indefinitely.
+    // Non-HTML files can be cached indefinitely, because their names contain a content hash.
     const char* cache_control =
         name.ends_with(".html") ? "no-cache" : "max-age=31536000, immutable";
     return call->Send({.content_type = ConsoleMediaType(name),

@@ -79,7 +79,7 @@ void RunGroupQuery(const RestContext& context, const CallPtr& call,
 
 }  // namespace
 
-void AddGroupRoutes(const RestContext& context, Router* router) {
+void AddGroupedQueryRoutes(const RestContext& context, Router* router) {
   using Parse = StatusOr<ParsedGroupQuery> (*)(std::string_view);
   const auto add = [&](const char* pattern, Parse parse) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {

@@ -64,7 +64,7 @@ void WriteIdSet(const std::pair<AggregationValue, uint64_t>& set, JsonWriter* js
 void HandleIdSetGet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  // An empty name would select all sets.
+  // Validate the name here, because IdSetAggregation treats an empty name as "all sets".
   const Status name_status = ValidateIdSetName(call->param(1));
   if (!name_status.ok()) return call->SendError(name_status);
   call->session()->Aggregate(

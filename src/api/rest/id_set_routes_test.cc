@@ -8,6 +8,7 @@ namespace {
 
 using testing::HasSubstr;
 
+// An id set is a named set of point ids that is stored in a collection and can be used in filters.
 class IdSetRoutesTest : public RestFixture {
  protected:
   void SetUp() override {

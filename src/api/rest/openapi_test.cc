@@ -116,7 +116,7 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
     if (schema == "VectorParams") {
       return text(ParseCreateCollection("c", R"({"vectors":{"x":)" + body + "}}"));
     }
-    // PointStruct
+    // The only remaining schema is PointStruct.
     return text(ParseWrite(R"({"points":[)" + body + "]}", ReadUpsert));
   };
   for (const char* schema : {"CreateCollection",

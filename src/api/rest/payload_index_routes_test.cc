@@ -68,7 +68,8 @@ TEST_F(PayloadIndexRoutesTest, AllOptionsRoundTrip) {
     CreateIndex("\"f\"", schema);
     EXPECT_THAT(Schema(), HasSubstr(fmt::format(R"("params":{},"points":0)", schema)));
   }
-  // Uses the legacy member name, language codes and unsorted lists.
+  // The legacy key "field_type" is accepted in place of "field_schema". Language codes are expanded
+  // to names, and the lists are sorted and deduplicated.
   Result("PUT", "/collections/c/index",
          R"({"field_name":"f","field_type":{"stopwords":{"languages":["fr","en"],)"
          R"("custom":["b","a","b"]},"type":"text"}})");

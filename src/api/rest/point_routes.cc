@@ -129,7 +129,7 @@ void Facet(const RestContext& context, const CallPtr& call) {
 
 }  // namespace
 
-void AddPointRoutes(const RestContext& context, Router* router) {
+void AddPointReadRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
   add("POST", "/collections/{collection_name}/points", RouteBody::kJson, Retrieve);
   add("GET", "/collections/{collection_name}/points/{id}", RouteBody::kNone, GetPoint);

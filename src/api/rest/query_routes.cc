@@ -12,8 +12,8 @@
 #include "api/rest/write_report.h"
 #include "model/payload/json_writer.h"
 
-// Routes for all query types. Each route parses its body into a list of query trees and sends them
-// to the gateway in one request.
+// Routes for all query types. Each route parses the request body into a list of query trees (a
+// query with its nested subqueries is one tree) and sends the list to the gateway in one request.
 
 namespace vectron::api::rest {
 namespace {
@@ -39,7 +39,7 @@ Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits
   return OkStatus();
 }
 
-// Returns the extra response members that accompany "result".
+// Returns the JSON fields that the response object has in addition to "result".
 std::string ExtraMembersJson(const gateway::SearchReport& report, bool allow_partial) {
   std::string extra;
   JsonWriter json(&extra);

@@ -2,7 +2,8 @@
 
 #include "api/rest/testing/rest_fixture.h"
 
-// Tests for Qdrant's compound queries.
+// Tests for the Qdrant-compatible query endpoints. In that API, a "prefetch" is a subquery whose
+// results the main query merges or reranks.
 
 namespace vectron::api::rest {
 namespace {
@@ -27,7 +28,7 @@ class QueryRoutesTest : public RestFixture {
 };
 
 TEST_F(QueryRoutesTest, CombinesPrefetches) {
-  // Points 1 and 3 each rank first in one list and third in the other.
+  // Points 1 and 3 each rank first in one prefetch and third in the other.
   EXPECT_EQ(Query(R"({"prefetch":[{"query":[0,0],"limit":3},{"query":[3,0],"limit":3}],
                       "query":{"fusion":"rrf"},"limit":1,"with_payload":["n"]})"),
             R"({"points":[{"id":1,"version":1,"score":0.75,"payload":{"n":1}}]})");
@@ -111,7 +112,7 @@ TEST_F(QueryRoutesTest, RejectsInvalidQueries) {
               HasSubstr("value 5000000000 invalid, must be from 1 to 4294967295"));
   EXPECT_THAT(QueryError(R"({"query":[0,0],"lookup_from":{"collection":"x"}})"),
               StartsWith("404 Not found: Collection x not found"));
-  // A limit above the maximum is an error only if there really are that many hits.
+  // A huge `limit` is valid. Resource limits apply only to the hits that are actually found.
   EXPECT_THAT(Query(R"({"query":[0,0],"limit":18446744073709551615})"), HasSubstr(R"("id":3)"));
   std::string prefetches;
   for (size_t i = 0; i < 300; ++i) prefetches += i == 0 ? "{}" : ",{}";

@@ -15,12 +15,13 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessContro
   http.streams_body = [router](std::string_view method, std::string_view target) {
     return router->StreamsBody(method, target);
   };
-  http.on_rejected = [router](int status) { router->CountRejected(status); };
-  http.authenticate = [access,
-                       router](const HttpHead& head) -> StatusOr<std::shared_ptr<auth::Session>> {
-    // The server must not buffer the body of an unauthenticated request.
+  http.on_server_generated_response = [router](int status) { router->CountRejected(status); };
+  http.authenticate =
+      [access, router](const HttpRequestHead& head) -> StatusOr<std::shared_ptr<auth::Session>> {
+    // A public route needs no authentication, unless the request has a body: the server must not
+    // buffer a body for an unauthenticated client.
     if (!head.has_body && router->IsPublic(head.method, head.target)) return nullptr;
-    // The query string is left out, because clients sometimes put secrets there.
+    // `operation` appears in the audit log, so omit the query string, which may contain secrets.
     const std::string operation =
         fmt::format("{} {}", head.method, head.target.substr(0, head.target.find('?')));
     return access->Authenticate({head.api_key, head.authorization, operation, head.peer});
@@ -52,11 +53,11 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
   AddConsoleRoutes(options.console_files, &router_);
   AddAliasRoutes(context_, &router_);
   AddCollectionRoutes(context_, &router_);
-  AddPointRoutes(context_, &router_);
+  AddPointReadRoutes(context_, &router_);
   AddWriteRoutes(context_, &router_);
   AddQueryRoutes(context_, &router_);
   AddIdSetRoutes(context_, &router_);
-  AddGroupRoutes(context_, &router_);
+  AddGroupedQueryRoutes(context_, &router_);
   AddMatrixRoutes(context_, &router_);
   AddBackupRoutes(context_, &router_);
   AddSnapshotRoutes(context_, &router_);

@@ -28,7 +28,8 @@ using ReadinessSource = std::function<StatusOr<std::string>()>;
 
 struct RestOptions {
   HttpServerOptions http;
-  Limits limits;  // Its request_bytes_max and connections_max override the limits in `http`.
+  // limits.request_bytes_max and limits.connections_max override the corresponding `http` options.
+  Limits limits;
   std::chrono::milliseconds default_timeout{60'000};  // For requests without a timeout.
   ReadinessSource readiness = [] { return std::string(); };
   // Memory and work limits for decoding one request. See DecodeScope.
@@ -68,8 +69,8 @@ inline auto RouteAdder(const RestContext& context, Router* router) {
 // thread.
 class RestServer {
  public:
-  // `access`, `registry` and `clock` must outlive the server, as must the components that complete
-  // pending gateway requests. The callbacks of those requests may still run after Stop.
+  // `access`, `registry` and `clock` must outlive the server. So must the gateway and everything it
+  // depends on, because the callbacks of pending gateway requests may still run after Stop.
   RestServer(const RestOptions& options, auth::AccessControl* access, MetricsRegistry* registry,
              const Clock* clock);
   ~RestServer();
@@ -84,34 +85,35 @@ class RestServer {
   const Router& router() const { return router_; }
 
  private:
-  ThreadPool backup_pool_{{.name = "rest-backup", .thread_count = 2, .queue_count_max = 64}};
-  ThreadPool transfer_pool_{{.name = "rest-transfer", .thread_count = 2, .queue_count_max = 16}};
+  ThreadPool backup_pool_{{.name = "rest-backup", .thread_count = 2, .queue_length_max = 64}};
+  ThreadPool transfer_pool_{{.name = "rest-transfer", .thread_count = 2, .queue_length_max = 16}};
   const RestContext context_;
   Router router_;
   HttpServer server_;
 };
 
-// Each function registers one group of routes.
-void AddServiceRoutes(const RestContext& context, Router* router);
+// Each function registers a set of related routes.
+void AddServiceRoutes(const RestContext& context, Router* router);  // Version, health and metrics.
 void AddClusterRoutes(const RestContext& context, Router* router);
 void AddApiKeyRoutes(const RestContext& context, Router* router);
 void AddAdminRoutes(const RestContext& context, Router* router);
 void AddConsoleRoutes(std::span<const ConsoleFile> files, Router* router);
 void AddAliasRoutes(const RestContext& context, Router* router);
 void AddCollectionRoutes(const RestContext& context, Router* router);
-void AddPointRoutes(const RestContext& context, Router* router);
+void AddPointReadRoutes(const RestContext& context, Router* router);
 void AddWriteRoutes(const RestContext& context, Router* router);
 void AddQueryRoutes(const RestContext& context, Router* router);
 void AddIdSetRoutes(const RestContext& context, Router* router);
-void AddGroupRoutes(const RestContext& context, Router* router);
-void AddMatrixRoutes(const RestContext& context, Router* router);
+void AddGroupedQueryRoutes(const RestContext& context, Router* router);
+void AddMatrixRoutes(const RestContext& context, Router* router);  // Distance matrix queries.
 void AddBackupRoutes(const RestContext& context, Router* router);
+// Registers the routes for Qdrant's "snapshots", which are backups of a single collection.
 void AddSnapshotRoutes(const RestContext& context, Router* router);
 // Registers the Qdrant routes that Vectron recognizes but does not support.
 void AddUnsupportedRoutes(Router* router);
 
-// Responds with an empty list if the collection in the path exists. Used for reads with an empty
-// list of ids or queries, which clients do send.
+// Handles a read request that has an empty list of ids or queries. Responds with an empty list, or
+// with an error if the collection named in the URL does not exist.
 void SendEmptyList(const CallPtr& call, Deadline deadline);
 
 // Returns the document served at /openapi.json.

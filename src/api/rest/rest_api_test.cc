@@ -221,7 +221,7 @@ TEST_F(RestApiTest, PointsRoundTrip) {
   EXPECT_EQ(Result("GET", "/collections/c/points/550E8400E29B41D4A716446655440000"),
             fmt::format(R"({{"id":"{}","payload":{{}},"vector":[9,0]}})", kUuid));
   EXPECT_EQ(Error("GET", "/collections/c/points/7"), "404 Not found: No point with id 7 found");
-  // In a URL, exactly 32 digits are parsed as a UUID, and any other number of digits as an integer.
+  // In a URL, an id of exactly 32 digits is a UUID. An id with more or fewer digits is an integer.
   EXPECT_THAT(Result("GET", "/collections/c/points/0002"), StartsWith(R"({"id":2,)"));
   EXPECT_EQ(Error("GET", "/collections/c/points/00000000000000000000000000000002"),
             "404 Not found: No point with id 00000000-0000-0000-0000-000000000002 found");
@@ -312,7 +312,7 @@ TEST_F(RestApiTest, SearchReturnsNearestPointsFirst) {
             R"([[{"id":3,"version":1,"score":0}]])");
 }
 
-TEST_F(RestApiTest, ScoresBySimilarity) {
+TEST_F(RestApiTest, CosineScoreIsASimilarity) {
   CreateTestCollection("Cosine");
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":1,"vector":[3,4]},{"id":2,"vector":[0,2]}]})");
@@ -550,6 +550,7 @@ TEST_F(RestApiTest, ParsesQueryParameters) {
       StartsWith("200 "));
 }
 
+// A session token provides read-your-writes consistency. It lists SHARD_ID:LOG_INDEX pairs.
 TEST_F(RestApiTest, PropagatesSessionTokens) {
   CreateTestCollection();
   UpsertFourPoints();
@@ -561,10 +562,12 @@ TEST_F(RestApiTest, PropagatesSessionTokens) {
             200);
   const auto session = gateway_.last_options().session.seen;
   ASSERT_EQ(session.size(), 2u);
-  gateway_.SetExtraGetToken({{{ShardId(17), LogIndex(9)}}});
+  EXPECT_EQ(session[1], std::make_pair(ShardId(17), LogIndex(5)));
+  // A query by point id first calls Get to fetch that point's vector. The session token that Get
+  // returns must be merged into the token of the query's response.
+  gateway_.AddToSessionTokenOfGet({{{ShardId(17), LogIndex(9)}}});
   EXPECT_EQ(Do("POST", "/collections/c/points/query", R"({"query":1})").Header("Vectron-Session"),
             "16:1,17:9");
-  EXPECT_EQ(session[1], std::make_pair(ShardId(17), LogIndex(5)));
   EXPECT_THAT(Error("POST", "/collections/c/points?consistency=session", R"({"ids":[1]})"),
               StartsWith("400 consistency 'session' needs the header Vectron-Session"));
   EXPECT_THAT(Error("POST", "/collections/c/points?consistency=session", R"({"ids":[1]})",
@@ -610,7 +613,7 @@ TEST_F(RestApiTest, EmptyReadsReturnEmptyResults) {
             "404 there is no collection 'd'");
 }
 
-TEST_F(RestApiTest, MapsErrorsToCodes) {
+TEST_F(RestApiTest, MapsErrorsToHttpStatusCodes) {
   struct Case {
     Reason reason;
     int code;
@@ -644,7 +647,7 @@ TEST_F(RestApiTest, CountsRequestsByRouteAndCode) {
 
 TEST_F(RestApiTest, StopsSafelyWithRequestInFlight) {
   CreateTestCollection();
-  gateway_.Hold();
+  gateway_.BlockResponses();
   ASSERT_TRUE(client_->Send(MakeRequest("GET", "/collections/c", "")));
   RestOptions options;
   options.http.listen = "127.0.0.1:0";
@@ -654,7 +657,7 @@ TEST_F(RestApiTest, StopsSafelyWithRequestInFlight) {
   TestClient client(second.port());
   ASSERT_TRUE(client.Send(MakeRequest("GET", "/collections/c", "")));
   second.Stop();
-  gateway_.Release();
+  gateway_.UnblockResponses();
   EXPECT_EQ(client_->Read().status, 200);
   EXPECT_TRUE(client.IsClosed());
 }

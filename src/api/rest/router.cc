@@ -19,9 +19,9 @@ namespace {
 
 bool IsParam(std::string_view segment) { return segment.starts_with('{'); }
 
-// A missing content type is treated as JSON, unless the request has an Origin header. Browsers let
-// any site send a request that has no content type, with no CORS preflight, so accepting such a
-// request would allow cross-site request forgery.
+// A request without a content type is treated as JSON, unless it has an Origin header, which shows
+// that a browser sent it. Browsers send requests without a content type from any site and skip the
+// CORS preflight for them, so accepting those requests would allow cross-site request forgery.
 Status CheckContentType(const HttpRequest& request) {
   if (request.content_type.empty() && request.origin.empty()) return OkStatus();
   if (IsJsonContentType(request.content_type)) return OkStatus();
@@ -54,7 +54,8 @@ struct Router::Entry {
   RouteHandler handler;
   std::unique_ptr<RouteMetrics> metrics;
 
-  // Returns the number of literal segments, or -1 if `path` does not match.
+  // Returns -1 if `path` does not match the pattern. Otherwise returns the number of pattern
+  // segments that are not {parameters}. The matching route with the highest number is chosen.
   int Match(const std::vector<std::string>& path) const {
     if (path.size() != segments.size()) return -1;
     int literals = 0;
@@ -74,7 +75,7 @@ Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options de
       decode_budget_(std::move(decode_budget)),
       default_timeout_(default_timeout),
       unmatched_metrics_(std::make_unique<RouteMetrics>(registry, "other")),
-      codec_(std::make_shared<FairExecutor>(
+      codec_executor_(std::make_shared<FairExecutor>(
           FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
 
 Router::~Router() = default;
@@ -108,7 +109,8 @@ bool Router::IsPublic(std::string_view method, std::string_view target) const {
 }
 
 bool Router::StreamsBody(std::string_view method, std::string_view target) const {
-  // Fast path: skip route matching unless the target contains the last segment of a streamed route.
+  // Fast path: `streamed_suffixes_` holds the last path segment of each route that streams its
+  // request body. A target that contains none of them cannot match such a route.
   const auto is_in_target = [&](const std::string& text) {
     return target.find(text) != std::string_view::npos;
   };
@@ -189,7 +191,7 @@ void Router::Route(const HttpExchangePtr& exchange) {
     if (IsParam(entry->segments[i])) params.push_back(std::move(target->segments[i]));
   }
   const auto call = std::make_shared<Call>(exchange, std::move(params), std::move(target->query),
-                                           entry->metrics.get(), clock_, codec_);
+                                           entry->metrics.get(), clock_, codec_executor_);
   const Status content_type_status =
       entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!content_type_status.ok()) return call->SendError(content_type_status);

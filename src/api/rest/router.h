@@ -13,7 +13,8 @@
 
 namespace vectron::api::rest {
 
-// With kStreamed, the handler reads the body with HttpExchange::ReadBody.
+// The kind of request body that a route accepts. A kStreamed body is not buffered in advance: the
+// handler reads it with HttpExchange::ReadBody.
 enum class RouteBody { kNone, kJson, kStreamed };
 
 // Dispatches requests to route handlers. All routes must be added before the first request. After
@@ -28,26 +29,28 @@ class Router {
   // Adds a route such as "/collections/{name}/points". A segment in braces matches any segment, and
   // literal segments take precedence. With kJson, other content types are rejected.
   void Add(std::string_view method, std::string_view pattern, RouteBody body, RouteHandler handler);
-  // Adds a GET route that needs no credential. Its handler has no session.
+  // Adds a GET route that needs no credential. Its handler gets no auth::Session.
   void AddPublic(std::string_view pattern, RouteHandler handler);
-  // Adds a Qdrant route that is not supported. Requests get an error that names the route.
+  // Adds a route of Qdrant's REST API that Vectron does not implement. Requests for it get an error
+  // that names the route.
   void AddUnsupported(std::string_view method, std::string_view pattern);
 
   // Whether the request is allowed without a credential. Always true for OPTIONS, because
   // browsers send no credentials in a CORS preflight.
   bool IsPublic(std::string_view method, std::string_view target) const;
 
-  // Whether the request is for a kStreamed route. Returns false if the route's last path segment is
-  // percent-encoded in `target`.
+  // Whether the request is for a kStreamed route. For speed, it first searches the undecoded
+  // `target` for the route's last path segment, so it returns false if the client percent-encoded
+  // that segment.
   bool StreamsBody(std::string_view method, std::string_view target) const;
 
   // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
   // handler.
   void Route(const HttpExchangePtr& exchange);
 
-  // Waits for the handlers that are running on `codec_` threads. Call it after the HTTP server has
-  // stopped.
-  void Stop() { codec_->Stop(); }
+  // Waits for the tasks that are parsing large requests or encoding large responses. Call it after
+  // the HTTP server has stopped.
+  void Stop() { codec_executor_->Stop(); }
 
   // Counts a response that the server sent without routing the request.
   void CountRejected(int status) { unmatched_metrics_->Count(status); }
@@ -74,7 +77,7 @@ class Router {
   std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
   // Runs the tasks that parse large requests and encode large responses. Each connection has only
   // one request in flight, so the connection limit bounds the number of queued tasks.
-  const std::shared_ptr<FairExecutor> codec_;
+  const std::shared_ptr<FairExecutor> codec_executor_;
 };
 
 }  // namespace vectron::api::rest

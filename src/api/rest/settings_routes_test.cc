@@ -36,7 +36,7 @@ TEST_F(SettingsRoutesTest, PatchChangesOnlyTheGivenSettings) {
   PatchSettings(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
 }
 
-TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
+TEST_F(SettingsRoutesTest, QdrantTuningOptionsAreMergedAndReported) {
   PatchSettings(R"({"hnsw_config":{"m":0,"payload_m":8},"quantization_config":{"binary":{}}})");
   PatchSettings(
       R"({"optimizers_config":{"indexing_threshold":7},"vectors":{"a":{"memory":"cold"}}})");
@@ -51,7 +51,7 @@ TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
   EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"product":{"compression":"x8"}})"));
 }
 
-TEST_F(SettingsRoutesTest, ReplacedQuantizationIsNotReported) {
+TEST_F(SettingsRoutesTest, CollectionQuantizationReplacesPerFieldQuantization) {
   PatchSettings(R"({"vectors":{"a":{"quantization_config":{"turbo":{"bits":"bits2"}}}}})");
   EXPECT_THAT(Info(), HasSubstr(R"({"turbo":{"bits":"bits2"}})"));
   PatchSettings(R"({"quantization_config":{"binary":{}}})");
@@ -67,21 +67,23 @@ TEST_F(SettingsRoutesTest, OnDiskIsReportedOnlyIfSet) {
   }
 }
 
-TEST_F(SettingsRoutesTest, Turbo4DatatypeIsAcceptedAndShown) {
+// "turbo4" is Qdrant's name for its 4-bit vector datatype.
+TEST_F(SettingsRoutesTest, Turbo4DatatypeIsAcceptedAndReported) {
   const std::string vectors =
       R"("vectors":{"size":2,"distance":"Dot","datatype":"turbo4","on_disk":false})";
   ASSERT_EQ(Result("PUT", "/collections/d", "{" + vectors + "}"), "true");
   EXPECT_THAT(Result("GET", "/collections/d"), HasSubstr(vectors));
 }
 
-TEST_F(SettingsRoutesTest, UnnamedAndNamedVectorsAreShownTogether) {
+TEST_F(SettingsRoutesTest, UnnamedAndNamedVectorFieldsAreReportedTogether) {
   const std::string vectors =
       R"("vectors":{"":{"size":1,"distance":"Dot"},"b":{"size":2,"distance":"Dot"}})";
   ASSERT_EQ(Result("PUT", "/collections/d", "{" + vectors + "}"), "true");
   EXPECT_THAT(Result("GET", "/collections/d"), HasSubstr(vectors));
 }
 
-// Multivectors are always kept in memory, but clients set on_disk for them anyway.
+// Multivector fields (several vectors per point) are always kept in memory. Qdrant clients may
+// still set on_disk for them, so the setting must not be an error.
 TEST_F(SettingsRoutesTest, OnDiskIsIgnoredForMultivectors) {
   EXPECT_EQ(Result("PUT", "/collections/d",
                    R"({"vectors":{"size":2,"distance":"Dot","on_disk":true,)"
@@ -90,7 +92,7 @@ TEST_F(SettingsRoutesTest, OnDiskIsIgnoredForMultivectors) {
   EXPECT_EQ(Result("PATCH", "/collections/d", R"({"vectors":{"":{"on_disk":true}}})"), "true");
 }
 
-TEST_F(SettingsRoutesTest, CollectionsHaveAliases) {
+TEST_F(SettingsRoutesTest, CreatesListsAndValidatesAliases) {
   const auto change = [&](const std::string& action) {
     return Error("POST", "/collections/aliases", R"({"actions":[)" + action + "]}");
   };

@@ -18,7 +18,8 @@
 #include "base/sha256.h"
 #include "model/payload/json_writer.h"
 
-// Qdrant's routes for collection snapshots; see backup/snapshots.h.
+// Qdrant's routes for collection snapshots. A snapshot here is a backup of one collection, not a
+// Raft snapshot. See backup/snapshots.h.
 
 namespace vectron::api::rest {
 namespace {
@@ -51,7 +52,8 @@ void SendAccepted(const RestContext& context, const CallPtr& call) {
   call->Send(std::move(response));
 }
 
-// Starts a job. If `wait` is set, responds with `true` when it finishes, and otherwise with 202.
+// Starts a job. If `wait` is set, responds with `true` when the job finishes. If `wait` is not set,
+// responds with 202 immediately.
 void RunSnapshotJob(const RestContext& context, const CallPtr& call, bool wait,
                     const JobStarter& start) {
   RunBackupJob(call, wait, start, [&context, call, wait](const backup::JobInfo&) {
@@ -227,8 +229,8 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
 }
 
 // The request's `location` is never opened, so a client cannot use it to access another host or a
-// local file. Its last path segment is used as the name of a snapshot in the default backup target,
-// so a download URL also works.
+// local file. Only the last path segment of `location` is used, as the name of a snapshot in the
+// default backup target. A client can therefore pass either a snapshot's name or its download URL.
 void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
                          const BackupParams& params) {
   VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshotRequest recover,

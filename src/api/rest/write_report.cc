@@ -42,7 +42,7 @@ void SendCompleted(const CallPtr& call, uint64_t operation_id) {
   call->SendOk(std::move(out));
 }
 
-void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json) {
+void AppendCompleted(const gateway::WriteReport& report, JsonWriter* json) {
   json->Begin('{');
   WriteOperationFields(OperationIdOf(report), json);
   json->Key("changed_count").Value(report.changed_count).End('}');
@@ -52,7 +52,8 @@ void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
   AddSessionHeader(call, report.token);
   if (!report.status.ok()) {
     // A write without explicit ids, such as a delete by filter, has no ids to report. Omit the
-    // lists, because empty ones would wrongly suggest that no point was changed.
+    // "done", "not_done" and "unknown" lists, because empty lists would wrongly suggest that no
+    // point was changed.
     if (report.not_done.empty() && report.unknown.empty()) return call->SendError(report.status);
     std::string out;
     JsonWriter json(&out);
@@ -65,7 +66,7 @@ void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
   }
   std::string out;
   JsonWriter json(&out);
-  WriteCompleted(report, &json);
+  AppendCompleted(report, &json);
   call->SendOk(std::move(out));
 }
 

@@ -37,10 +37,11 @@ void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
                                         JsonWriter json(&out);
                                         json.Begin('[');
                                         for (const gateway::WriteReport& done : report.done)
-                                          WriteCompleted(done, &json);
+                                          AppendCompleted(done, &json);
                                         json.End(']');
                                         call->SendOk(std::move(out));
                                       }),
+      // Keeps the thread that completed one write from also having to start the next write.
       [call](Callback<gateway::WriteReport> on_write) {
         return OnResult<gateway::WriteReport>(call, std::move(on_write));
       });

@@ -56,7 +56,7 @@ TEST_F(WriteRoutesTest, RejectsInvalidSparseVectors) {
   EXPECT_EQ(sparse_error(R"({"indices":[2,1,2],"values":[1,1,1]})"),
             "422 Validation error in JSON body: [points[0].vector.words.indices: must be unique]");
   EXPECT_THAT(sparse_error(R"({"indices":[4294967296],"values":[1]})"),
-              HasSubstr("at most 32 bits"));
+              HasSubstr("must fit in 32 bits"));
   EXPECT_THAT(sparse_error(R"({"indices":[1]})"),
               StartsWith("400 points[0].vector.words: expected"));
   EXPECT_THAT(sparse_error(R"({"text":"a","model":"b"})"),
@@ -158,8 +158,8 @@ TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
   EXPECT_EQ(GetPointJson(2), R"({"id":2,"payload":{"e":1},"vector":{}})");
   EXPECT_EQ(Result("POST", "/collections/c/points/batch", R"({"operations":[]})"), "[]");
 
-  // A malformed operation rejects the whole batch up front. An operation that fails during
-  // execution leaves the preceding ones applied.
+  // If an operation is malformed, the whole batch is rejected before anything is applied. If an
+  // operation fails during execution, the preceding operations stay applied.
   EXPECT_THAT(
       batch(R"({"delete":{"points":[1]}},{"clear_payload":{}})"),
       StartsWith("400 operations[1].clear_payload: either 'points' or 'filter' is required"));
@@ -172,7 +172,8 @@ TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
   EXPECT_EQ(Do("GET", "/collections/c/points/1").status, 404);
 }
 
-// Operations that complete synchronously must not grow the stack.
+// Each operation starts the next one when it completes. A long series of operations that complete
+// synchronously must not recurse and overflow the stack.
 TEST_F(WriteRoutesTest, BatchHandlesManyNoOpOperations) {
   std::string operations;
   for (int i = 0; i < 1024; ++i) {

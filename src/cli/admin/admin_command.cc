@@ -294,13 +294,14 @@ void AddCreateKey(Commands* commands) {
       },
       "");
   command->add_option("--name", key.name, "unique name of the key")->required();
-  command->add_option("--global", key.global, "access to all collections and to the cluster")
+  command->add_option("--global", key.global, "access level for all collections and the cluster")
       ->check(CLI::IsMember({"read", "write", "manage"}));
   command->add_option("--read", key.read, "collection that the key may read; may be repeated");
   command->add_option("--write", key.write,
                       "collection that the key may read and write; may be repeated");
   command->add_option("--manage", key.manage,
-                      "collection that the key may also create, change and drop; may be repeated");
+                      "collection that the key may read, write, create, change and drop; may be "
+                      "repeated");
   CLI::Option* field =
       command
           ->add_option("--tenant-field", key.tenant_field,
@@ -361,7 +362,7 @@ void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] = commands->AddLongRunning(
         "recover-shard",
-        "Recover a shard that permanently lost its quorum from a surviving replica (may lose data)",
+        "Rebuild a shard from a surviving replica after a permanent loss of quorum (may lose data)",
         RecoverShard);
     AddRequiredIdOption(command, "--shard", &arguments->shard,
                         "shard id, as listed by 'vectron admin shards'");

@@ -6,8 +6,8 @@ class App;
 
 namespace vectron::cli {
 
-// Adds `vectron admin` and its subcommands to `app`. The subcommand that runs stores its result in
-// `exit_code`.
+// Adds `vectron admin` and its subcommands to `app`. The subcommand that the user selects sets
+// `*exit_code` when it runs.
 void AddAdminCommand(CLI::App* app, int* exit_code);
 
 }  // namespace vectron::cli

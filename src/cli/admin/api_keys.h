@@ -15,10 +15,12 @@ namespace vectron::cli {
 struct ApiKeyOptions {
   std::string name;
   std::string global = "none";  // Access to all collections: "none", "read", "write" or "manage".
-  // Names of the collections to which the key gets read, write and manage access.
+  // For each access level, the names of the collections to which the key gets that access.
   std::vector<std::string> read;
   std::vector<std::string> write;
   std::vector<std::string> manage;
+  // If `tenant_field` is set, the key can access only the points in which this payload field equals
+  // `tenant_value` (for a string field) or `tenant_integer` (for an integer field).
   std::string tenant_field;
   std::string tenant_value;
   std::optional<int64_t> tenant_integer;

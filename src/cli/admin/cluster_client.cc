@@ -19,7 +19,8 @@ StatusOr<v1::ClusterStatusResponse> FetchStatus(const AdminOptions& options, Cli
   return response;
 }
 
-StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& options, Client* client) {
+StatusOr<std::vector<CollectionWithStats>> FetchCollections(const AdminOptions& options,
+                                                            Client* client) {
   VECTRON_RETURN_IF_ERROR(client->WaitConnected(options.timeout()));
   v1::ListCollectionsResponse list;
   {
@@ -28,7 +29,7 @@ StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& option
     VECTRON_RETURN_IF_ERROR(net::FromGrpcStatus(
         client->stub().ListCollections(&context, v1::ListCollectionsRequest(), &list)));
   }
-  std::vector<CollectionRow> rows;
+  std::vector<CollectionWithStats> rows;
   for (const v1::Collection& collection : list.collections()) {
     v1::GetCollectionRequest request;
     request.set_name(collection.config().name());
@@ -61,8 +62,8 @@ StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client) {
   return response.status() == Response::SERVING;
 }
 
-Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
-                  Client* client, v1::ChangeClusterResponse* response) {
+Status SendClusterChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
+                         Client* client, v1::ChangeClusterResponse* response) {
   VECTRON_RETURN_IF_ERROR(client->WaitConnected(options.timeout()));
   grpc::ClientContext context;
   SetTimeout(&context, options.timeout());

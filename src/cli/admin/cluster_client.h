@@ -21,20 +21,21 @@ struct AdminOptions {
   }
 };
 
-struct CollectionRow {
+struct CollectionWithStats {
   v1::Collection collection;
   v1::Stats stats;
 };
 
-// `options.timeout()` applies separately to connecting and to each request.
+// In the functions below, `options.timeout()` applies separately to connecting and to each request.
 StatusOr<v1::ClusterStatusResponse> FetchStatus(const AdminOptions& options, Client* client);
-StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& options, Client* client);
+StatusOr<std::vector<CollectionWithStats>> FetchCollections(const AdminOptions& options,
+                                                            Client* client);
 StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client);
-Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
-                  Client* client, v1::ChangeClusterResponse* response);
+Status SendClusterChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
+                         Client* client, v1::ChangeClusterResponse* response);
 
-// Returns the name of the collection that `name` refers to, resolving it if it is an alias.
-// Errors: COLLECTION_NOT_FOUND.
+// Returns `name` if `status` lists a collection with that name. Otherwise treats `name` as an alias
+// and asks the server for the name of its collection. Errors: COLLECTION_NOT_FOUND.
 StatusOr<std::string> ResolveAlias(const AdminOptions& options,
                                    const v1::ClusterStatusResponse& status, const std::string& name,
                                    Client* client);

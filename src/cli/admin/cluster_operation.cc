@@ -111,7 +111,7 @@ Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operat
 Status RunOperation(const AdminOptions& options, const ClusterOperation& operation, bool wait) {
   Client client(options.server);
   v1::ChangeClusterResponse response;
-  const Status status = SendChange(options, operation.request, &client, &response);
+  const Status status = SendClusterChange(options, operation.request, &client, &response);
   if (ReasonOf(status) == Reason::kOutcomeUnknown ||
       ReasonOf(status) == Reason::kDeadlineExceeded) {
     return Annotate(status, "the operation may have been accepted; it is safe to retry");

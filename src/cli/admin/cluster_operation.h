@@ -16,13 +16,13 @@ struct ClusterOperation {
   std::string success_message;
 };
 
-// Waits for an accepted long-running operation to finish, showing its progress.
+// Waits for an operation that the server has already accepted to finish, and shows its progress.
 Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operation,
                      Client* client);
 
-// Submits the operation and, if `wait` is set, blocks until it finishes. Shows progress on stderr
-// if that is a terminal; otherwise prints only what the operation is blocked on. If interrupted,
-// prints that the operation continues in the background.
+// Submits the operation and, if `wait` is set, blocks until it finishes. If stderr is a terminal,
+// shows the progress there. If it is not, prints only the reasons why the operation is blocked. If
+// the user interrupts the wait, prints that the operation continues in the background.
 Status RunOperation(const AdminOptions& options, const ClusterOperation& operation, bool wait);
 
 }  // namespace vectron::cli

@@ -76,7 +76,8 @@ std::string RolesText(const v1::WorkerStatus& node) {
 
 std::string OrDash(const std::string& text) { return text.empty() ? "-" : text; }
 
-// Returns the shards stably sorted by condition, worst first.
+// Returns the shards of `collection`, or all shards if `collection` is "". They are stably sorted
+// by health, worst first.
 std::vector<GroupWithHealth> ShardsOf(const v1::ClusterStatusResponse& status,
                                       const std::string& collection) {
   std::vector<GroupWithHealth> shards;

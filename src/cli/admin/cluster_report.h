@@ -9,11 +9,13 @@
 
 namespace vectron::cli {
 
-// Reports unhealthy shards, then the nodes, then the placement group.
+// Both functions report the unhealthy shards, then the nodes, then the placement group (the Raft
+// group that stores the cluster metadata).
 std::string StatusText(const v1::ClusterStatusResponse& status);
 std::string StatusJson(const v1::ClusterStatusResponse& status);
 
-// Returns UNAVAILABLE, naming one problem, unless the placement group and all shards are healthy.
+// Returns OK if the placement group and all shards are healthy. Otherwise returns UNAVAILABLE with
+// a message that describes one of the problems.
 Status CheckHealthy(const v1::ClusterStatusResponse& status);
 
 // Lists every replica of every shard, unhealthy shards first. A non-empty `collection` restricts

@@ -13,7 +13,8 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-// Shard 16 is healthy, shard 17 has a failed replica, and shard 18 has no leader.
+// Shard 16 is healthy, shard 17 has a failed replica, and shard 18 has no leader. A replica is
+// written as {node id, state}, where 'm' means member and 'j' means joining.
 v1::ClusterStatusResponse UnhealthyCluster() {
   v1::ClusterStatusResponse status = MakeClusterStatus({{2, 'm'}, {1, 'm'}, {3, 'j'}});
   AddShard(16, "a", {{1, 'm'}, {2, 'm'}}, &status);
@@ -44,7 +45,7 @@ TEST(ClusterReportTest, StatusListsUnhealthyShardsFirst) {
   EXPECT_THAT(healthy_text, HasSubstr("not shown: 1 node that was permanently removed"));
 }
 
-TEST(ClusterReportTest, ShardsListsEveryReplicaWorstFirst) {
+TEST(ClusterReportTest, ShardsCommandListsLeastHealthyShardsFirst) {
   const v1::ClusterStatusResponse status = UnhealthyCluster();
   const auto all = ShardsText(status, "");
   ASSERT_TRUE(all.ok());
@@ -61,7 +62,7 @@ TEST(ClusterReportTest, ShardsListsEveryReplicaWorstFirst) {
   EXPECT_THAT(*json, HasSubstr(R"("condition": "no leader")"));
 }
 
-TEST(GroupHealthTest, DistinguishesChangingFromWaitingForWorkers) {
+TEST(GroupHealthTest, DistinguishesMembershipChangeFromWaitingForWorkers) {
   v1::ClusterStatusResponse status;
   v1::GroupStatus* group = AddShard(16, "a", {{1, 'm'}, {2, 'j'}}, &status);
   EXPECT_EQ(HealthOf(*group).condition, Condition::kChanging);

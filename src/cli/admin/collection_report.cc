@@ -43,10 +43,10 @@ void WriteStats(const v1::Stats& stats, JsonWriter* json) {
   json->Field("store_bytes", uint64_t{stats.store_bytes()});
 }
 
-std::string CollectionsJson(const std::vector<CollectionRow>& rows) {
+std::string CollectionsJson(const std::vector<CollectionWithStats>& rows) {
   JsonWriter json;
   json.BeginArray("collections");
-  for (const CollectionRow& row : rows) {
+  for (const CollectionWithStats& row : rows) {
     const v1::CollectionConfig& config = row.collection.config();
     json.BeginElement();
     json.Field("name", config.name());
@@ -75,10 +75,10 @@ std::string CollectionsJson(const std::vector<CollectionRow>& rows) {
   return json.Finish();
 }
 
-std::string CollectionsText(const std::vector<CollectionRow>& rows) {
+std::string CollectionsText(const std::vector<CollectionWithStats>& rows) {
   Table table(
       {"NAME", "VECTORS", "SHARDS", "POINTS", "INDEXED", "PENDING", "MEMORY", "DISK", "REPLICAS"});
-  for (const CollectionRow& row : rows) {
+  for (const CollectionWithStats& row : rows) {
     table.Add({row.collection.config().name(), VectorsText(row.collection.config()),
                std::to_string(row.collection.shards_size()),
                std::to_string(row.stats.point_count()),

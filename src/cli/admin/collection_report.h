@@ -9,8 +9,8 @@
 
 namespace vectron::cli {
 
-std::string CollectionsText(const std::vector<CollectionRow>& rows);
-std::string CollectionsJson(const std::vector<CollectionRow>& rows);
+std::string CollectionsText(const std::vector<CollectionWithStats>& rows);
+std::string CollectionsJson(const std::vector<CollectionWithStats>& rows);
 
 // Writes `stats` as members of the current JSON object.
 void WriteStats(const v1::Stats& stats, JsonWriter* json);

@@ -6,9 +6,9 @@
 
 namespace vectron::cli {
 
-// `vectron admin compact`: compacts the collection shard by shard and prints each replica's
-// outcome. Errors: COLLECTION_NOT_FOUND, or UNAVAILABLE with a list of the replicas that may still
-// hold deleted data.
+// `vectron admin compact`: compacts the collection shard by shard, which removes deleted data from
+// disk, and prints each replica's outcome. Errors: COLLECTION_NOT_FOUND, or UNAVAILABLE with a list
+// of the replicas that were not compacted and may still hold deleted data.
 Status CompactCollection(const AdminOptions& options, const std::string& collection);
 
 }  // namespace vectron::cli

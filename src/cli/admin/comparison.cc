@@ -17,7 +17,7 @@ using VerifiedReplica = v1::VerifyShardResponse::Replica;
 
 enum class Outcome { kEqual, kIncomplete, kDifferent };
 
-// Replicas differ if the hashes of those that responded differ, or if any reports corruption.
+// Returns kDifferent if two replicas returned different hashes, or if a replica reports corruption.
 Outcome OutcomeOf(const v1::VerifyShardResponse& response) {
   if (response.equal()) return Outcome::kEqual;
   const std::string* hash = nullptr;
@@ -70,6 +70,7 @@ size_t CountWithOutcome(const std::vector<ComparedShard>& shards, Outcome outcom
 
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard) {
   Client client(options.server);
+  // Only verifying a shard needs a long timeout. The other requests get at most the default.
   AdminOptions short_timeout_options = options;
   short_timeout_options.timeout_seconds =
       std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
@@ -109,7 +110,7 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
     return compared.response.replicas().empty() && compared.failure.empty();
   });
   fmt::print("{}", options.json ? ComparisonJson(shards) : ComparisonText(shards));
-  return ComparisonResult(shards);
+  return ComparisonStatus(shards);
 }
 
 std::string ComparisonText(const std::vector<ComparedShard>& shards) {
@@ -166,7 +167,7 @@ std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
   return json.Finish();
 }
 
-Status ComparisonResult(const std::vector<ComparedShard>& shards) {
+Status ComparisonStatus(const std::vector<ComparedShard>& shards) {
   if (const size_t count = CountWithOutcome(shards, Outcome::kDifferent); count > 0) {
     return Corruption(fmt::format("{} of {} shards have replicas that differ or are corrupt", count,
                                   shards.size()));

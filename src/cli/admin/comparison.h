@@ -18,14 +18,14 @@ struct ComparedShard {
 };
 
 // `vectron admin verify`: compares the replicas of each shard in turn, shows progress on a terminal
-// and prints the results. A non-empty `collection` or non-zero `shard` restricts the selection.
-// Returns CORRUPTION if any replicas differ or are corrupt, and UNAVAILABLE if any could not be
-// compared.
+// and prints the results. If `collection` is non-empty, only its shards are compared. If `shard` is
+// non-zero, only that shard is compared. Returns CORRUPTION if any replicas differ or are corrupt,
+// and UNAVAILABLE if any could not be compared.
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard);
 
 std::string ComparisonText(const std::vector<ComparedShard>& shards);
 std::string ComparisonJson(const std::vector<ComparedShard>& shards);
-// Returns OK if the replicas of every shard are equal, and otherwise the error described above.
-Status ComparisonResult(const std::vector<ComparedShard>& shards);
+// Returns OK if the replicas of every shard are equal. Errors are as for CompareReplicas.
+Status ComparisonStatus(const std::vector<ComparedShard>& shards);
 
 }  // namespace vectron::cli

@@ -50,6 +50,7 @@ StatusOr<std::set<uint64_t>> SelectNodes(const DecommissionOptions& options,
   return selected;
 }
 
+// Fails if too few nodes would remain for the replicas of the Raft group `group`.
 Status CheckCapacity(const v1::GroupStatus& group, const std::set<uint64_t>& leaving_nodes,
                      const v1::ClusterStatusResponse& status) {
   size_t required_count = 0;
@@ -59,6 +60,7 @@ Status CheckCapacity(const v1::GroupStatus& group, const std::set<uint64_t>& lea
     is_affected |= leaving_nodes.contains(replica.node_id());
   }
   required_count = std::min<size_t>(required_count, group.replica_count());
+  // Only the placement group, which stores the cluster metadata, belongs to no collection.
   const bool is_placement = group.collection().empty();
   const v1::Role role = is_placement ? v1::ROLE_PLACEMENT : v1::ROLE_WORKER;
   size_t remaining = 0;
@@ -123,13 +125,14 @@ Status Decommission(const AdminOptions& admin, const DecommissionOptions& option
   VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(admin, &client));
   VECTRON_ASSIGN_OR_RETURN(const std::set<uint64_t> nodes, PlanDecommission(options, status));
   v1::ChangeClusterResponse response;
-  // Mark all nodes as draining first, so that no replica moves to a node that is about to leave.
+  // Start draining every selected node before waiting for any of them, so that no replica moves to
+  // a node that is about to leave.
   std::vector<ClusterOperation> drains;
   for (const uint64_t node : nodes) {
     ClusterOperation& drain = drains.emplace_back();
     drain.request.mutable_drain_node()->set_node_id(node);
     drain.description = fmt::format("drain node {}", node);
-    VECTRON_RETURN_IF_ERROR(SendChange(admin, drain.request, &client, &response));
+    VECTRON_RETURN_IF_ERROR(SendClusterChange(admin, drain.request, &client, &response));
   }
   for (const ClusterOperation& drain : drains)
     VECTRON_RETURN_IF_ERROR(WaitUntilDone(admin, drain, &client));
@@ -138,7 +141,7 @@ Status Decommission(const AdminOptions& admin, const DecommissionOptions& option
       if (options.nodes.empty()) VECTRON_RETURN_IF_ERROR(WaitUntilStopped(admin, node, &client));
       v1::ChangeClusterRequest remove;
       remove.mutable_remove_node()->set_node_id(node);
-      VECTRON_RETURN_IF_ERROR(SendChange(admin, remove, &client, &response));
+      VECTRON_RETURN_IF_ERROR(SendClusterChange(admin, remove, &client, &response));
     }
   }
   PrintSummary(admin, nodes, options.drain_only ? "drained" : "removed");

@@ -26,8 +26,8 @@ StatusOr<std::set<uint64_t>> PlanDecommission(const DecommissionOptions& options
                                               const v1::ClusterStatusResponse& status);
 
 // Drains the selected nodes, waits until they are empty and removes them from the cluster. A node
-// selected by StatefulSet is removed only after its pod has stopped: a removed node exits, and
-// Kubernetes would keep restarting it. Safe to repeat.
+// selected by StatefulSet is removed only after its pod has stopped. Otherwise the node would exit
+// on removal, and Kubernetes would keep restarting it. This function is idempotent.
 Status Decommission(const AdminOptions& admin, const DecommissionOptions& options);
 
 }  // namespace vectron::cli

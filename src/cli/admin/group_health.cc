@@ -8,6 +8,7 @@ namespace vectron::cli {
 namespace {
 
 void AddProblem(Condition condition, const std::string& text, Health* health) {
+  // Keep the worst condition. The enum is ordered from worst to best.
   health->condition = std::min(health->condition, condition);
   if (!health->text.empty()) health->text += "; ";
   health->text += text;
@@ -62,6 +63,8 @@ std::string ConditionName(Condition condition) {
 }
 
 std::string NameOf(const v1::GroupStatus& group) {
+  // The only Raft group without a collection is the placement driver's, which holds the cluster
+  // metadata.
   if (group.collection().empty()) return "the placement group";
   return fmt::format("shard {} of '{}'", group.shard_id(), group.collection());
 }

@@ -6,11 +6,12 @@
 
 namespace vectron::cli {
 
-// The health of a Raft group (a shard or the placement group), ordered from worst to best.
+// The health of a Raft group, ordered from worst to best. Each shard has a Raft group, and so does
+// the placement driver.
 enum class Condition {
   kNoLeader,  // cannot accept writes
   kDegraded,  // a replica has failed or is unreachable
-  kWaiting,   // cannot reach its desired state without intervention
+  kWaiting,   // a necessary replica change is blocked (see GroupStatus.blocked_reason)
   kChanging,  // replicas are being added or removed
   kHealthy,
 };

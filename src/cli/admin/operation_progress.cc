@@ -20,15 +20,18 @@ const Replica* ReplicaOn(const v1::GroupStatus& group, uint64_t node) {
   return found == group.replicas().end() ? nullptr : &*found;
 }
 
-bool HasOnlyFullMembers(const v1::GroupStatus& group) {
-  return std::all_of(group.replicas().begin(), group.replicas().end(), [](const Replica& replica) {
-    return replica.state() == v1::MEMBER_STATE_MEMBER;
+// Returns true if a replica is joining or leaving the Raft group.
+bool IsChangingMembership(const v1::GroupStatus& group) {
+  return std::any_of(group.replicas().begin(), group.replicas().end(), [](const Replica& replica) {
+    return replica.state() != v1::MEMBER_STATE_MEMBER;
   });
 }
 
 Status Superseded(const std::string& message) { return MakeError(Reason::kUnavailable, message); }
 
-void AddReplicasLeft(const v1::GroupStatus& group, size_t replicas, OperationProgress* progress) {
+// Records that `replicas` replicas of `group` still have to be added, removed or moved.
+void AddRemainingReplicas(const v1::GroupStatus& group, size_t replicas,
+                          OperationProgress* progress) {
   if (replicas == 0) return;
   progress->replicas_left += replicas;
   if (!progress->blocked_reason.empty() || group.blocked_reason().empty()) return;
@@ -50,12 +53,12 @@ StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
   const bool is_target_member = to != nullptr && to->state() == v1::MEMBER_STATE_MEMBER;
   OperationProgress progress;
   if (is_target_member && ReplicaOn(*group, change.from_node_id()) == nullptr) return progress;
-  if (HasOnlyFullMembers(*group) || to == nullptr) {
+  if (!IsChangingMembership(*group) || to == nullptr) {
     return Superseded(fmt::format(
         "the move of {} was superseded: node {} failed, or another change was requested",
         NameOf(*group), change.to_node_id()));
   }
-  AddReplicasLeft(*group, 1, &progress);
+  AddRemainingReplicas(*group, 1, &progress);
   return progress;
 }
 
@@ -63,7 +66,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::RecoverShard& change,
                                        const v1::ClusterStatusResponse& status) {
   VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
   OperationProgress progress;
-  AddReplicasLeft(*group, group->has_leader_node_id() ? 0 : 1, &progress);
+  AddRemainingReplicas(*group, group->has_leader_node_id() ? 0 : 1, &progress);
   return progress;
 }
 
@@ -78,7 +81,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::DrainNode& change,
   }
   OperationProgress progress;
   for (const v1::GroupStatus& group : status.groups()) {
-    AddReplicasLeft(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
+    AddRemainingReplicas(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
   }
   return progress;
 }
@@ -102,8 +105,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
       leaving_count += replica.state() == v1::MEMBER_STATE_LEAVING ? 1 : 0;
     }
     const size_t desired = group.replica_count();
-    AddReplicasLeft(group, std::max(desired, members) - std::min(desired, members) + leaving_count,
-                    &progress);
+    AddRemainingReplicas(
+        group, std::max(desired, members) - std::min(desired, members) + leaving_count, &progress);
   }
   if (!exists) return CollectionNotFound(change.collection());
   return progress;
@@ -114,12 +117,12 @@ StatusOr<OperationProgress> ProgressOf(const v1::AddPlacementMember& change,
   const Replica* replica = ReplicaOn(placement, change.node_id());
   if (replica == nullptr || replica->state() == v1::MEMBER_STATE_LEAVING) {
     return Superseded(
-        fmt::format("node {} was removed from the placement group again: it failed, or its removal "
-                    "was requested",
+        fmt::format("node {} is no longer being added to the placement group: the node failed, or "
+                    "its removal was requested",
                     change.node_id()));
   }
   OperationProgress progress;
-  AddReplicasLeft(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &progress);
+  AddRemainingReplicas(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &progress);
   return progress;
 }
 
@@ -131,7 +134,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
     return Superseded(
         fmt::format("node {} was added to the placement group again", change.node_id()));
   }
-  AddReplicasLeft(placement, replica == nullptr ? 0 : 1, &progress);
+  AddRemainingReplicas(placement, replica == nullptr ? 0 : 1, &progress);
   return progress;
 }
 
@@ -156,6 +159,7 @@ StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest&
       return ProgressOf(change.drain_node(), status);
     case v1::ChangeClusterRequest::kSetReplicationFactor:
       return ProgressOf(change.set_replication_factor(), status);
+    // groups(0) is the placement group, the Raft group that stores the cluster metadata.
     case v1::ChangeClusterRequest::kAddPlacementMember:
       return ProgressOf(change.add_placement_member(), status.groups(0));
     case v1::ChangeClusterRequest::kRemovePlacementMember:

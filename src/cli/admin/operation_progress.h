@@ -17,9 +17,9 @@ struct OperationProgress {
 // Whether the change continues in the background after the server responds.
 bool IsLongRunning(const v1::ChangeClusterRequest& change);
 
-// Computes the progress of a long-running change from a `status` fetched after it was accepted.
-// Fails if the change can no longer complete, because another request superseded it or a node
-// failed.
+// Computes the progress of a long-running change. `status` must have been fetched after the server
+// accepted the change. Fails if the change can no longer complete, because another request
+// superseded it or a node failed.
 StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
                                                  const v1::ClusterStatusResponse& status);
 

@@ -13,6 +13,10 @@ namespace {
 
 using ::testing::HasSubstr;
 
+// Replicas are written as {node id, state}, where the state is 'm' (member), 'j' (joining) or 'l'
+// (leaving). AddShard takes the replicas of a shard. MakeClusterStatus takes the replicas of the
+// placement group, the Raft group that stores the cluster's metadata.
+
 std::string MessageOf(const StatusOr<OperationProgress>& progress) {
   return std::string(progress.status().message());
 }
@@ -91,14 +95,14 @@ TEST(OperationProgressTest, TracksPlacementMembershipChanges) {
   EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'm'}}))->replicas_left,
             0u);
   EXPECT_THAT(MessageOf(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}}))),
-              HasSubstr("removed from the placement group"));
+              HasSubstr("no longer being added to the placement group"));
   change.mutable_remove_placement_member()->set_node_id(2);
   EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'l'}}))->replicas_left,
             1u);
   EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}}))->replicas_left, 0u);
   EXPECT_THAT(MessageOf(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'm'}}))),
               HasSubstr("again"));
-  // An old server does not report groups.
+  // An older server version does not include Raft groups in its status response.
   EXPECT_EQ(ReasonOf(GetOperationProgress(change, {}).status()), Reason::kUnsupported);
 }
 

@@ -23,16 +23,16 @@ StatusLine::~StatusLine() {
   if (is_shown_) fmt::print(stderr, "\r\x1b[K");
 }
 
-void StatusLine::Show(const std::string& progress, const std::string& reason) {
+void StatusLine::Show(const std::string& progress, const std::string& wait_reason) {
   if (is_terminal_) {
-    const std::string line = reason.empty() ? progress : progress + "; " + reason;
+    const std::string line = wait_reason.empty() ? progress : progress + "; " + wait_reason;
     fmt::print(stderr, "\r\x1b[K{:.{}}", line, ColumnCount() - 1);
     std::fflush(stderr);
     is_shown_ = true;
-  } else if (!reason.empty() && reason != last_reason_) {
-    fmt::print(stderr, "{}\n", reason);
+  } else if (!wait_reason.empty() && wait_reason != last_wait_reason_) {
+    fmt::print(stderr, "{}\n", wait_reason);
   }
-  last_reason_ = reason;
+  last_wait_reason_ = wait_reason;
 }
 
 }  // namespace vectron::cli

@@ -16,8 +16,9 @@ BackupClient::Options WithCompleteUrl(BackupClient::Options options) {
 
 }  // namespace
 
-// The stall timeout is long enough for the node to finish retrying an unreachable backup target and
-// to return that error.
+// If the backup storage is unreachable, the node retries for a while before it responds with an
+// error. `stall_timeout`, the longest time to wait without receiving data, must outlast the
+// retries.
 BackupClient::BackupClient(const Options& options)
     : options_(WithCompleteUrl(options)),
       http_({.ca_file = options.ca_cert,
@@ -43,10 +44,10 @@ StatusOr<simdjson::dom::element> BackupClient::Call(const std::string& method,
                                  response->status));
   }
   if (succeeded) return member;
-  return MakeError(ReasonFromName(TextMember(member, "reason")), TextMember(member, "error"));
+  return MakeError(ReasonFromName(StringMember(member, "reason")), StringMember(member, "error"));
 }
 
-std::string TextMember(simdjson::dom::element object, std::string_view key) {
+std::string StringMember(simdjson::dom::element object, std::string_view key) {
   std::string_view text;
   return object[key].get(text) == simdjson::SUCCESS ? std::string(text) : "";
 }

@@ -10,8 +10,8 @@
 
 namespace vectron::cli {
 
-// Calls a node's REST API. It keeps one connection, so all calls reach the same node even through a
-// load balancer that distributes connections. Not thread-safe.
+// The REST client of the backup commands. It reuses one connection, so all calls reach the same
+// node even through a TCP load balancer. Not thread-safe.
 class BackupClient {
  public:
   struct Options {
@@ -23,7 +23,8 @@ class BackupClient {
 
   explicit BackupClient(const Options& options);
 
-  // Returns the response's `result`, which is valid until the next call, or the server's error.
+  // Returns the "result" member of the JSON response. The element is valid until the next call. If
+  // the server responds with an error, returns that error.
   StatusOr<simdjson::dom::element> Call(const std::string& method, const std::string& path,
                                         std::string_view body = {});
 
@@ -34,6 +35,6 @@ class BackupClient {
 };
 
 // Returns the string member `key` of `object`, or "" if there is none.
-std::string TextMember(simdjson::dom::element object, std::string_view key);
+std::string StringMember(simdjson::dom::element object, std::string_view key);
 
 }  // namespace vectron::cli

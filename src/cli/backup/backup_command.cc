@@ -52,11 +52,11 @@ std::string JobProgressText(Json job) {
 }
 
 std::string JobSummaryText(Json job) {
-  const std::string kind = TextMember(job, "kind");
-  const std::string backup =
-      fmt::format("backup {} in target {}", TextMember(job, "backup"), TextMember(job, "target"));
+  const std::string kind = StringMember(job, "kind");
+  const std::string backup = fmt::format("backup {} in target {}", StringMember(job, "backup"),
+                                         StringMember(job, "target"));
   if (kind == "create") {
-    return fmt::format("Created {}: {}, of which the target already had {}.", backup,
+    return fmt::format("Created {}: {} in total, {} reused from existing files.", backup,
                        FormatSizeMember(job, "total_bytes"), FormatSizeMember(job, "reused_bytes"));
   }
   if (kind == "verify")
@@ -75,9 +75,9 @@ StatusOr<Json> AwaitJob(BackupClient* client, const std::string& id) {
     if (ReasonOf(job.status()) != Reason::kRateLimited) {
       if (!job.ok())
         return Annotate(job.status(), fmt::format("cannot get the status of job {}", id));
-      const std::string state = TextMember(*job, "state");
+      const std::string state = StringMember(*job, "state");
       if (state == "succeeded" || state == "failed") return job;
-      line.Show(JobProgressText(*job), TextMember(*job, "phase"));
+      line.Show(JobProgressText(*job), StringMember(*job, "phase"));
     }
     SleepUntil(SystemClock().Now() + backoff);
   }
@@ -88,7 +88,7 @@ Status RunJob(const BackupArguments& arguments, const std::string& method, const
   BackupClient client(arguments.client);
   const std::string query = "?wait=false&target=" + net::PercentEncode(arguments.target);
   VECTRON_ASSIGN_OR_RETURN(Json job, client.Call(method, path + query, body));
-  const std::string id = TextMember(job, "id");
+  const std::string id = StringMember(job, "id");
   if (arguments.no_wait) {
     fmt::print("{}\n", arguments.json ? simdjson::minify(job) : "Queued job " + id + ".");
     return OkStatus();
@@ -98,8 +98,8 @@ Status RunJob(const BackupArguments& arguments, const std::string& method, const
   for (const Json warning : job["warnings"]) {
     fmt::print(stderr, "vectron: warning: {}\n", warning.get_string().value());
   }
-  if (TextMember(job, "state") == "failed") {
-    return MakeError(ReasonFromName(TextMember(job, "reason")), TextMember(job, "error"));
+  if (StringMember(job, "state") == "failed") {
+    return MakeError(ReasonFromName(StringMember(job, "reason")), StringMember(job, "error"));
   }
   if (!arguments.json) fmt::print("{}\n", JobSummaryText(job));
   return OkStatus();
@@ -148,14 +148,14 @@ Status ListBackups(const BackupArguments& arguments) {
   for (const Json backup : backups.get_array()) {
     std::vector<std::string> contents;
     for (const Json collection : backup["collections"]) {
-      contents.push_back(fmt::format("{} ({} points)", TextMember(collection, "name"),
+      contents.push_back(fmt::format("{} ({} points)", StringMember(collection, "name"),
                                      NumberMember(collection, "points_count")));
     }
-    if (const std::string error = TextMember(backup, "error"); !error.empty()) {
+    if (const std::string error = StringMember(backup, "error"); !error.empty()) {
       contents.push_back("unreadable: " + error);
     }
-    table.Add({TextMember(backup, "name"), TextMember(backup, "created_at"),
-               TextMember(backup, "label"), FormatSizeMember(backup, "size_bytes"),
+    table.Add({StringMember(backup, "name"), StringMember(backup, "created_at"),
+               StringMember(backup, "label"), FormatSizeMember(backup, "size_bytes"),
                fmt::format("{}", fmt::join(contents, ", "))});
   }
   fmt::print("{}", arguments.json ? simdjson::minify(backups) + "\n" : table.Render());
@@ -167,9 +167,9 @@ Status ListBackupJobs(const BackupArguments& arguments) {
   VECTRON_ASSIGN_OR_RETURN(const Json jobs, client.Call("GET", "/backup-jobs"));
   Table table({"JOB", "KIND", "TARGET", "BACKUP", "STATE", "PROGRESS", "ERROR"});
   for (const Json job : jobs.get_array()) {
-    table.Add({TextMember(job, "id"), TextMember(job, "kind"), TextMember(job, "target"),
-               TextMember(job, "backup"), TextMember(job, "state"), JobProgressText(job),
-               TextMember(job, "error")});
+    table.Add({StringMember(job, "id"), StringMember(job, "kind"), StringMember(job, "target"),
+               StringMember(job, "backup"), StringMember(job, "state"), JobProgressText(job),
+               StringMember(job, "error")});
   }
   fmt::print("{}", arguments.json ? simdjson::minify(jobs) + "\n" : table.Render());
   return OkStatus();
@@ -180,7 +180,7 @@ Status CancelBackupJob(const BackupArguments& arguments) {
   const std::string path = "/backup-jobs/" + net::PercentEncode(arguments.job_id);
   VECTRON_RETURN_IF_ERROR(client.Call("DELETE", path).status());
   VECTRON_ASSIGN_OR_RETURN(const Json job, AwaitJob(&client, arguments.job_id));
-  const bool was_cancelled = ReasonFromName(TextMember(job, "reason")) == Reason::kCancelled;
+  const bool was_cancelled = ReasonFromName(StringMember(job, "reason")) == Reason::kCancelled;
   const char* const text = was_cancelled ? "Cancelled the job." : "The job had already finished.";
   fmt::print("{}\n", arguments.json ? simdjson::minify(job) : text);
   return OkStatus();
@@ -200,11 +200,13 @@ class BackupCommands {
     BackupClient::Options& client = arguments_->client;
     command->add_option("--url", client.url, "a node's REST address; the default is localhost:6333")
         ->envname("VECTRON_URL");
-    command->add_option("--api-key", client.api_key, "a key with manage access to the cluster")
+    command->add_option("--api-key", client.api_key, "an API key with cluster-wide 'manage' access")
         ->envname("VECTRON_API_KEY");
     command->add_option("--ca-cert", client.ca_cert, "the CA that signed the node's certificate")
         ->envname("VECTRON_CA_CERT");
-    command->add_option("--tls-server-name", client.tls_server_name, "the name in the certificate")
+    command
+        ->add_option("--tls-server-name", client.tls_server_name,
+                     "the host name to expect in the node's certificate")
         ->envname("VECTRON_TLS_SERVER_NAME");
     command->add_flag("--json", arguments_->json, "print the output as JSON");
     command->callback([run, arguments = arguments_, exit_code = exit_code_] {
@@ -223,7 +225,7 @@ class BackupCommands {
     CLI::App* command = Add(name, description, run);
     command
         ->add_option("--target", arguments_->target,
-                     "name of a target defined by the node's --backup-target")
+                     "where backups are stored: a name defined by the node's --backup-target flag")
         ->capture_default_str();
     return command;
   }
@@ -258,7 +260,8 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
   create->add_option("--label", arguments.label,
                      "label of the backup; --keep counts only backups with the same label");
   create->add_option("--keep", arguments.keep_count,
-                     "on success, delete all but this many backups with the same --label");
+                     "on success, keep this many of the newest backups with the same --label and "
+                     "delete the older ones");
   commands.AddForTarget("list", "List the complete backups in a target", ListBackups);
   commands.AddJob("verify", "Read a backup and check every checksum", VerifyBackup);
 

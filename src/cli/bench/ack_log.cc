@@ -21,8 +21,9 @@ Status AckLog::Read(const std::string& path) {
     const bool parsed = static_cast<bool>(fields >> outcome >> first >> count);
     if (!parsed || (outcome != "acked" && outcome != "unknown") ||
         first + count > std::numeric_limits<uint32_t>::max()) {
-      return InvalidArgument(
-          fmt::format("{}:{}: must be 'acked FIRST COUNT' or 'unknown ...'", path, number));
+      return InvalidArgument(fmt::format(
+          "{}:{}: expected 'acked FIRST_ROW ROW_COUNT' or 'unknown FIRST_ROW ROW_COUNT'", path,
+          number));
     }
     Set(first, count, outcome == "acked" ? Outcome::kAcked : Outcome::kUnknown);
   }

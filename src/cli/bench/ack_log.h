@@ -9,8 +9,8 @@
 namespace vectron::cli {
 
 // Records which rows of an input file were sent to a server and whether they were acknowledged.
-// `bench verify` checks the server against it after a crash. The file has one line per batch:
-// "acked FIRST COUNT" or "unknown FIRST COUNT".
+// After a server crash, `bench verify` uses this log to check the server's data. On disk, the log
+// has one line per batch of rows: "acked FIRST_ROW ROW_COUNT" or "unknown FIRST_ROW ROW_COUNT".
 class AckLog {
  public:
   enum class Outcome : uint8_t {
@@ -19,11 +19,11 @@ class AckLog {
     kAcked,
   };
 
-  // Merges the file into this log; an acknowledged row stays acknowledged. Returns
-  // INVALID_ARGUMENT, naming the line, for a malformed file.
+  // Merges the log file `path` into this object; an acknowledged row stays acknowledged. If the
+  // file is malformed, returns an INVALID_ARGUMENT error that identifies the bad line.
   Status Read(const std::string& path);
 
-  // Appends a batch to the file `path`.
+  // Appends the line for one batch to the log file `path`.
   static Status Append(const std::string& path, Outcome outcome, uint64_t first, uint64_t count);
 
   void Set(uint64_t first, uint64_t count, Outcome outcome);

@@ -87,7 +87,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
   command->add_flag("--payload", options.payload,
-                    "attach a payload to each point that 'vectron bench verify' can check");
+                    "give each point a payload, which 'vectron bench verify' can check");
   command
       ->add_option(
           "--retry-seconds", flags->retry_seconds,
@@ -165,9 +165,8 @@ void AddSearch(CLI::App* bench, int* exit_code) {
                                         "comma-separated ef values to measure, one run each")
                            ->delimiter(',');
   command
-      ->add_option(
-          "--target-recall", options.target_recall,
-          "find the smallest ef that reaches this recall, then measure it; requires --groundtruth")
+      ->add_option("--target-recall", options.target_recall,
+                   "measure at the smallest ef that reaches this recall; requires --groundtruth")
       ->check(CLI::Range(0.0, 1.0))
       ->excludes(ef)
       ->excludes(sweep);
@@ -229,7 +228,7 @@ void AddVerify(CLI::App* bench, int* exit_code) {
   options->collection = kDefaultCollection;
   CLI::App* command = bench->add_subcommand(
       "verify",
-      "Check that a collection contains every acknowledged point and none that was never sent");
+      "Check that a collection contains all acknowledged points and only points that were sent");
   AddServerFlag(command, &options->server);
   command
       ->add_option("--input", options->input_path,
@@ -247,7 +246,7 @@ void AddVerify(CLI::App* bench, int* exit_code) {
       ->add_option("--searches", options->search_count,
                    "number of randomly chosen points to search for by their own vector")
       ->capture_default_str();
-  command->add_option("--seed", options->seed, "random seed for choosing those points")
+  command->add_option("--seed", options->seed, "random seed for choosing the points to search for")
       ->capture_default_str();
   command->add_flag("--quiet", options->quiet, "do not show progress");
   command->callback([options, exit_code] { SetExitCode(RunVerify(*options), exit_code); });

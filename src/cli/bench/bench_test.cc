@@ -113,8 +113,8 @@ std::vector<int32_t> BruteForce(const std::vector<std::vector<float>>& base,
 }
 
 TEST_F(GroundTruthTest, MatchesReferenceForEveryMetricAndOddSizes) {
-  // A small range of components produces many ties. A large range produces distances that single
-  // precision cannot distinguish.
+  // Vector components are random integers below `component_range`. A small range produces many
+  // ties. A large range produces distances that single precision cannot distinguish.
   for (int component_range : {3, 1'000'000}) {
     const auto base = RandomRows(517, 37, 1, component_range);
     const auto queries = RandomRows(67, 37, 2, component_range);

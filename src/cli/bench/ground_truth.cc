@@ -17,7 +17,8 @@
 namespace vectron::cli {
 namespace {
 
-// Sized so that a block of 1000-dimensional queries fits in the L2 cache.
+// Rows per block of queries and per block of base vectors. A block of 1000-dimensional queries fits
+// in the L2 cache.
 constexpr size_t kQueryBlock = 128;
 constexpr size_t kBaseBlock = 64;
 
@@ -96,10 +97,10 @@ double ExactDistance(Metric metric, std::span<const float> query, std::span<cons
 }
 
 // Finds the exact neighbors of one block of queries at a time. Distances are first computed in
-// single precision, which may misorder close candidates; the best k plus a margin are then rescored
-// in double precision. If the gap between the k-th and the last candidate is within the
-// single-precision error bound, the query falls back to a full scan in double precision. Manhattan
-// distance always uses the full scan.
+// single precision, which may misorder close candidates. The best k candidates and some extra ones
+// are then rescored in double precision. If the distances of the k-th and the last candidate differ
+// by no more than the single-precision error bound, a true neighbor may have been discarded, so the
+// query falls back to a full scan in double precision. Manhattan distance always uses that scan.
 class BlockSearcher {
  public:
   BlockSearcher(const VectorFile& base, const VectorFile& queries, Metric metric, size_t k)

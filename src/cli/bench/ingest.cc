@@ -144,7 +144,7 @@ class Ingester {
                                                                   : milliseconds(0);
       const TimePoint next = SystemClock().Now() + RetryAfter(status, attempt);
       if (next > start + retry_limit) {
-        MarkFinished(sequence);  // abandoned; it is never sent again
+        MarkFinished(sequence);  // The batch is abandoned and never sent again.
         return status;
       }
       {
@@ -155,8 +155,8 @@ class Ingester {
     }
   }
 
-  // Returns the `acked_below` to send with batch `sequence`. Every batch with a lower sequence
-  // number than the result was acknowledged or abandoned, and will not be retried.
+  // Returns the `acked_below` value to send with batch `sequence`. It tells the server that all
+  // batches numbered below that value were acknowledged or abandoned, and will not be retried.
   uint64_t AckedBelow(uint64_t sequence) {
     MutexLock lock(mutex_);
     return std::min(sequence, finished_below_);

@@ -6,19 +6,20 @@
 
 namespace vectron::cli {
 
-// Values below 2^kSplitBits get one bucket each. For larger values, the leading bit selects the
-// power of two and the next kSplitBits bits select the bucket within it.
+// Values below 2^kSubBucketBits get one bucket each. Above that, each range [2^n, 2^(n+1)) is
+// divided into 2^kSubBucketBits buckets of equal width. The highest set bit of `ns` selects the
+// range, and the next kSubBucketBits bits select the bucket within the range.
 size_t LatencyHistogram::BucketOf(uint64_t ns) {
-  const int power = std::max(0, 63 - std::countl_zero(ns | 1) - kSplitBits);
-  const uint64_t offset = ns >> power;  // < 2^(kSplitBits + 1)
-  return (static_cast<size_t>(power) << kSplitBits) + offset;
+  const int shift = std::max(0, 63 - std::countl_zero(ns | 1) - kSubBucketBits);
+  const uint64_t offset = ns >> shift;  // < 2^(kSubBucketBits + 1)
+  return (static_cast<size_t>(shift) << kSubBucketBits) + offset;
 }
 
 uint64_t LatencyHistogram::UpperBound(size_t bucket) {
-  if (bucket < (size_t{2} << kSplitBits)) return bucket;
-  const size_t power = (bucket >> kSplitBits) - 1;
-  const uint64_t offset = bucket - (power << kSplitBits);
-  return ((offset + 1) << power) - 1;
+  if (bucket < (size_t{2} << kSubBucketBits)) return bucket;
+  const size_t shift = (bucket >> kSubBucketBits) - 1;
+  const uint64_t offset = bucket - (shift << kSubBucketBits);
+  return ((offset + 1) << shift) - 1;
 }
 
 void LatencyHistogram::Record(Duration latency) {

@@ -8,9 +8,9 @@
 
 namespace vectron::cli {
 
-// A fixed-size latency histogram whose buckets are less than 1% wide. As in HdrHistogram, each
-// power of two is split linearly. Not thread-safe: each thread records into its own histogram, and
-// the results are merged.
+// A fixed-size latency histogram with a relative error below 1%. As in HdrHistogram, the range
+// between consecutive powers of two is divided into buckets of equal width. Not thread-safe: each
+// thread records into its own histogram, and the results are merged.
 class LatencyHistogram {
  public:
   void Record(Duration latency);
@@ -24,13 +24,13 @@ class LatencyHistogram {
   Duration max() const { return max_; }
 
  private:
-  static constexpr int kSplitBits = 7;  // 128 buckets per power of two
-  static constexpr int kPowers = 64 - kSplitBits;
+  static constexpr int kSubBucketBits = 7;  // 128 buckets per power of two
+  static constexpr int kPowers = 64 - kSubBucketBits;
 
   static size_t BucketOf(uint64_t ns);
   static uint64_t UpperBound(size_t bucket);
 
-  std::array<uint64_t, static_cast<size_t>(kPowers + 1) << kSplitBits> counts_{};
+  std::array<uint64_t, static_cast<size_t>(kPowers + 1) << kSubBucketBits> counts_{};
   uint64_t count_ = 0;
   double total_ns_ = 0;  // may exceed the range of Duration
   Duration max_{0};

@@ -32,7 +32,7 @@ Duration OwnCpuTime() {
 
 // State shared by the client threads.
 struct LoadState {
-  std::atomic<uint64_t> next{0};
+  std::atomic<uint64_t> next{0};  // Index of the next operation to start.
   std::atomic<bool> stop{false};
 };
 
@@ -139,7 +139,8 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
     result.errors.Merge(part.errors);
   }
   if (server_cpu_before.has_value()) {
-    // This fails if the server has died. Ignore the error: the failed requests already show that.
+    // ProcessCpuTime fails if the server has exited. Ignore that error, because the result already
+    // reports the failed requests.
     if (const auto after = ProcessCpuTime(options.server_pid); after.ok()) {
       result.server_cpu = *after - *server_cpu_before;
     }

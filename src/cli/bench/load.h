@@ -50,13 +50,13 @@ struct LoadResult {
   Status ErrorSummary() const;  // OK if no operation failed
 };
 
-// Calls `operation(client, index)` once for each index 0, 1, 2, ... from `client_count` threads and
-// measures the calls. `operation` runs concurrently for different clients. Returns INVALID_ARGUMENT
-// if neither a count nor a duration is given.
+// Calls `operation(client, index)` once for each index 0, 1, 2, ... and measures the calls. The
+// calls are spread over `client_count` concurrent threads, and `client` identifies the thread.
+// Returns INVALID_ARGUMENT if neither `op_count` nor `duration` is set.
 StatusOr<LoadResult> RunLoad(const LoadOptions& options,
                              const std::function<Status(int client, uint64_t index)>& operation);
 
-// Writes the result's members into the innermost object of `json`.
+// Writes the fields of `result` into the JSON object that is currently open in `json`.
 void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonWriter* json);
 
 }  // namespace vectron::cli

@@ -12,7 +12,8 @@ namespace vectron::cli {
 // every few seconds. Thread-safe.
 class Progress {
  public:
-  // `total` is measured in `unit`s, or 0 if unknown. Prints nothing if `quiet` is set.
+  // `total` is the number of items to process, or 0 if unknown. `unit` names the items, such as
+  // "points". Prints nothing if `quiet` is set.
   Progress(std::string label, std::string unit, uint64_t total, bool quiet);
   // Prints the final state.
   ~Progress();

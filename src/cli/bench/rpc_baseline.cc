@@ -16,8 +16,8 @@ constexpr std::chrono::milliseconds kBaselineConnectTimeout{10'000};
 constexpr std::chrono::milliseconds kCallTimeout{10'000};
 constexpr char kHealthCheck[] = "/grpc.health.v1.Health/Check";
 
-// One thread's connection. Uses a generic stub, because the request is empty and the response is
-// ignored.
+// Sends gRPC health checks over its own connection. Each load thread has one. It needs no generated
+// stub, because the request is empty and the response is ignored.
 class BaselineClient {
  public:
   explicit BaselineClient(const std::string& server) : client_(server), stub_(client_.channel()) {}

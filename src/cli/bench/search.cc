@@ -21,7 +21,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kSearchConnectTimeout{10'000};
 
-// The result of the first search for one query.
+// The hits of one query. If a run repeats the query, only the first response is kept.
 struct QueryResult {
   std::vector<uint64_t> ids;
   std::vector<float> scores;
@@ -61,8 +61,8 @@ class Searcher {
   uint64_t query_count() const { return query_count_; }
   const std::vector<QueryResult>& query_results() const { return query_results_; }
 
-  // Performs one run under `load`. Recall is computed from the first search for each query, and
-  // only if the run covers all queries.
+  // Performs one run with the settings in `load`, cycling through the queries. Recall is computed
+  // from the first response to each query, and only if every query was sent and no search failed.
   StatusOr<Measurement> Measure(uint32_t ef, LoadOptions load, const std::string& label) {
     Measurement measurement{.ef = ef};
     if (load.op_count == 0 && load.duration <= Duration::zero()) load.op_count = query_count_;
@@ -108,7 +108,8 @@ class Searcher {
     if (response.results_size() != 1) {
       return Internal(fmt::format("{} results for one query", response.results_size()));
     }
-    // Only the first search for a query stores its result, so no lock is needed.
+    // Only the first pass through the queries stores results. Each element therefore has one
+    // writer, and no lock is needed.
     if (index < query_count_) {
       for (const v1::ScoredRecord& point : response.results(0).points()) {
         query_results_[row].ids.push_back(point.id().number());
@@ -173,7 +174,7 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
     return *measurement.recall >= options.target_recall;
   };
   constexpr uint32_t kTunedEfMax = 65'536;
-  uint32_t low = 0;  // known to miss the target
+  uint32_t low = 0;  // The largest ef known to miss the target, or 0 if there is none.
   uint32_t high = options.k;
   for (;;) {
     VECTRON_ASSIGN_OR_RETURN(const bool is_sufficient, meets_recall(high));

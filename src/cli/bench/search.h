@@ -20,19 +20,19 @@ struct SearchOptions {
   uint32_t ef = 0;  // 0: the collection's default
   bool exact = false;
   bool with_payload = false;
-  // Without a count or a duration, each query runs once.
+  // If neither `load.op_count` nor `load.duration` is set, each query runs once.
   LoadOptions load;
   uint64_t warm_up_count = 0;  // unmeasured searches to run first
   std::chrono::milliseconds timeout{30'000};
 
-  std::vector<uint32_t> ef_sweep;  // measure each of these instead of `ef`
-  double target_recall = 0;        // if set, first find the smallest ef that reaches it
-  std::string dump_path;           // file for each query's ids and scores, as JSON lines
+  std::vector<uint32_t> ef_sweep;  // ef values to measure in turn, instead of `ef`
+  double target_recall = 0;        // if not 0, measure at the smallest ef that reaches this recall
+  std::string dump_path;           // output file for the result ids and scores, as JSON Lines
   bool quiet = false;
 };
 
-// Runs the searches and prints the result to stdout as JSON. Returns an error if a search failed
-// (after printing) or the target recall cannot be reached.
+// Runs the search benchmark and prints the measurements to stdout as JSON. If any search failed,
+// still prints them and then returns an error. Also fails if the target recall cannot be reached.
 Status RunSearch(const SearchOptions& options);
 
 }  // namespace vectron::cli

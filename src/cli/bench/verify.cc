@@ -23,11 +23,11 @@ constexpr std::chrono::milliseconds kTimeout{60'000};
 constexpr uint64_t kPageBytes = 8 << 20;  // vector bytes per scroll page
 constexpr uint32_t kSearchEf = 256;
 // Each sampled point is searched for with its own vector as the query. Graph search is approximate,
-// so it only has to find this fraction of them. Exact search must find all of them.
+// so it only has to find this fraction of the points. Exact search must find all of them.
 constexpr double kGraphRecallMin = 0.99;
 
 struct VerifyResults {
-  uint64_t read = 0;
+  uint64_t read = 0;  // points returned by the Scroll RPC
   uint64_t acked = 0;
   uint64_t unacked_present = 0;  // stored although not acknowledged, which is allowed
   uint64_t missing = 0;
@@ -133,11 +133,11 @@ class Verifier {
     for (uint32_t i = 0; i < options_.search_count; ++i) {
       const uint64_t row = acked[random.Below(acked.size())];
       ++results->searched;
-      VECTRON_ASSIGN_OR_RETURN(const bool exact, SearchReturnsRow(row, true));
-      VECTRON_ASSIGN_OR_RETURN(const bool graph, SearchReturnsRow(row, false));
-      results->found_exact += exact;
-      results->found_graph += graph;
-      if (!exact && results->first_problem.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(const bool found_exact, SearchReturnsRow(row, /*exact=*/true));
+      VECTRON_ASSIGN_OR_RETURN(const bool found_graph, SearchReturnsRow(row, /*exact=*/false));
+      results->found_exact += found_exact;
+      results->found_graph += found_graph;
+      if (!found_exact && results->first_problem.empty()) {
         results->first_problem = fmt::format("exact search does not find row {}", row);
       }
     }

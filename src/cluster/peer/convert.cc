@@ -9,8 +9,8 @@
 namespace vectron::cluster {
 namespace {
 
-// A message up to this size cannot expand to kDecodedBytesMax, so its decoded size need not be
-// estimated before parsing.
+// A message up to this size always takes less than kDecodedBytesMax of memory once parsed, so its
+// parsed size need not be estimated in advance.
 constexpr size_t kSmallMessageBytesMax = 1 << 20;
 
 }  // namespace

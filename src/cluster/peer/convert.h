@@ -43,8 +43,8 @@ inline constexpr size_t kDecodedBytesMax = size_t{1} << 30;
 // kDecodedBytesMax.
 Status ParseBounded(std::string_view bytes, google::protobuf::Message* out);
 
-// Holds a temporary message in an arena that starts on the stack, so that most calls allocate
-// nothing for it.
+// Holds a temporary message in a protobuf arena. The arena's first block is part of this object,
+// which lives on the stack, so the arena needs no heap memory for a small message.
 template <typename Message>
 class ScratchMessage {
  public:

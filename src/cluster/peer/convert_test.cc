@@ -43,8 +43,9 @@ TYPED_TEST(RoundTripTest, PreservesEveryField) {
   }
 }
 
-// Skips prefixes that end between two top-level fields, because they are valid protobuf messages.
-// The gRPC frame's length detects that kind of truncation.
+// Decodes each prefix of an encoded message. Skips the prefixes that end between two top-level
+// fields, because they are valid protobuf messages. In production, gRPC detects such a truncation
+// from the length that precedes each message.
 TYPED_TEST(RoundTripTest, RejectsTruncatedField) {
   const std::string bytes = Encode(AnyValue<TypeParam>(1));
   google::protobuf::UnknownFieldSet fields;
@@ -64,6 +65,7 @@ TYPED_TEST(RoundTripTest, IgnoresAFieldFromANewerRelease) {
 }
 
 TEST(ConvertPlacementTest, RejectsUnrepresentableValues) {
+  // The message contains only field 100, which stands for a kind of change from a newer release.
   EXPECT_EQ(ReasonOf(Decode<ClusterChange>("\xa0\x06\x01").status()), Reason::kInvalidArgument);
 
   internal::placement::Collection collection;

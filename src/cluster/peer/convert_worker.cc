@@ -258,8 +258,9 @@ void UnpackReadHeader(const peer::ReadHeader& message, Response* out) {
   out->work_used = message.work_used();
 }
 
-// A record takes as little as two bytes in packed arrays, so ParseBounded underestimates the memory
-// that the decoded records need. Limit their number separately.
+// ParseBounded (convert.h) limits the memory of the parsed protobuf message, but not of the structs
+// built from it. A record that takes two bytes on the wire becomes a much larger ScoredRecord, so
+// the number of records needs its own limit.
 constexpr size_t kRecordsPerMessageMax = kDecodedBytesMax / sizeof(ScoredRecord);
 
 // `Row` is Record or ScoredRecord, possibly const.
@@ -360,8 +361,8 @@ Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
   out->route = UnpackRoute(message.route());
   out->session = {message.session(), message.sequence(), message.acked_below()};
   const internal::ShardCommand& command = message.command();
-  // Only old log entries have JSON conditions. Ignoring a condition would make the write
-  // unconditional.
+  // `json_condition` is an obsolete field that is valid only in old Raft log entries. Reject it in
+  // a request, because ignoring it would make the write unconditional.
   if (!command.upsert_points().json_condition().empty() ||
       !command.update_vectors().json_condition().empty()) {
     return InvalidArgument("the condition is JSON text instead of a filter message");

@@ -37,7 +37,7 @@ TEST(ConvertWorkerTest, RejectsUnknownEnumsAndOperations) {
   EXPECT_THAT(DecodeErrorOf<AggregationRequest>({}), HasSubstr("unknown aggregation"));
 }
 
-TEST(ConvertWorkerTest, RejectsJsonConditionOfOldLogEntries) {
+TEST(ConvertWorkerTest, RejectsWriteConditionInLegacyJsonFormat) {
   peer::WriteRequest write;
   write.mutable_command()->mutable_upsert_points()->set_json_condition("{}");
   EXPECT_THAT(DecodeErrorOf<WriteRequest>(write), HasSubstr("JSON text"));

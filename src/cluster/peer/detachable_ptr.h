@@ -8,8 +8,8 @@
 namespace vectron::cluster {
 
 // A non-owning pointer from an RPC service to the component that handles its calls. The component
-// is created after the service and destroyed before it, so it is attached and detached at run time.
-// Thread-safe.
+// is created after the service and destroyed before the service, so the pointer must be set and
+// cleared while calls may be arriving. Thread-safe.
 template <typename T>
 class DetachablePtr {
  public:

@@ -30,8 +30,9 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
   AddCall<uint64_t, ClusterMapPtr>(
       "GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
         const ClusterMapPtr map = placement_.Map();
-        // Compare the caller's cluster id with the one in this node's identity. The id in the map
-        // cannot be used, because the map of a restored copy of the cluster has the same id.
+        // Compare the caller's cluster id with this node's own, not with the id in the cluster map.
+        // A cluster that was started from copies of another cluster's data directories gives its
+        // nodes a new cluster id, but its map still contains the original id.
         const bool is_other_cluster = call->cluster_id() != channels_.identity().Self().cluster_id;
         if (map == nullptr || map->version <= known_version || is_other_cluster) {
           return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));

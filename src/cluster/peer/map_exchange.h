@@ -14,19 +14,20 @@
 
 namespace vectron::cluster {
 
-// Spreads the newest cluster map among the nodes by pull gossip while the placement driver is down.
-// Serves the map that the PlacementClient has cached, and fills that cache from other nodes. A map
-// from another node is committed but may be stale, in which case shards reject the requests that
-// were routed with it (ADR 48). Thread-safe.
+// Spreads the newest cluster map (the versioned cluster metadata) by pull gossip while the
+// placement driver, which normally distributes it, is down. Serves the map that the PlacementClient
+// has cached, and fills that cache from other nodes. A map from another node contains only
+// committed changes, but may be stale. This is safe because shards reject requests that are based
+// on outdated collection metadata (ADR 48). Thread-safe.
 class MapExchange final : public ValueService {
  public:
-  // The pointers must outlive this object, and `channels` must be stopped before it is destroyed.
+  // The pointer arguments must outlive this object. Stop `channels` before destroying this object.
   // `seeds` (HOST:PORT) are polled in addition to the nodes in the directory.
   MapExchange(PeerChannels* channels, const PeerDirectory* directory, PlacementClient* placement,
               const std::vector<std::string>& seeds);
 
-  // Returns the newest known map, or null, and polls the next few nodes for a newer one. Does not
-  // block.
+  // Returns the newest known map, or null. Also asks other nodes for a newer map, without waiting
+  // for their responses. Asks a few nodes in round-robin order, or all of them if no map is known.
   ClusterMapPtr Poll();
 
  private:

@@ -14,6 +14,8 @@ namespace {
 
 constexpr std::chrono::milliseconds kProbeInterval{200};
 constexpr std::chrono::seconds kProbeTimeout{2};
+// While the target node is not directly reachable, this many other nodes at a time are asked to
+// forward a probe to it. The first one to succeed becomes the relay, which forwards all requests.
 // Modeled on the indirect probes of SWIM (Das, Gupta and Motivala, 2002, section 3.1).
 constexpr size_t kProbesPerRound = 3;
 
@@ -81,8 +83,8 @@ void PeerChannel::ProbeRelays(const Route& route) {
 
 void PeerChannel::Probe(const Channel& relay, StoreId store) {
   Callback<std::string> done = [self = shared_from_this(), relay](const auto& response) {
-    // Record the addresses in the response: the node may have a new IP address that is not in DNS
-    // yet.
+    // Save the addresses that the response contains, because the target node may have a new IP
+    // address that is not in DNS yet.
     if (response.ok()) self->channels_.identity().ReadHandshake(*response, "").IgnoreError();
     MutexLock lock(self->mutex_);
     Channel& current = self->route_.relay;

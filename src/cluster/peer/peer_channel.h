@@ -26,13 +26,14 @@ class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
  private:
   using Channel = std::shared_ptr<net::ClientChannel>;
   struct Route {
-    StoreId store;
+    StoreId store;  // The id of the target node's data directory.
     Channel direct;
     Channel relay;  // Null if no relay is known to reach the node.
   };
 
   StatusOr<Route> CurrentRoute();
-  // Checks the current relay, or looks for one. Rate-limited.
+  // Sends a probe through the current relay. If there is no relay, sends probes through a few other
+  // nodes to find one. Rate-limited.
   void ProbeRelays(const Route& route);
   void Probe(const Channel& relay, StoreId store);
 
@@ -41,7 +42,7 @@ class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
   const NodeId node_;
 
   Mutex mutex_;
-  // The directory version that `route_` reflects.
+  // The version of `directory_` from which `route_` was built.
   uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;
   Route route_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_probe_ ABSL_GUARDED_BY(mutex_);

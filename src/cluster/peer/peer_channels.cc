@@ -14,8 +14,8 @@ namespace {
 // Responses above this size are decoded on a thread pool. Decoding runs at about 1 GB/s, so
 // decoding them on the event loop would delay other calls.
 constexpr size_t kLargeResponseBytes = 64 << 10;
-// The server's timeout is shortened by up to this margin, so that its more specific error arrives
-// before the local deadline.
+// The timeout sent to the server ends up to this long before the caller's deadline. The server's
+// timeout error, which is more specific than a local one, then has time to reach the caller.
 constexpr std::chrono::milliseconds kResponseMarginMax{50};
 
 int ThreadCount(int requested) {

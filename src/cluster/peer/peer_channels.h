@@ -27,9 +27,10 @@ namespace vectron::cluster {
 struct PeerCallOptions {
   std::string_view method;  // "/package.Service/Method". Must outlive the call.
   Deadline deadline = kNoDeadline;
-  const std::atomic<bool>* cancelled = nullptr;  // See ReadOptions::cancelled.
-  // True if the call modifies state. A transport failure then yields OUTCOME_UNKNOWN if the server
-  // may have processed the call.
+  // Optional flag that the caller sets to cancel the call. Must stay valid until the callback runs.
+  const std::atomic<bool>* cancelled = nullptr;
+  // True if the call modifies state. Such a call fails with OUTCOME_UNKNOWN if a transport error
+  // leaves it unclear whether the server processed it.
   bool is_mutation = false;
 };
 
@@ -59,8 +60,8 @@ class PeerChannels {
   // Creates a new channel to HOST:PORT. Returns INVALID_ARGUMENT if the address is malformed.
   StatusOr<std::shared_ptr<net::ClientChannel>> To(const std::string& address,
                                                    const ExpectedPeer& expected = {});
-  // Returns the shared direct channel to a node, or UNAVAILABLE if the node was removed or has no
-  // address.
+  // Returns the channel to `node`, which all callers share. Returns UNAVAILABLE if the node was
+  // removed from the cluster or has no address.
   StatusOr<std::shared_ptr<net::ClientChannel>> ToNode(const NodeInfo& node);
 
   // Runs `task` on a loop thread after `delay`. The task must not block. It is dropped if the loop

@@ -8,12 +8,15 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
   std::map<NodeId, NodeInfo> update;
   for (const NodeInfo& node : nodes) update.emplace(node.node, node);
   MutexLock lock(mutex_);
+  // `nodes` comes from the cluster map (the cluster's replicated metadata), which may still list a
+  // node's old address after Relocate has overridden it. Keep applying each override until the
+  // cluster map lists a new address for the node or no longer lists the node.
   std::erase_if(address_overrides_, [&](const auto& entry) {
     const auto node = update.find(entry.first);
     if (node == update.end()) return true;
     std::string& address = node->second.addresses.internal;
-    // An empty address in the map means that another node now uses the old address, and that the
-    // relocated node has not reported its new address yet. Keep the override in that case.
+    // An empty address does not count as new. The cluster map clears a node's address when another
+    // node starts to use it, and leaves it empty until the first node reports its new address.
     if (!address.empty() && address != entry.second.from) return true;
     address = entry.second.to;
     return false;

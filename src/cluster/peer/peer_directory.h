@@ -14,23 +14,26 @@
 namespace vectron::cluster {
 
 // The cluster's nodes and their addresses, shared by all code that calls other nodes. Holds a copy
-// of the cluster map's node list, or the nodes known before the first map arrives. Thread-safe.
+// of the cluster map's node list. Until the first map arrives, it holds the nodes that were learned
+// in other ways. Thread-safe.
 class PeerDirectory {
  public:
   // Replaces all entries.
   void Update(const std::vector<NodeInfo>& nodes);
   // Adds or replaces the entry of one node.
   void Set(const NodeInfo& node);
-  // Records that the node was found at a different address than the map has. The override lasts
-  // until the map's address changes. Returns false if the address is unchanged, or if the node is
-  // unknown or has a different store id.
+  // Overrides the node's address, after the node was found at a different address than the cluster
+  // map lists. The override lasts until the map lists a new address for the node. Returns false and
+  // does nothing if the directory already has this address, if the node is unknown, or if `store`
+  // (the id of the node's data directory) does not match the node's entry.
   bool Relocate(NodeId node, StoreId store, const std::string& internal_address);
 
-  // Includes removed nodes.
+  // Both methods also return nodes that have been removed from the cluster.
   std::optional<NodeInfo> Find(NodeId node) const;
   std::vector<NodeInfo> All() const;
 
-  // The cluster version of the newest map, or 0 before the first one.
+  // The cluster version, which determines the features that nodes may use. It comes from the newest
+  // cluster map, and is 0 until the first map arrives.
   ClusterVersion cluster_version() const { return cluster_version_.load(); }
   void set_cluster_version(ClusterVersion version) { cluster_version_.store(version); }
 

@@ -27,7 +27,8 @@ class PeerDirectoryTest : public ::testing::Test {
   PeerDirectory directory_;
 };
 
-TEST_F(PeerDirectoryTest, RelocationLastsUntilMapAddressChanges) {
+// Update supplies the addresses from the cluster map. Relocate overrides one node's address.
+TEST_F(PeerDirectoryTest, AddressOverrideLastsUntilClusterMapHasNewAddress) {
   const uint64_t version = directory_.version();
   EXPECT_TRUE(directory_.Relocate(kNode, kStore, "found"));
   EXPECT_FALSE(directory_.Relocate(kNode, kStore, "found"));

@@ -62,20 +62,21 @@ class IdentityService::Handshake final : public net::ClientHandshake {
   }
 
   Status Verify(const std::string& ip, const StatusOr<std::string>& response) const override {
-    // The peer runs a release without this handshake. Raft streams and calls still check the
-    // cluster id.
+    // Accept a peer that runs an older release without this handshake. The cluster id is still
+    // checked later, by each Raft stream and each RPC.
     if (ReasonOf(response.status()) == Reason::kUnknownRoute) return OkStatus();
     VECTRON_RETURN_IF_ERROR(response.status());
     const StatusOr<PeerIdentity> peer = service_->ReadHandshake(*response, /*ip=*/"");
     if (!peer.ok()) return peer.status();
-    // A call addressed to any node may go through a load balancer, whose IP address must not be
-    // recorded as the node's.
-    const bool accepts_any_node = expected_.store == StoreId() && !expected_.is_member &&
-                                  !expected_.advertises_address && peer->address != address_;
-    if (!accepts_any_node) service_->RecordAddresses({.sender = *peer}, ip);
+    // If the caller accepts any node and did not dial the peer's advertised address, `ip` may
+    // belong to a load balancer. It must not be recorded as the peer's IP address.
+    const bool may_be_load_balancer = expected_.store == StoreId() && !expected_.is_member &&
+                                      !expected_.advertises_address && peer->address != address_;
+    if (!may_be_load_balancer) service_->RecordAddresses({.sender = *peer}, ip);
     if (IsExpected(*peer)) {
-      // Skip the version check for a seed node, whose store id is not known in advance. The Hello
-      // call then succeeds and reports the seed's version.
+      // The caller expects no particular store id when it contacts a seed node to join a cluster.
+      // Skip the version check here, so that the caller can still ask the seed for its version
+      // (see FetchHello).
       if (expected_.store == StoreId()) return OkStatus();
       return CheckOverlap("the node", peer->versions, "this node", service_->Self().versions);
     }
@@ -88,7 +89,8 @@ class IdentityService::Handshake final : public net::ClientHandshake {
 
  private:
   bool IsExpected(const PeerIdentity& peer) const {
-    // A copy of a cluster has the same store ids as the original.
+    // A store id identifies a node's data directory. Compare the cluster ids too, because a cluster
+    // created from copies of the data directories has the same store ids as the original.
     const bool is_other_cluster = AreInDifferentClusters(peer, service_->Self());
     if (expected_.store != StoreId() && (peer.store != expected_.store || is_other_cluster))
       return false;
@@ -124,8 +126,8 @@ PeerIdentity IdentityService::Self() const {
 
 std::string IdentityService::EncodeHandshake(const std::string& local_ip) {
   const HandshakeMessage handshake_message{Self(), local_ip, resolver_->ObservedIps()};
-  // Record this node's own IP address, so that later responses pass it to peers that can reach this
-  // node only through a relay.
+  // Record this node's own IP address, so that its later handshake responses include the address.
+  // A peer whose handshake is forwarded by a third node cannot get the address from the connection.
   RecordAddresses({.sender = handshake_message.sender}, local_ip);
   return Encode(handshake_message);
 }

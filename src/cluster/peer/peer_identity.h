@@ -14,8 +14,8 @@ namespace vectron::cluster {
 
 struct PeerIdentity {
   std::string cluster_id;  // Empty until the node has joined a cluster.
-  StoreId store;
-  std::string address;  // Advertised HOST:PORT.
+  StoreId store;           // Identifies the node's data directory.
+  std::string address;     // Advertised HOST:PORT.
   VersionRange versions = {};
 };
 
@@ -23,9 +23,10 @@ struct PeerIdentity {
 struct ExpectedPeer {
   // The peer must have this store id and must not belong to another cluster. 0 accepts any store.
   StoreId store = {};
-  // The dialed HOST:PORT must be the node's advertised address, not an alias.
+  // If true, the dialed HOST:PORT must be the peer's advertised address, not an alias.
   bool advertises_address = false;
-  // The peer must belong to this node's cluster, or to any cluster if this node has none yet.
+  // If true, the peer must belong to this node's cluster. If this node has not joined a cluster
+  // yet, the peer must belong to some cluster.
   bool is_member = false;
 };
 
@@ -54,10 +55,11 @@ class IdentityService final : public ValueService,
                                                             const ExpectedPeer& expected,
                                                             net::ClientLoop* loop);
 
-  // Returns the serialized request for kMethod. `local_ip` is empty if the call is relayed.
+  // Returns the serialized request for kMethod. `local_ip` is this node's IP address on the
+  // connection, or empty if a third node relays the call.
   std::string EncodeHandshake(const std::string& local_ip);
-  // Records the addresses in a serialized response and returns its sender. `ip` is empty if the
-  // call was relayed.
+  // Records the addresses in a serialized response and returns its sender. `ip` is the sender's IP
+  // address, or empty if it is not known, for example because a third node relayed the call.
   StatusOr<PeerIdentity> ReadHandshake(std::string_view response, const std::string& ip);
 
  private:

@@ -15,7 +15,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
   grpc.tls = options.tls;
   grpc.thread_count = std::max(2, UsableCores() / 4);
   // High load or slow searches must not delay Raft heartbeats and make a leader look dead.
-  grpc.urgent_services = {&server->raft_};
+  grpc.high_priority_services = {&server->raft_};
   grpc.message_bytes_max = options.message_bytes_max;
   grpc.keepalive_interval = options.keepalive_interval;
   grpc.keepalive_timeout = options.keepalive_timeout;
@@ -25,7 +25,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
   if (options.maps != nullptr) services.push_back(options.maps);
   if (options.identity != nullptr) {
     services.push_back(options.identity);
-    grpc.urgent_services.push_back(options.identity);
+    grpc.high_priority_services.push_back(options.identity);
   }
   VECTRON_ASSIGN_OR_RETURN(server->server_, net::GrpcServer::Start(grpc, services));
   return server;

@@ -21,8 +21,8 @@ struct PeerServerOptions {
   // Must be at least the size of the largest write plus serialization overhead.
   size_t message_bytes_max = 128 << 20;
   // A peer that sends nothing for the interval is pinged, and disconnected if it does not respond
-  // within the timeout. This only frees the server's resources, because clients detect failures
-  // much sooner with their own timeouts.
+  // within the timeout. The only purpose is to free the server's resources. Failure detection does
+  // not depend on it, because clients have their own, much shorter timeouts.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{5'000};
   std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.
@@ -33,8 +33,9 @@ struct PeerServerOptions {
 };
 
 // The gRPC server on a node's internal address, which serves the other nodes of the cluster. The
-// Hello service is available from the start. The worker, the placement driver and the Raft
-// transport are each attached to their service when they start, and detached before they stop.
+// Hello service (bootstrap and discovery) is available from the start. The other three services
+// pass their calls to the node's worker (which hosts shards), placement driver and Raft transport.
+// Each of these components is attached to its service when it starts, and detached before it stops.
 // Thread-safe.
 class PeerServer {
  public:

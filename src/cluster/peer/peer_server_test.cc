@@ -12,7 +12,9 @@ namespace {
 using std::chrono::seconds;
 using vectron::testing::AnyValue;
 
-TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
+// The Hello RPC returns a node's identity and bootstrap state. It must work while the node is still
+// starting, before its worker and placement driver exist.
+TEST(PeerServerTest, ServesHelloDuringStartup) {
   auto hello = AnyValue<ProcessHello>(1);
   const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
   ASSERT_TRUE(server.ok()) << server.status();
@@ -31,6 +33,8 @@ TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
   EXPECT_EQ(ReasonOf(fetch_hello("nowhere").status()), Reason::kInvalidArgument);
 }
 
+// A store id identifies a data directory. A cluster started from copied directories has the same
+// store ids as the original cluster, so the cluster id must be checked too.
 TEST(PeerServerTest, RejectsMatchingStoreIdInDifferentCluster) {
   const auto identity = std::make_shared<IdentityService>();
   identity->SetSelf({"original", StoreId(7), ""});
@@ -49,7 +53,7 @@ TEST(PeerServerTest, RejectsMatchingStoreIdInDifferentCluster) {
   EXPECT_EQ(call_from("original/copy"), Reason::kUnavailable);
 }
 
-TEST(PeerServerTest, ListenErrorNamesAddress) {
+TEST(PeerServerTest, ListenErrorIncludesAddress) {
   const auto first = PeerServer::Start({.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok());
   const auto second = PeerServer::Start({.listen = (*first)->address()}, {});

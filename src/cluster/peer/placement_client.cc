@@ -94,7 +94,9 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   }
 
  private:
-  // Picks the hinted leader if there is one, then the preferred member, then any other.
+  // Picks a member that has not been tried in this round: the one that an earlier error named as
+  // the leader, or else the first in the list. The list starts with the preferred member, which is
+  // the one that most recently handled a call successfully.
   const Member* ChooseMember() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const Member* next = nullptr;
     for (const Member& member : *members_) {
@@ -138,8 +140,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       }
     }
     if (should_retry) return TryNextMember();
-    // Even a member with a stale map can respond to a watch, so a watch does not change the
-    // preferred member.
+    // Try this member first in later calls, unless this call was a watch. Even a member with a
+    // stale cluster map can respond to a watch.
     if (response.ok() && kind_ != Kind::kWatch) client_.Prefer(member);
     Finish(std::move(response));
   }
@@ -281,12 +283,12 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
     if (std::find(nodes.begin(), nodes.end(), info.node) == nodes.end()) nodes.push_back(info.node);
   }
   for (const NodeId node : nodes) members.push_back(MemberOf(node));
-  // Include the seeds even if known nodes have the same addresses, because those nodes may have
-  // been replaced.
+  // Include a seed address even if a node listed above has that address, because a node with a
+  // different id may run there now.
   for (const std::string& address : seed_addresses_) {
     // Skip the address of a removed node. After an unsafe recovery of the placement driver, that
     // node may still run a member of the old Raft group (ADR 64). If a new node has the same
-    // address, it is reached through the directory.
+    // address, it is reached by its node id instead.
     const bool is_removed =
         map_ != nullptr &&
         std::any_of(map_->nodes.begin(), map_->nodes.end(), [&](const NodeInfo& info) {
@@ -393,6 +395,7 @@ void PlacementClient::ChangeCluster(ClusterChange change, Deadline deadline,
       std::move(done));
 }
 
+// Register and Heartbeat are idempotent, so they are retried and hedged like reads.
 void PlacementClient::Register(RegisterRequest request, Deadline deadline,
                                Callback<RegisterResponse> done) {
   Start<RegisterResponse>(

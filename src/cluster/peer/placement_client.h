@@ -13,10 +13,12 @@
 #include "cluster/peer/peer_directory.h"
 #include "cluster/placement_api.h"
 
-namespace vectron::cluster {
+// The placement driver is the Raft group that stores the cluster's metadata. It publishes the
+// cluster map ("map" below), which lists the nodes and the shard replicas on each node.
 
+namespace vectron::cluster {
 struct PlacementClientOptions {
-  // Seed addresses (HOST:PORT), used before the first map and when no node in the map responds.
+  // Seed addresses (HOST:PORT). Used until a map is known, and when no node in the map responds.
   std::vector<std::string> addresses;
   // A read without a response after this long is also sent to another member.
   std::chrono::milliseconds hedge_after{200};
@@ -26,8 +28,8 @@ struct PlacementClientOptions {
 
 // A PlacementApi that finds the leader of the placement driver's Raft group. It tries the members
 // one at a time and follows NOT_LEADER hints. It starts with the member that most recently
-// completed a call other than WatchMap. It retries within a RetryWindow, but never retries a change
-// whose outcome is unknown. Thread-safe.
+// completed a call other than WatchMap. It retries for a limited time (base/retry_window.h), but
+// never retries a mutation whose outcome is unknown. Thread-safe.
 //
 // The client learns the current members from the cluster maps that it receives, and updates the
 // PeerDirectory with the nodes listed in those maps.
@@ -45,8 +47,9 @@ class PlacementClient final : public PlacementApi {
   // detaches the member, which receives no calls after SetLocal returns.
   void SetLocal(NodeId self, PlacementApi* placement);
 
-  // Sets a previously saved map. Until a member returns a map, WatchMap returns this one to callers
-  // whose known version is older.
+  // Sets a fallback map, read from disk or from another node, for starting while the placement
+  // driver is unreachable. Until a member returns a map, WatchMap returns the fallback map if it is
+  // newer than the caller's `known_version`.
   void SetSavedMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();

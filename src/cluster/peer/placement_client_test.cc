@@ -52,7 +52,7 @@ class FakePlacement final : public PlacementApi {
     Respond(0, status, std::move(done));
   }
 
-  void Fail(const Status& error) {
+  void SetError(const Status& error) {
     MutexLock lock(mutex_);
     error_ = error;
   }
@@ -198,7 +198,7 @@ TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
 TEST_F(PlacementClientTest, FollowsLeaderHint) {
   ASSERT_TRUE(GetMap().ok());  // Learn the members.
   for (const uint64_t node : {1, 2}) {
-    ProcessOf(node).placement.Fail(NotLeader(kPlacementGroup, NodeId(3)));
+    ProcessOf(node).placement.SetError(NotLeader(kPlacementGroup, NodeId(3)));
   }
   EXPECT_TRUE(Drop().ok());
   EXPECT_EQ(ProcessOf(2).placement.call_count(), 0);
@@ -208,16 +208,17 @@ TEST_F(PlacementClientTest, FollowsLeaderHint) {
   EXPECT_EQ(ProcessOf(1).placement.call_count(), calls);
 }
 
-// A member that responds to a watch may be cut off from the leader and have a stale map.
+// The preferred member is the one that the client tries first. Responding to a watch must not make
+// a member preferred, because even a member that is cut off from the leader can respond to one.
 TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   ASSERT_TRUE(GetMap().ok());
-  ProcessOf(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
+  ProcessOf(1).placement.SetError(NotLeader(kPlacementGroup, NodeId(2)));
   ASSERT_TRUE(Drop().ok());
-  ProcessOf(2).placement.Fail(MakeError(Reason::kUnavailable, "no newer map"));
+  ProcessOf(2).placement.SetError(MakeError(Reason::kUnavailable, "no newer map"));
   EXPECT_TRUE(SyncCall<ClusterMapPtr>([&](auto done) {
                 client_->WatchMap(0, DeadlineAfter(seconds(20)), std::move(done));
               }).ok());
-  ProcessOf(2).placement.Fail(OkStatus());
+  ProcessOf(2).placement.SetError(OkStatus());
   const int calls = ProcessOf(3).placement.call_count();
   EXPECT_EQ(calls, 1);
   EXPECT_TRUE(Drop().ok());
@@ -225,14 +226,14 @@ TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
 }
 
 TEST_F(PlacementClientTest, WatchReportsOutageAfterTryingEachMemberOnce) {
-  ProcessOf(1).placement.Fail(MakeError(Reason::kUnavailable, "no leader"));
+  ProcessOf(1).placement.SetError(MakeError(Reason::kUnavailable, "no leader"));
   const auto map = SyncCall<ClusterMapPtr>(
       [&](auto done) { client_->WatchMap(0, DeadlineAfter(seconds(20)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ProcessOf(1).placement.call_count(), 1);
 }
 
-TEST_F(PlacementClientTest, FailsOverWhenMemberIsDownOrDetached) {
+TEST_F(PlacementClientTest, FailsOverWhenMemberIsDownOrRunsNoPlacementDriver) {
   ASSERT_TRUE(GetMap().ok());
   ProcessOf(1).server.reset();
   ProcessOf(2).service.Attach(nullptr);
@@ -258,21 +259,21 @@ TEST_F(PlacementClientTest, DoesNotRetryChangeWithUnknownOutcome) {
 TEST_F(PlacementClientTest, WaitsForLeaderUntilDeadline) {
   ASSERT_TRUE(GetMap().ok());
   for (Process& process : processes_) {
-    process.placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
+    process.placement.SetError(NotLeader(kPlacementGroup, std::nullopt));
   }
   // The last response may arrive after the deadline.
   EXPECT_THAT(ReasonOf(Drop(milliseconds(50)).status()),
               AnyOf(Reason::kNotLeader, Reason::kOutcomeUnknown));
   Thread election("election", ThreadPriority::kNormal, [&] {
     while (ProcessOf(2).placement.call_count() < 5) SleepUntil(DeadlineAfter(milliseconds(1)));
-    ProcessOf(2).placement.Fail(OkStatus());
+    ProcessOf(2).placement.SetError(OkStatus());
   });
   EXPECT_TRUE(Drop().ok());
   election.Join();
 }
 
 TEST_F(PlacementClientTest, ReturnsNonRetryableErrors) {
-  ProcessOf(1).placement.Fail(MakeError(Reason::kCollectionExists, "it exists"));
+  ProcessOf(1).placement.SetError(MakeError(Reason::kCollectionExists, "it exists"));
   EXPECT_EQ(ReasonOf(Drop().status()), Reason::kCollectionExists);
 }
 
@@ -292,19 +293,19 @@ TEST_F(PlacementClientTest, TriesLocalMemberFirst) {
 // now has the node's old address.
 TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
   FakePlacement local;
-  local.Fail(NotLeader(kPlacementGroup, NodeId(2)));
+  local.SetError(NotLeader(kPlacementGroup, NodeId(2)));
   MakeClient({ProcessOf(2).server->address()});
   const NodeInfo before{.node = NodeId(1),
                         .addresses = {.internal = ProcessOf(2).server->address()}};
   directory_.Set(before);
   client_->SetLocal(NodeId(1), &local);
-  EXPECT_TRUE(GetMap().ok()) << "an outdated directory entry must not hide a seed";
+  EXPECT_TRUE(GetMap().ok()) << "the client must try a seed that is at its own former address";
   directory_.Relocate(before.node, before.store, "127.0.0.1:1");
   EXPECT_TRUE(GetMap().ok());
 }
 
 TEST_F(PlacementClientTest, PendingCallFailsOnShutdown) {
-  ProcessOf(1).placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
+  ProcessOf(1).placement.SetError(NotLeader(kPlacementGroup, std::nullopt));
   Thread stopper("stopper", ThreadPriority::kNormal, [&] {
     while (ProcessOf(1).placement.call_count() == 0) SleepUntil(DeadlineAfter(milliseconds(1)));
     channels_->Stop();

@@ -11,7 +11,8 @@ namespace vectron::cluster {
 // Thread-safe.
 class PlacementService final : public ValueService {
  public:
-  // `hello` determines which cluster's calls are accepted, and must outlive the service.
+  // `hello` supplies this node's cluster id; calls from other clusters are rejected. `hello` must
+  // outlive this object.
   explicit PlacementService(const HelloService* hello);
 
   // Routes calls to `placement`. While none is attached, calls fail with UNAVAILABLE. Passing null

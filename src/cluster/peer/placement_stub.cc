@@ -43,7 +43,8 @@ void PlacementStub::ChangeCluster(ClusterChange change, Deadline deadline,
   Call("/vectron.peer.Placement/ChangeCluster", Kind::kMutation, deadline, change, std::move(done));
 }
 
-// Registration is idempotent, so it is treated as a read.
+// Register and Heartbeat modify state but are safe to repeat. They use Kind::kRead, so that a lost
+// response is not reported as OUTCOME_UNKNOWN.
 void PlacementStub::Register(RegisterRequest request, Deadline deadline,
                              Callback<RegisterResponse> done) {
   Call("/vectron.peer.Placement/Register", Kind::kRead, deadline, request, std::move(done));

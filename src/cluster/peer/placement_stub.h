@@ -9,8 +9,8 @@
 
 namespace vectron::cluster {
 
-// A client for the placement driver member on one remote node. A request that definitely was not
-// sent fails with UNAVAILABLE, and a change whose response is lost fails with OUTCOME_UNKNOWN.
+// An RPC client for one remote member of the placement driver. A request that definitely was not
+// sent fails with UNAVAILABLE. A mutation whose response is lost fails with OUTCOME_UNKNOWN.
 // Heartbeats time out after two seconds. Thread-safe.
 class PlacementStub final : public PlacementApi {
  public:

@@ -45,7 +45,7 @@ void RelayService::Forward(ValueCall<ForwardRequest, ForwardResponse>* call,
   }
   const auto channel = channels_.ToNode(*target);
   if (!channel.ok()) return call->Finish(channel.status());
-  // The outgoing call keeps a view of the method name, so the string must live until the call ends.
+  // The outgoing call holds a string_view of the method name, so the string must outlive the call.
   const auto method = std::make_shared<const std::string>(std::move(request.method));
   channels_.CallBytes(channel->get(),
                       {*method, call->deadline(), &call->cancelled(), request.is_mutation},

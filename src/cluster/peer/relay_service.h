@@ -15,11 +15,13 @@ namespace vectron::cluster {
 inline constexpr std::string_view kForwardMethod = "/vectron.peer.Relay/Forward";
 
 struct ForwardRequest {
-  NodeId node;
-  StoreId store;  // Needed because node ids are not unique across clusters.
+  NodeId node;  // The node to forward the call to.
+  // The random id of that node's data directory. The relay checks it too, because a node in another
+  // cluster can have the same node id.
+  StoreId store;
   std::string method;
   std::string request;       // Serialized.
-  bool is_mutation = false;  // See PeerCallOptions.
+  bool is_mutation = false;  // Whether the call modifies state.
 };
 
 struct ForwardResponse {
@@ -30,8 +32,9 @@ VECTRON_DECLARE_PROTO(ForwardRequest, peer::ForwardRequest);
 VECTRON_DECLARE_PROTO(ForwardResponse, peer::ForwardResponse);
 
 // Forwards unary calls for nodes that cannot reach their target directly (see PeerChannel). A call
-// takes at most one extra hop and keeps its deadline, its cancellation and the distinction between
-// UNAVAILABLE and OUTCOME_UNKNOWN. Thread-safe.
+// is forwarded at most once. Its deadline and cancellation propagate to the target. As with a
+// direct call, a mutation fails with UNAVAILABLE if it had no effect, and with OUTCOME_UNKNOWN if
+// the target may have processed it. Thread-safe.
 class RelayService final : public ValueService {
  public:
   // `channels` and `directory` must outlive the service.

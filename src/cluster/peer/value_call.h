@@ -15,17 +15,20 @@
 
 namespace vectron::cluster {
 
-// Like UnaryCall, but the request and response are plain structs, serialized by convert.h.
+// The server side of a unary gRPC call whose request and response are plain C++ structs (values)
+// instead of protobuf messages. The functions in convert.h serialize them.
 template <typename Request, typename Response>
 class ValueCall final : public net::CallHandler {
  public:
-  // The method implementation. It may keep `call` until it calls Finish, from any thread.
+  // The handler of the RPC method. It may respond later and from any thread: `call` stays valid
+  // until the handler calls call->Finish.
   using Serve = std::function<void(ValueCall* call, Request request)>;
 
   // `serve` must outlive the call.
   explicit ValueCall(const Serve* serve) : serve_(*serve) {}
 
-  // True if no other call is waiting for this thread. See CallHandler::OnRead.
+  // True if the handler may do its work on the current network thread instead of offloading it,
+  // because no other call is waiting for that thread.
   bool may_run_inline() const { return may_run_inline_; }
   Deadline deadline() const { return deadline_; }
   const std::string& cluster_id() const { return call_->cluster_id(); }

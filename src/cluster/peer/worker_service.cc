@@ -15,7 +15,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Count", &WorkerApi::Count);
   Add("Aggregate", &WorkerApi::Aggregate);
   Add("Compact", &WorkerApi::Compact);
-  Add("Mark", &WorkerApi::Mark);
+  Add("Mark", &WorkerApi::Mark);  // Appends a marker entry to a Raft log and returns its index.
   Add("Verify", &WorkerApi::Verify);
   Add("TransferFiles", &WorkerApi::TransferFiles);
 }
@@ -25,6 +25,7 @@ void WorkerService::Add(std::string_view name,
                         void (WorkerApi::*method)(Request, Callback<Response>)) {
   using Call = ValueCall<Request, Response>;
   AddCall<Request, Response>(name, [this, method](Call* call, Request request) {
+    // Reject callers from another cluster.
     const Status caller_status = hello_.CheckCaller(call->cluster_id());
     if (!caller_status.ok()) return call->Finish(caller_status);
     const auto worker = worker_.Acquire();

@@ -10,12 +10,13 @@ namespace vectron::cluster {
 // Exposes this node's worker to other nodes. The client is WorkerStubs. Thread-safe.
 class WorkerService final : public ValueService {
  public:
-  // `hello` determines which cluster's calls are accepted, and must outlive the service.
+  // `hello` is the handshake service, which checks that a caller belongs to this node's cluster.
+  // It must outlive this object.
   explicit WorkerService(const HelloService* hello);
 
-  // Routes calls to `worker`. While none is attached, calls fail with STARTING. Passing null
-  // detaches the worker: it receives no new calls after Attach returns, but still completes the
-  // calls in flight.
+  // Routes calls to `worker`. While no worker is attached, calls fail with STARTING. Passing null
+  // detaches the current worker: it receives no new calls after Attach returns, but still completes
+  // the calls in flight.
   void Attach(WorkerApi* worker) { worker_.Set(worker); }
 
  private:

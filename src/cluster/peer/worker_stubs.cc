@@ -18,37 +18,39 @@ class WorkerStubs::Stub final : public WorkerApi {
         request, std::move(done));
   }
   void Search(SearchRequest request, Callback<SearchResponse> done) override {
-    Read("/vectron.peer.Worker/Search", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Search", request, std::move(done));
   }
   void Get(GetRequest request, Callback<GetResponse> done) override {
-    Read("/vectron.peer.Worker/Get", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Get", request, std::move(done));
   }
   void Scroll(ScrollRequest request, Callback<ScrollResponse> done) override {
-    Read("/vectron.peer.Worker/Scroll", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Scroll", request, std::move(done));
   }
   void Count(CountRequest request, Callback<CountResponse> done) override {
-    Read("/vectron.peer.Worker/Count", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Count", request, std::move(done));
   }
   void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) override {
-    Read("/vectron.peer.Worker/Aggregate", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Aggregate", request, std::move(done));
   }
+  // Appends a marker entry to the shard's Raft log. Verify and Compact take the marker's log index,
+  // so that all replicas act at the same position in the log.
   void Mark(MarkRequest request, Callback<MarkResult> done) override {
     Call({.method = "/vectron.peer.Worker/Mark", .deadline = request.deadline, .is_mutation = true},
          request, std::move(done));
   }
   void Compact(CompactRequest request, Callback<CompactResult> done) override {
-    Read("/vectron.peer.Worker/Compact", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Compact", request, std::move(done));
   }
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
-    Read("/vectron.peer.Worker/Verify", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/Verify", request, std::move(done));
   }
   void TransferFiles(TransferRequest request, Callback<TransferResponse> done) override {
-    Read("/vectron.peer.Worker/TransferFiles", request, std::move(done));
+    CallCancellable("/vectron.peer.Worker/TransferFiles", request, std::move(done));
   }
 
  private:
   template <typename Request, typename Response>
-  void Read(std::string_view method, const Request& request, Callback<Response> done) {
+  void CallCancellable(std::string_view method, const Request& request, Callback<Response> done) {
     Call({.method = method, .deadline = request.read.deadline, .cancelled = request.read.cancelled},
          request, std::move(done));
   }

@@ -22,9 +22,9 @@ class WorkerStubs {
   WorkerStubs(const WorkerStubs&) = delete;
   WorkerStubs& operator=(const WorkerStubs&) = delete;
 
-  // Returns the stub for `node`, valid for the lifetime of this object. A call to an unknown node,
-  // or one that definitely was not sent, fails with UNAVAILABLE. A write whose response is lost
-  // fails with OUTCOME_UNKNOWN.
+  // Returns the stub for `node`, valid for the lifetime of this object. A call fails with
+  // UNAVAILABLE if the node is unknown or the request definitely was not sent. A write whose
+  // response is lost fails with OUTCOME_UNKNOWN.
   WorkerApi* Find(NodeId node);
 
  private:

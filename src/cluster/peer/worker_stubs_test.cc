@@ -298,7 +298,8 @@ TEST_F(WorkerStubsTest, WrongNodeAtAddressReceivesNoRequest) {
   EXPECT_EQ(worker_.write.max_mod_index, 0u);
 }
 
-TEST_F(WorkerStubsTest, RelayPreservesResponseAndUnknownOutcome) {
+// When the worker's node cannot be reached directly, the stub relays the call through another node.
+TEST_F(WorkerStubsTest, RelayForwardsResponsesAndOutcomeUnknownErrors) {
   PeerDirectory relay_directory;
   relay_directory.Set(*directory_.Find(kNode));
   const auto relay_channels = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());

@@ -5,7 +5,7 @@
 namespace vectron::cluster {
 namespace {
 
-// `is_urgent` is not serialized, because only the sender's queue uses it.
+// `is_high_priority` is not serialized, because only the sender's queue uses it.
 void WriteGroupMessage(const consensus::GroupMessage& message, peer::GroupMessage* out) {
   out->set_group(message.group.value());
   out->set_data(message.bytes);

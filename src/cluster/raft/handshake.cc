@@ -7,6 +7,7 @@ namespace {
 
 constexpr std::chrono::minutes kLogRepeatInterval{1};
 
+// The store id identifies the node's data directory.
 std::string NameOf(const PeerId& id) {
   return fmt::format("node {} (store {:016x})", id.node.value(), id.store.value());
 }
@@ -43,7 +44,7 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
     return InvalidArgument(fmt::format("{} advertises an address of {} bytes, the limit is {}",
                                        caller, hello.address.size(), kAddressBytesMax));
   }
-  // Accept an unknown node, because the map that contains it may not have arrived yet.
+  // Accept an unknown node, because this node's copy of the cluster map may be out of date.
   const std::optional<NodeInfo> known_node = directory.Find(hello.from.node);
   if (!known_node.has_value()) return OkStatus();
   if (known_node->store != hello.from.store) {
@@ -51,8 +52,8 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                                        local_name, NameOf({known_node->node, known_node->store})));
   }
   if (known_node->state == NodeState::kRemoved) {
-    return InvalidArgument(
-        fmt::format("{} called {}, but was removed from the cluster", caller, local_name));
+    return InvalidArgument(fmt::format("{} called {}, but the caller was removed from the cluster",
+                                       caller, local_name));
   }
   return OkStatus();
 }

@@ -19,17 +19,17 @@ struct ProcessIdentity {
 
 StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
 
-// Validates the first message of an incoming stream. Returns INCOMPATIBLE_FORMAT if the sender
-// does not support the cluster version or has no version in common with this node, and
-// INVALID_ARGUMENT for any other mismatch. The error names both nodes. Retrying cannot succeed
-// until the configuration or version of one of the nodes changes.
+// Validates the first message of an incoming Raft stream. Returns INCOMPATIBLE_FORMAT if the
+// sender's range of supported versions excludes the current cluster version, or does not overlap
+// this node's range. Returns INVALID_ARGUMENT for any other mismatch, such as a wrong cluster id.
+// Retrying cannot succeed until one of the two nodes is reconfigured or upgraded.
 Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory);
 // Returns true if the peer rejected the stream, as opposed to a transient failure.
 bool IsRejection(const Status& status);
 
-// Rate-limits a repeated log message. Allows a status if it differs from the previous one, and
-// otherwise once a minute. Not thread-safe.
+// Rate-limits a repeated log message. A status that differs from the previous one is logged at
+// once. A repeated status is logged at most once a minute. Not thread-safe.
 class LogThrottle {
  public:
   bool ShouldLog(const Status& status, TimePoint now);

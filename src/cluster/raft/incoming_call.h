@@ -26,7 +26,8 @@ class IncomingCall : public net::CallHandler, public std::enable_shared_from_thi
   virtual void OnPeerClosed() = 0;
 
   void ReadNext();
-  // Sends a response after the pending write completes. At most one response can be queued.
+  // Sends a response, or queues it if the previous response is still being written. At most one
+  // response can be queued.
   void Respond(std::string message);
 
  private:

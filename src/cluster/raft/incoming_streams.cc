@@ -46,9 +46,10 @@ class IncomingMessages final : public IncomingCall {
   }
   Status HandleFrame(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(MessageFrame frame, Decode<MessageFrame>(message));
-    // An OnMessages call without messages signals to consensus::Host that a large message is still
-    // arriving. Make that call even if the frame also has complete messages, because on a slow link
-    // most frames with a fragment also carry a heartbeat.
+    // A large message is split across frames, and `frame.part` holds one fragment of it. Calling
+    // OnMessages with an empty list tells consensus::Host that such a message is still arriving.
+    // Make that call even if the frame also has complete messages. Otherwise it would rarely happen
+    // on a slow link, where most frames with a fragment also carry a heartbeat.
     if (frame.part.has_value()) transport->OnMessages(NodeId(from_), {});
     VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Take(std::move(frame)));
     if (!messages.empty()) transport->OnMessages(NodeId(from_), std::move(messages));

@@ -8,8 +8,11 @@
 
 namespace vectron::cluster {
 
-// Create the handlers for the streams that PeerLink and SnapshotSender open. `transport` must
-// outlive the streams. A stream fails if no transport is attached.
+// These functions create the server-side handler for one gRPC stream from another node: a stream of
+// Raft messages (sent by PeerLink) or of snapshot chunks (sent by SnapshotSender).
+//
+// The DetachablePtr must outlive the handler. The stream fails if the DetachablePtr does not
+// currently point to a RaftTransport.
 std::shared_ptr<IncomingCall> MakeIncomingMessages(DetachablePtr<RaftTransport>* transport);
 std::shared_ptr<IncomingCall> MakeIncomingSnapshot(DetachablePtr<RaftTransport>* transport);
 

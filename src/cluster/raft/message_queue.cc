@@ -10,8 +10,8 @@ namespace {
 
 using consensus::GroupMessage;
 
-// Frames of this size are small enough to be decoded on the receiver's loop thread and to delay
-// urgent messages only briefly.
+// Messages are sent in batches called frames. A frame of this size is small enough to be decoded on
+// the receiver's event loop thread, and delays high-priority messages only briefly.
 constexpr size_t kFrameBytes = 60 << 10;
 // Messages up to this size may fill the queue to twice its limits.
 constexpr size_t kSmallMessageBytes = 1 << 10;
@@ -22,9 +22,9 @@ size_t BytesOf(const GroupMessage& message) { return message.bytes.size() + kMes
 
 }  // namespace
 
-// While a follower is in the probe state, its leader repeats its append after every heartbeat
-// response. Heartbeats overtake appends, so on a slow link the copies would pile up faster than
-// they are sent.
+// While a follower is in the probe state, the leader resends the same append message after every
+// heartbeat response. Heartbeats are sent ahead of queued appends, so the responses keep coming
+// even on a slow link. Unless duplicates are dropped, they are queued faster than they can be sent.
 bool MessageQueue::IsLargeDuplicate(const GroupMessage& message) const {
   return message.bytes.size() > kFrameBytes &&
          std::any_of(regular_.begin(), regular_.end(), [&](const GroupMessage& queued) {
@@ -33,7 +33,7 @@ bool MessageQueue::IsLargeDuplicate(const GroupMessage& message) const {
 }
 
 bool MessageQueue::HasCapacityFor(const GroupMessage& message) const {
-  const size_t count = urgent_.size() + regular_.size();
+  const size_t count = high_priority_.size() + regular_.size();
   if (message.bytes.size() > limits_.message_bytes_max) return false;
   if (count == 0) return true;
   const size_t factor = message.bytes.size() <= kSmallMessageBytes ? 2 : 1;
@@ -50,8 +50,8 @@ MessageQueue::PushResult MessageQueue::Push(std::vector<GroupMessage> messages) 
       continue;
     }
     bytes_ += BytesOf(message);
-    if (message.is_urgent) {
-      urgent_.push_back(std::move(message));
+    if (message.is_high_priority) {
+      high_priority_.push_back(std::move(message));
     } else {
       regular_.push_back(std::move(message));
     }
@@ -63,7 +63,7 @@ MessageQueue::PushResult MessageQueue::Push(std::vector<GroupMessage> messages) 
 
 bool MessageQueue::TakeFrame(MessageFrame* frame) {
   MutexLock lock(mutex_);
-  frame->messages = std::exchange(urgent_, {});
+  frame->messages = std::exchange(high_priority_, {});
   size_t frame_bytes = 0;
   for (const GroupMessage& message : frame->messages) frame_bytes += BytesOf(message);
   bytes_ -= frame_bytes;
@@ -72,7 +72,7 @@ bool MessageQueue::TakeFrame(MessageFrame* frame) {
     const size_t space_left = kFrameBytes - frame_bytes;
     const size_t left = next.bytes.size() - sent_bytes_;
     const bool fits_in_frame = sent_bytes_ == 0 && left <= space_left;
-    // The message fits into the next frame, so do not fragment it.
+    // Do not fragment a message that would fit into an empty frame. Leave it for the next frame.
     if (!fits_in_frame && sent_bytes_ == 0 && left <= kFrameBytes) break;
     if (!fits_in_frame) {
       const size_t part = std::min(left, space_left);
@@ -99,7 +99,7 @@ void MessageQueue::Close() {
   MutexLock lock(mutex_);
   is_open_ = false;
   consumer_waiting_ = false;
-  urgent_.clear();
+  high_priority_.clear();
   regular_.clear();
   sent_bytes_ = 0;
   bytes_ = 0;

@@ -15,13 +15,14 @@ namespace vectron::cluster {
 // A bounded queue of outgoing Raft messages for one peer. Thread-safe.
 //
 // A full queue drops new messages and keeps the older ones, because a follower cannot append
-// entries that come after a missing one. Small messages, such as heartbeats and votes, are accepted
-// up to higher queue limits.
+// entries that come after a missing one. Small messages, such as heartbeats and votes, are still
+// accepted until the queue reaches twice its limits.
 class MessageQueue {
  public:
   struct Limits {
     size_t message_bytes_max = 256 << 20;  // Per message. The receiver rejects larger ones.
-    size_t bytes_max = 64 << 20;  // Total size. A single message in an empty queue may exceed it.
+    // Total size of the queued messages. An empty queue accepts one message larger than this.
+    size_t bytes_max = 64 << 20;
     size_t count_max = 1 << 16;
   };
 
@@ -34,10 +35,12 @@ class MessageQueue {
   };
   PushResult Push(std::vector<consensus::GroupMessage> messages);
 
-  // Fills `frame` with the next data to send. Returns false if the queue is empty.
+  // Fills `frame` with the next messages to send. A large message is split into fragments, one per
+  // frame. Returns false if the queue is empty.
   bool TakeFrame(MessageFrame* frame);
 
-  // A closed queue drops all messages, because they would be stale by the time they are delivered.
+  // Close drops the queued messages, and Push drops new ones until Open is called. Messages kept
+  // for a disconnected peer would be stale by the time they were delivered.
   void Open();
   void Close();
 
@@ -51,7 +54,7 @@ class MessageQueue {
   Mutex mutex_;
   bool is_open_ ABSL_GUARDED_BY(mutex_) = true;
   bool consumer_waiting_ ABSL_GUARDED_BY(mutex_) = false;
-  std::vector<consensus::GroupMessage> urgent_ ABSL_GUARDED_BY(mutex_);
+  std::vector<consensus::GroupMessage> high_priority_ ABSL_GUARDED_BY(mutex_);
   std::deque<consensus::GroupMessage> regular_ ABSL_GUARDED_BY(mutex_);
   // Bytes of `regular_.front()` already sent as fragments.
   size_t sent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
@@ -63,8 +66,8 @@ class FrameReader {
  public:
   explicit FrameReader(size_t message_bytes_max) : message_bytes_max_(message_bytes_max) {}
 
-  // Returns the messages that `frame` completes. Returns INVALID_ARGUMENT for a frame that a
-  // MessageQueue could not have produced.
+  // Returns the whole messages in `frame`, plus the reassembled message if `frame` holds its last
+  // fragment. Returns INVALID_ARGUMENT for an oversized message or an invalid fragment.
   StatusOr<std::vector<consensus::GroupMessage>> Take(MessageFrame frame);
 
  private:

@@ -9,8 +9,8 @@ namespace {
 
 using consensus::GroupMessage;
 
-GroupMessage Message(uint64_t group, size_t bytes, bool is_urgent = false) {
-  return {GroupId(group), std::string(bytes, static_cast<char>('a' + group)), is_urgent};
+GroupMessage Message(uint64_t group, size_t bytes, bool is_high_priority = false) {
+  return {GroupId(group), std::string(bytes, static_cast<char>('a' + group)), is_high_priority};
 }
 
 // Passes all queued frames to `reader` and returns the reassembled messages.
@@ -54,14 +54,14 @@ TEST(MessageQueueTest, DropsRetransmissionWhileOriginalIsQueued) {
   EXPECT_EQ(queue.Push({append}).dropped_count, 0u);
 }
 
-TEST(MessageQueueTest, UrgentMessageOvertakesRestOfLargeMessage) {
+TEST(MessageQueueTest, HighPriorityMessageOvertakesRestOfLargeMessage) {
   MessageQueue queue({});
   FrameReader reader(64 << 20);
   queue.Push({Message(1, 10 << 20)});
   MessageFrame frame;
   ASSERT_TRUE(queue.TakeFrame(&frame));
   EXPECT_TRUE(reader.Take(std::exchange(frame, {}))->empty());
-  queue.Push({Message(2, 10), Message(3, 10, /*is_urgent=*/true)});
+  queue.Push({Message(2, 10), Message(3, 10, /*is_high_priority=*/true)});
   ASSERT_TRUE(queue.TakeFrame(&frame));
   const auto first = reader.Take(std::exchange(frame, {}));
   ASSERT_EQ(first->size(), 1u);
@@ -73,9 +73,10 @@ TEST(MessageQueueTest, UrgentMessageOvertakesRestOfLargeMessage) {
 
 TEST(MessageQueueTest, FullQueueDropsNewMessagesButFavorsSmallOnes) {
   MessageQueue queue({.bytes_max = 10'000, .count_max = 100});
-  EXPECT_EQ(queue.Push({Message(1, 1 << 20)}).dropped_count, 0u);  // The queue was empty.
+  // An empty queue accepts one message even if it exceeds bytes_max.
+  EXPECT_EQ(queue.Push({Message(1, 1 << 20)}).dropped_count, 0u);
   EXPECT_EQ(queue.Push({Message(2, 5'000)}).dropped_count, 1u);
-  queue.Close();
+  queue.Close();  // Discards the queued message.
   queue.Open();
   EXPECT_EQ(queue.Push({Message(1, 5'000), Message(2, 5'000), Message(3, 10)}).dropped_count, 1u);
   FrameReader reader(1 << 20);
@@ -83,8 +84,10 @@ TEST(MessageQueueTest, FullQueueDropsNewMessagesButFavorsSmallOnes) {
   ASSERT_EQ(received.size(), 2u);
   EXPECT_EQ(received[0].group, GroupId(1));
   EXPECT_EQ(received[1].group, GroupId(3));
+  // Small messages may fill the queue to twice count_max.
   EXPECT_EQ(queue.Push(std::vector<GroupMessage>(300, Message(1, 0))).dropped_count, 100u);
-  // An oversized message would make the receiver end the stream.
+  // The queue drops a message above message_bytes_max, because the receiver would reject it and
+  // close the stream.
   MessageQueue size_limited({.message_bytes_max = 100});
   EXPECT_EQ(size_limited.Push({Message(1, 101), Message(1, 100)}).dropped_count, 1u);
 }
@@ -109,6 +112,8 @@ TEST(FrameReaderTest, RejectsInvalidFrames) {
     }
     return true;
   };
+  // A frame is {complete messages, optional Part}. A Part is one fragment of a large message:
+  // {group, bytes, number of bytes in later fragments}.
   using Part = MessageFrame::Part;
   EXPECT_TRUE(accepts({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 0}}}));
   EXPECT_TRUE(accepts({{{{consensus::kHostGroup, "x"}}, {}}}));

@@ -10,9 +10,9 @@
 namespace vectron::cluster {
 namespace {
 
-// The backoff is reset only if the stream lasted at least this long.
+// When a stream ends, the reconnect backoff is reset only if the stream lasted at least this long.
 constexpr std::chrono::seconds kStableStreamDuration{1};
-// How often the directory is polled for an unknown peer.
+// How often the PeerDirectory is polled while it has no address for the peer.
 constexpr std::chrono::milliseconds kUnknownPeerPollInterval{100};
 // A warning is logged once a peer has been unreachable for kWarningDelay, and then every
 // kWarningInterval.
@@ -132,8 +132,9 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo
                         .keepalive_interval = options_.keepalive_interval,
                         .keepalive_timeout = options_.keepalive_timeout,
                         .keepalive_without_calls = true,
-                        .is_urgent = true};
-  // Disable fail-fast in the channel, because the link has its own backoff.
+                        .is_high_priority = true};
+  // By default, a channel fails new calls immediately for a while after a failed connection
+  // attempt. Disable this, because PeerLink has its own reconnect backoff.
   options.fail_fast_duration = std::chrono::milliseconds(0);
   VECTRON_ASSIGN_OR_RETURN(channel_, environment_.identity->MakeChannel(
                                          options, {.store = peer.store}, environment_.loop));

@@ -21,9 +21,9 @@ namespace vectron::cluster {
 struct PeerLinkOptions {
   MessageQueue::Limits queue;
   // The peer is pinged at this interval, and considered lost if it does not respond within the
-  // timeout. Losing a peer starts elections, so the timeout must be long enough for repeated TCP
-  // retransmissions on a congested link. The failure detector in consensus::Host notices a hung
-  // peer sooner.
+  // timeout. The Raft groups that a lost peer was leading start elections, so the timeout must be
+  // long enough for repeated TCP retransmissions on a congested link. A long timeout does not delay
+  // failover, because the failure detector in consensus::Host notices a hung peer sooner.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{1'500};
   std::chrono::milliseconds connect_timeout{1'000};
@@ -85,9 +85,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   uint64_t dial_sequence_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
   bool dial_scheduled_ = false;
   Duration backoff_;
-  bool is_accepted_ = false;
+  bool is_accepted_ = false;  // Whether the peer has accepted the current stream's handshake.
   TimePoint accepted_at_;
-  TimePoint next_warning_;
+  TimePoint next_warning_;  // The earliest time to log the next warning about a failed stream.
   LogThrottle rejection_log_throttle_;
 };
 

@@ -22,8 +22,8 @@ void RaftDispatcher::OnStreamBroken(NodeId node) {
 void RaftDispatcher::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
   MutexLock lock(mutex_);
   live_peers_.insert(from);
-  // Call the receiver even if `messages` is empty, because a fragment of a large message shows that
-  // the peer is alive.
+  // `messages` is empty if only a fragment of a large message has arrived. Call the receiver
+  // anyway, because the fragment shows that the peer is alive.
   if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
 }
 

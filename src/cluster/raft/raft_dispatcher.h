@@ -12,8 +12,8 @@
 
 namespace vectron::cluster {
 
-// Passes incoming Raft messages and snapshots to this node's consensus::Host, and reports lost
-// peers to it. Thread-safe.
+// Passes incoming Raft messages and snapshots to the receiver (this node's consensus::Host), and
+// tells the receiver when the connection to a peer is lost. Thread-safe.
 class RaftDispatcher {
  public:
   // See consensus::Transport.
@@ -21,9 +21,9 @@ class RaftDispatcher {
 
   // Called when a stream from or to `node` is established.
   void OnStreamOpened(NodeId node);
-  // Called when a stream from or to `node` breaks. A crash breaks all of a node's streams, so only
-  // the first break is reported as a lost peer. The node can be reported again after a stream has
-  // been opened or a message has arrived from it.
+  // Called when a stream from or to `node` breaks. A crash breaks all of a node's streams, but the
+  // receiver needs to be told only once. Further calls for `node` are therefore ignored until a new
+  // stream is established or a message arrives from that node.
   void OnStreamBroken(NodeId node);
 
   void Deliver(NodeId from, std::vector<consensus::GroupMessage> messages);

@@ -15,9 +15,9 @@ class RaftService final : public net::Service {
     AddMethod("Snapshot", [this] { return MakeIncomingSnapshot(&transport_); });
   }
 
-  // Routes streams to `transport`. While none is attached, streams fail with a retryable error.
-  // Passing null detaches the transport, which receives nothing after Attach returns. Detach a
-  // transport before stopping it.
+  // Routes incoming streams to `transport`. While no transport is attached, streams fail with a
+  // retryable error. Attach(nullptr) detaches the current transport, which receives nothing after
+  // that call returns. Detach a transport before stopping it.
   void Attach(RaftTransport* transport) { transport_.Set(transport); }
 
  private:

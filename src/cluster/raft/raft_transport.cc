@@ -87,7 +87,7 @@ void RaftTransport::SetReceiver(consensus::TransportReceiver* receiver) {
   dispatcher_.SetReceiver(receiver);
   // The callbacks of outgoing snapshots refer to the receiver that is being detached, so end those
   // transfers now.
-  if (receiver == nullptr) snapshot_sender_->EndAll();
+  if (receiver == nullptr) snapshot_sender_->FailAll();
 }
 
 // Sending ------------------------------------------------------------------------------
@@ -120,13 +120,16 @@ std::shared_ptr<PeerLink> RaftTransport::LinkTo(NodeId node) {
   return link;
 }
 
+// Polls the peer directory, which lists the cluster's nodes and their addresses. When the list
+// changes, connects to the nodes that can host replicas and disconnects from the others.
 void RaftTransport::SyncWithDirectory() {
   const uint64_t version = environment_.directory->version();
   if (std::exchange(directory_version_, version) != version) {
     for (const NodeInfo& node : environment_.directory->All()) {
       if (node.node == options_.self.id.node) continue;
       if (CanHostReplicas(node)) {
-        // The peer may have a new address, or may accept this node now.
+        // Skip the reconnect backoff. The peer may have a new address. It may also have rejected
+        // this node only because it had an older node list.
         if (const auto link = LinkTo(node.node)) link->ReconnectNow();
       } else {
         Disconnect(node.node);
@@ -169,6 +172,7 @@ void RaftTransport::CleanUpSnapshots() {
 
 // Receiving ----------------------------------------------------------------------------
 
+// `hello` is the first message of an incoming stream. It identifies the sender and the recipient.
 Status RaftTransport::Check(const StreamHello& hello) {
   Status status = CheckHello(hello, options_.self, *environment_.directory);
   if (status.ok()) return status;

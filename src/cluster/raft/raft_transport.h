@@ -35,8 +35,9 @@ struct RaftTransportOptions {
 //
 // The transport connects eagerly to every node that can host replicas, and reconnects soon after a
 // stream breaks. When a restarted peer connects, the transport immediately connects back at the
-// address that the peer advertises. The transport cannot wait for that address to appear in the
-// cluster map, because the peer may be needed for the quorum that commits the address change.
+// address that the peer advertises, which may have changed. The transport cannot wait for a new
+// address to appear in the cluster metadata: the metadata is itself replicated with Raft, and
+// committing the address change may need this peer for a quorum.
 class RaftTransport final : public consensus::Transport {
  public:
   // The pointers are not owned and must outlive the transport.
@@ -61,7 +62,7 @@ class RaftTransport final : public consensus::Transport {
 
   // Used by incoming streams -------------------------------------------------------------
 
-  // Validates `hello`, and logs a warning if the stream is rejected.
+  // Validates a stream's handshake message, and logs a warning if the stream is rejected.
   Status Check(const StreamHello& hello);
   // Like Check, but also registers the stream so that it is ended when the transport stops.
   Status Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
@@ -85,7 +86,8 @@ class RaftTransport final : public consensus::Transport {
 
   // Returns the link to `node`, creating it if needed. Returns null after Stop.
   std::shared_ptr<PeerLink> LinkTo(NodeId node);
-  // Periodically connects to nodes added to the directory and disconnects from removed ones.
+  // Runs periodically. Connects to nodes that were added to the PeerDirectory (the table of peer
+  // addresses), and disconnects from nodes that were removed from it.
   void SyncWithDirectory();
   void Disconnect(NodeId node);
   void CleanUpSnapshots();
@@ -107,7 +109,7 @@ class RaftTransport final : public consensus::Transport {
   std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_streams_ ABSL_GUARDED_BY(mutex_);
   LogThrottle rejection_log_throttle_ ABSL_GUARDED_BY(mutex_);
 
-  // The last directory version processed. Accessed only by the message loop.
+  // The PeerDirectory version that SyncWithDirectory last saw. Accessed only on `message_loop_`.
   uint64_t directory_version_ = 0;
 };
 

@@ -63,18 +63,21 @@ TEST_F(RaftTransportTest, MessagesOfAllGroupsArriveInOrder) {
   }
 }
 
-TEST_F(RaftTransportTest, ReportsFragmentEvenIfFrameAlsoHasCompleteMessage) {
+// A large message is split across several frames. For each frame that carries a part of it, the
+// transport passes an empty batch to the receiver to signal progress. Here there are two such
+// frames, and the first also carries the complete message "small".
+TEST_F(RaftTransportTest, ReportsPartialMessageEvenIfFrameAlsoHasCompleteMessage) {
   StartBoth();
   const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
   one_.Send(2, {"small", std::string(100 << 10, 'x')});
   two_.receiver.WaitForMessages(kOne, before + 2);
-  EXPECT_EQ(two_.receiver.fragment_count(), 2);
+  EXPECT_EQ(two_.receiver.empty_batch_count(), 2);
 }
 
 TEST_F(RaftTransportTest, BatchesMessagesWhileNetworkIsBlocked) {
   StartBoth();
   to_two_.Stall();
-  const int calls = two_.receiver.call_count();
+  const int batches_before = two_.receiver.batch_count();
   const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
   // Larger than the socket buffers between the nodes.
   const std::string large(20 << 20, 'x');
@@ -82,11 +85,11 @@ TEST_F(RaftTransportTest, BatchesMessagesWhileNetworkIsBlocked) {
   for (int i = 0; i < 1'000; ++i) one_.Send(2, {"small"});
   to_two_.Unstall();
   two_.receiver.WaitForMessages(kOne, before + 1'001);
-  EXPECT_LT(two_.receiver.call_count() - calls, 900);
+  EXPECT_LT(two_.receiver.batch_count() - batches_before, 900);
 }
 
 TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
-  // With this backoff, only the restarted peer's own connection can trigger a reconnect.
+  // With this delay, node 1 reconnects only because the restarted node 2 connects to it first.
   one_.options.link.reconnect_delay = hours(1);
   StartBoth();
   const std::string address = two_.address();
@@ -102,7 +105,7 @@ TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 1);
 }
 
-TEST_F(RaftTransportTest, BrokenStreamInEitherDirectionReportsLoss) {
+TEST_F(RaftTransportTest, BrokenStreamInEitherDirectionReportsPeerAsLost) {
   StartBoth();
   to_two_.DropConnections();
   one_.receiver.WaitForLoss(kTwo);
@@ -148,7 +151,8 @@ TEST_F(RaftTransportTest, RemovedNodeIsDisconnectedAndRejected) {
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 0);
 }
 
-// Tests the errors for streams from a node with the wrong identity or version.
+// Tests the errors for streams from a node with the wrong identity or version. An identity consists
+// of the cluster id, the node id and the store id, which identifies the node's data directory.
 class HandshakeRejectionTest : public RaftTransportTest {
  protected:
   void ExpectRejected(const char* cause) {

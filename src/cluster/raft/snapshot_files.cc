@@ -107,6 +107,7 @@ uint64_t TotalBytes(const std::vector<SnapshotFile>& files) {
 
 // Reading ----------------------------------------------------------------------------
 
+// position_ is a byte offset in the concatenation of all files. offset_ is within the current file.
 void SnapshotReader::SeekTo(uint64_t position) {
   position_ = position;
   offset_ = position;
@@ -193,11 +194,11 @@ Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
     return InvalidArgument(
         fmt::format("snapshot chunk at offset {} is corrupt (checksum mismatch)", chunk.offset));
   }
-  for (std::string_view left = chunk.bytes; !left.empty();) {
-    const ssize_t written = write(fd_.get(), left.data(), left.size());
+  for (std::string_view unwritten = chunk.bytes; !unwritten.empty();) {
+    const ssize_t written = write(fd_.get(), unwritten.data(), unwritten.size());
     if (written < 0 && errno == EINTR) continue;
     if (written < 0) return ErrnoStatus("write to", dir_, errno);
-    left.remove_prefix(static_cast<size_t>(written));
+    unwritten.remove_prefix(static_cast<size_t>(written));
   }
   received_bytes_ += chunk.bytes.size();
   file_bytes_remaining_ -= chunk.bytes.size();

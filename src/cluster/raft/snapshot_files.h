@@ -12,7 +12,8 @@
 namespace vectron::cluster {
 
 // A snapshot directory is transferred as a single byte sequence, the concatenation of its files in
-// list order. An empty directory appears in the list with a trailing '/'.
+// the order in which ListSnapshot returns them. An empty subdirectory appears in that list as a
+// path with a trailing '/'.
 
 // Lists `dir` recursively. Returns INTERNAL if an entry cannot be read or is neither a regular file
 // nor a directory.
@@ -67,8 +68,8 @@ class SnapshotWriter {
   uint64_t remaining_bytes() const { return total_bytes_ - received_bytes_; }
 
  private:
-  // Syncs and closes the current file, then creates the following files up to the next non-empty
-  // one.
+  // Syncs and closes the current file, and opens the next non-empty file in `files_`. Also creates
+  // any empty files and directories that are listed between the two.
   Status NextFile();
   Status MakeFile(const SnapshotFile& file);
   Status SyncDirectories() const;

@@ -18,7 +18,7 @@ using vectron::testing::ContentOf;
 using vectron::testing::MakeSnapshot;
 using vectron::testing::TempDir;
 
-// Resumes at the writer's position and copies up to `chunk_count` chunks.
+// Copies up to `chunk_count` chunks, starting at the first byte that `writer` has not received.
 Status Copy(SnapshotReader* reader, SnapshotWriter* writer, int chunk_count = 1 << 30) {
   reader->SeekTo(writer->received_bytes());
   for (int i = 0; i < chunk_count; ++i) {
@@ -38,7 +38,7 @@ TEST(SnapshotFilesTest, CopiesDirectoryTree) {
   SnapshotReader reader(from, *files);
   SnapshotWriter writer(temp_dir.path() + "/to", *files);
   ASSERT_TRUE(writer.Begin().ok());
-  // Copy in several steps, as if the stream had broken in between.
+  // Copy in several steps, as if the transfer were interrupted and resumed after each step.
   for (const int count : {1, 7, 0, 20}) ASSERT_TRUE(Copy(&reader, &writer, count).ok());
   EXPECT_GT(writer.remaining_bytes(), 0u);
   ASSERT_TRUE(Copy(&reader, &writer).ok());

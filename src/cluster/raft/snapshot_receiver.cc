@@ -34,7 +34,7 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
   const Key key = KeyOf(offer);
   if (std::find(completed_transfers_.begin(), completed_transfers_.end(), key) !=
       completed_transfers_.end())
-    return nullptr;
+    return nullptr;  // This snapshot has already been received.
   auto existing = transfers_.find(key);
   if (existing == transfers_.end()) {
     VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(offer));
@@ -79,6 +79,7 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   }
   snapshot->used_at = SystemClock().Now();
   const Status status = snapshot->writer.Write(chunk);
+  // The chunk is corrupt or out of sequence. Keep the transfer, so that the sender can resume it.
   if (ReasonOf(status) == Reason::kInvalidArgument) {
     return MakeError(Reason::kUnavailable, std::string(status.message()));
   }

@@ -24,8 +24,11 @@ struct SnapshotReceiverOptions {
   std::chrono::milliseconds resume_timeout{60'000};
 };
 
-// Writes incoming snapshots to the directories that the host chooses, and hands each snapshot to
-// the host when it is complete. The host is the consensus::Host that runs this node's Raft groups.
+// Receives Raft snapshots for the host, the consensus::Host that runs this node's Raft groups. Each
+// snapshot is written to a directory that the host chooses, and is passed to the host once it is
+// complete. A sender opens a stream and sends an offer, which describes the snapshot, followed by
+// the data in chunks.
+//
 // All work happens on one thread. Run() is thread-safe. Begin(), Write() and DropIdle() must be
 // called from tasks passed to Run().
 class SnapshotReceiver {
@@ -33,7 +36,8 @@ class SnapshotReceiver {
   // `dispatcher` must outlive the receiver.
   SnapshotReceiver(const SnapshotReceiverOptions& options, RaftDispatcher* dispatcher);
 
-  // Runs `task` on the receiver thread, in order. Returns false if the queue is full.
+  // Queues `task` for the receiver thread, which runs tasks in FIFO order. Returns false if the
+  // queue is full.
   bool Run(std::function<void()> task) { return thread_.TrySubmit(std::move(task)); }
   // Runs the queued tasks and stops the thread. Idempotent.
   void Stop() { thread_.Stop(); }
@@ -55,7 +59,7 @@ class SnapshotReceiver {
   // UNAVAILABLE (the sender should resend the chunk on a new stream), DISK_FULL, INTERNAL.
   StatusOr<bool> Write(const std::shared_ptr<IncomingTransfer>& snapshot, const void* stream,
                        const SnapshotChunk& chunk);
-  // Deletes partial snapshots that have timed out.
+  // Deletes partial snapshots that have been idle for longer than `resume_timeout`.
   void DropIdle(TimePoint now);
 
  private:

@@ -20,8 +20,9 @@ Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the process is 
 
 }  // namespace
 
-// One outgoing snapshot. The event loop thread manages its streams, and the file thread
-// (Environment::files) reads its chunks.
+// Sends one snapshot in chunks over a gRPC stream. If the stream breaks, opens a new one and
+// resumes. The event loop thread manages the streams, and the file I/O thread (Environment::files)
+// reads the chunks from disk.
 class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
  public:
   Transfer(SnapshotSender* sender, NodeId to, consensus::SnapshotTransfer snapshot, Done done)
@@ -39,7 +40,7 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
       MutexLock lock(mutex_);
       last_progress_at_ = SystemClock().Now();
     }
-    const bool submitted = environment_.files->TrySubmit([self = shared_from_this()] {
+    const bool submitted = environment_.read_pool->TrySubmit([self = shared_from_this()] {
       StatusOr<std::vector<SnapshotFile>> files = ListSnapshot(self->snapshot_.dir);
       if (!files.ok()) return self->End(files.status());
       self->reader_.emplace(self->snapshot_.dir, *std::move(files));
@@ -76,7 +77,8 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   void OnProgress(const std::shared_ptr<Stream>& stream, uint64_t position);
   void OnEnd(const Stream* stream, const net::CallOutcome& outcome);
 
-  // Reads the next chunk and passes it to the stream when the rate limit allows.
+  // Reads the next chunk, or the chunk at the byte offset `position` if that is set. Passes the
+  // chunk to the stream as soon as the rate limit allows.
   void ReadNext(const std::shared_ptr<Stream>& stream, std::optional<uint64_t> position);
   void QueueChunk(const std::shared_ptr<Stream>& stream, const SnapshotChunk& chunk);
   bool IsCurrent(const Stream* stream) {
@@ -93,7 +95,7 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   const consensus::SnapshotTransfer snapshot_;
   const uint64_t id_ = RandomSeed();
   Done done_;
-  // Accessed only by the file thread once the first stream has started.
+  // Accessed only by the file I/O thread once the first stream has started.
   std::optional<SnapshotReader> reader_;
 
   Mutex mutex_;
@@ -163,7 +165,8 @@ StatusOr<std::shared_ptr<net::ClientChannel>> SnapshotSender::Transfer::ChannelT
   if (channel_ != nullptr && channel_->address() == peer.addresses.internal) return channel_;
   net::ClientChannelOptions options;
   options.connection.address = peer.addresses.internal;
-  // Disable fail-fast in the channel, because the transfer has its own backoff.
+  // By default, a channel rejects calls for a while after it has failed to connect. Disable that,
+  // because the transfer has its own backoff.
   options.fail_fast_duration = std::chrono::milliseconds(0);
   return environment_.identity->MakeChannel(options, {.store = peer.store}, environment_.loop);
 }
@@ -212,7 +215,7 @@ void SnapshotSender::Transfer::OnEnd(const Stream* stream, const net::CallOutcom
 void SnapshotSender::Transfer::ReadNext(const std::shared_ptr<Stream>& stream,
                                         std::optional<uint64_t> position) {
   const bool submitted =
-      environment_.files->TrySubmit([self = shared_from_this(), stream, position] {
+      environment_.read_pool->TrySubmit([self = shared_from_this(), stream, position] {
         if (!self->IsCurrent(stream.get())) return;
         if (position.has_value()) self->reader_->SeekTo(*position);
         StatusOr<SnapshotChunk> chunk = self->reader_->Next(self->options_.chunk_bytes);
@@ -304,10 +307,10 @@ void SnapshotSender::Stop() {
     MutexLock lock(mutex_);
     is_stopped_ = true;
   }
-  EndAll();
+  FailAll();
 }
 
-void SnapshotSender::EndAll() {
+void SnapshotSender::FailAll() {
   std::vector<std::shared_ptr<Transfer>> all;
   {
     MutexLock lock(mutex_);

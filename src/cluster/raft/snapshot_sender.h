@@ -38,7 +38,7 @@ class SnapshotSender {
   struct Environment {
     net::ClientLoop* loop = nullptr;
     const PeerDirectory* directory = nullptr;
-    ThreadPool* files = nullptr;  // Reads the snapshot files.
+    ThreadPool* read_pool = nullptr;  // Reads the snapshot files.
     IdentityService* identity = nullptr;
   };
   using Done = std::function<void(Status)>;
@@ -52,8 +52,8 @@ class SnapshotSender {
   void Send(NodeId to, consensus::SnapshotTransfer snapshot, Done done);
   // Fails all queued and running transfers, and returns after their callbacks have run. Must not be
   // called from a Done callback.
-  void EndAll();
-  // Like EndAll, and also rejects new transfers. Idempotent.
+  void FailAll();
+  // Like FailAll, and also rejects new transfers. Idempotent.
   void Stop();
 
  private:

@@ -24,6 +24,7 @@ using vectron::testing::TcpProxy;
 using vectron::testing::TempDir;
 using vectron::testing::TestProcess;
 
+// Node 1 (`one_`) sends snapshots to node 2 (`two_`) through a proxy that can drop connections.
 class SnapshotTransferTest : public ::testing::Test {
  protected:
   void Start() {
@@ -73,7 +74,8 @@ TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
   EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
   EXPECT_EQ(two_.receiver.snapshot_count(), 1u);
   EXPECT_GE(proxy_.connection_count(), 4);
-  // Only the bytes in flight at each break are resent. Restarting from zero would send 1,900,000.
+  // Only the bytes that were in flight when a connection was dropped are sent again. If every
+  // attempt started from the beginning, the total would be 3 * 300,000 + 1,000,000 bytes.
   EXPECT_LT(proxy_.sent_bytes(), 1'800'000u);
 }
 
@@ -125,7 +127,7 @@ TEST_F(SnapshotTransferTest, TimeInQueueDoesNotCountAsStall) {
   EXPECT_TRUE(status.ok()) << status;
 }
 
-TEST_F(SnapshotTransferTest, DetachingTransportReceiverFailsPendingTransfers) {
+TEST_F(SnapshotTransferTest, ClearingReceiverOnSendingNodeFailsPendingTransfers) {
   one_.options.send.bytes_per_second = 1'000;
   Start();
   std::atomic<int> completed = 0;

@@ -16,7 +16,7 @@ namespace vectron::cluster {
 
 struct PeerId {
   NodeId node;
-  StoreId store;
+  StoreId store;  // Identifies the node's data directory.
 
   bool operator==(const PeerId&) const = default;
 };
@@ -27,20 +27,20 @@ struct StreamHello {
   std::string cluster_id;
   PeerId from;
   PeerId to;
-  std::string address;  // The sender's advertised address, or empty if it has none or omits it.
+  std::string address;  // The sender's advertised address. May be empty.
 };
 
 // The response to an accepted StreamHello.
 struct StreamHelloAck {};
 
-// A batch of Raft messages. A message that is too large for one frame is split into fragments, at
-// most one per frame, so that urgent messages can be interleaved with them.
+// A batch of Raft messages. A message that is too large for one frame is split into parts. Each
+// frame carries at most one part, so that high-priority messages can be sent between the parts.
 struct MessageFrame {
-  // One fragment of a large message.
+  // One part of a large message.
   struct Part {
     GroupId group;
     std::string bytes;
-    uint64_t remaining_bytes = 0;  // Bytes remaining in later fragments.
+    uint64_t remaining_bytes = 0;  // Total size of the message's later parts.
   };
   std::vector<consensus::GroupMessage> messages;
   std::optional<Part> part;
@@ -59,12 +59,13 @@ struct SnapshotFile {
 struct SnapshotOffer {
   StreamHello hello;
   uint64_t transfer_id = 0;  // A random id that stays the same when the transfer resumes.
-  std::string name;          // See consensus::SnapshotTransfer.
-  consensus::GroupMessage message;
+  std::string name;          // Identifies the snapshot's content (see consensus::SnapshotTransfer).
+  consensus::GroupMessage message;  // The Raft message that accompanies the files.
   std::vector<SnapshotFile> files;
 };
 
-// The number of bytes of the concatenated files that have arrived. The next chunk starts there.
+// The files of a snapshot are sent as one concatenated byte stream. This message reports how many
+// bytes of that stream have arrived, which is the offset of the next chunk to send.
 struct SnapshotProgress {
   uint64_t received_bytes = 0;
 };

@@ -18,8 +18,8 @@ Ballast::Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem*
       file_system_(file_system) {
   const auto names = file_system->List(dir_);
   MutexLock lock(mutex_);
-  // An existing file counts as allocated even if its size differs because of a crash or a changed
-  // setting.
+  // An existing ballast file counts as allocated even if its size is not `bytes_`. That can happen
+  // after a crash, or if `reserve_bytes` has changed since the file was created.
   is_allocated_ = names.ok() && std::find(names->begin(), names->end(),
                                           path.substr(dir_.size() + 1)) != names->end();
 }

@@ -9,15 +9,16 @@
 
 namespace vectron::consensus {
 
-// A preallocated file that is deleted to free space when the disk is full. Even then the database
-// must write a little: the log must persist a term and vote at startup, as well as any entry that
-// drops a collection, and the stores write their manifests on open. The host keeps one ballast for
-// the running process and one for the next startup, because another writer may consume the released
-// space. Thread-safe.
+// A preallocated file that is deleted to free space when the disk is full. Some writes must succeed
+// even on a full disk: the Raft term and vote at startup, a log entry that drops a collection, and
+// the manifest that RocksDB writes when it opens a database.
+//
+// A node keeps two ballast files. It releases the first if the disk fills up while it is running.
+// Another process may use up that space, so the second is kept for the next startup. Thread-safe.
 class Ballast {
  public:
-  // The size is 1/32 of `reserve_bytes`, up to 8 MiB. A zero reserve disables the ballast.
-  // `file_system` is not owned.
+  // `reserve_bytes` is the free disk space below which the node rejects writes. The file's size is
+  // 1/32 of that, up to 8 MiB, so 0 disables the ballast. `file_system` is not owned.
   Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem* file_system);
 
   static uint64_t SizeFor(uint64_t reserve_bytes);

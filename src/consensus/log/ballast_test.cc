@@ -13,7 +13,9 @@ using vectron::testing::LogDisk;
 
 constexpr uint64_t kMiB = 1 << 20;
 
-TEST(BallastTest, IsAllocatedOnceAndReleasedAfterReopen) {
+// A ballast is a preallocated file that is deleted to free space when the disk is full. Its size is
+// 1/32 of the constructor's `reserve_bytes` argument, up to 8 MiB.
+TEST(BallastTest, IsAllocatedOnceSurvivesReopenAndIsReleasedWhenDiskIsFull) {
   LogDisk disk;
   disk.SetFreeBytes(100 * kMiB);
   Ballast ballast("log/ballast", 128 * kMiB, &disk);
@@ -45,7 +47,7 @@ TEST(BallastTest, FailedAllocationCanBeRetried) {
   EXPECT_TRUE(ballast.is_allocated());
 }
 
-TEST(BallastTest, SizeIsCappedAndZeroWithoutReserve) {
+TEST(BallastTest, SizeIsCappedAndZeroReserveBytesCreatesNoFile) {
   LogDisk disk;
   EXPECT_EQ(Ballast("log/ballast", uint64_t{1} << 40, &disk).size_bytes(), 8 * kMiB);
   Ballast none("log/ballast", 0, &disk);

@@ -16,8 +16,7 @@ namespace {
 constexpr std::string_view kName = "SYNCED";
 constexpr std::string_view kMagic = "VECTRSYN";
 constexpr uint32_t kFormat = 1;
-// Upper bound on the file size.
-constexpr size_t kBytesMax = 4096;
+constexpr size_t kFileBytesMax = 4096;
 
 }  // namespace
 
@@ -34,7 +33,7 @@ StatusOr<std::optional<LogPosition>> ReadDurableWatermark(const std::string& dir
   }
   const std::string path = DurableWatermarkPath(dir);
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<LogFile> file, file_system->Open(path));
-  VECTRON_ASSIGN_OR_RETURN(const std::string content, file->Read(0, kBytesMax));
+  VECTRON_ASSIGN_OR_RETURN(const std::string content, file->Read(0, kFileBytesMax));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view payload,
                            VerifyChecksumAndUnwrap(kMagic, kFormat, content, path));
   Reader reader(payload);

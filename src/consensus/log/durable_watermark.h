@@ -19,13 +19,13 @@ struct LogPosition {
 };
 
 // The durable watermark is a file next to the log segments that holds a position up to which the
-// log is known to be synced. Without it, recovery could not detect that synced records were lost
-// from the end of the log. The position is only a lower bound: it is updated when a segment starts
-// and when the log is opened or closed, not for each record.
+// log is known to be synced. Recovery uses it to detect that synced records were lost from the end
+// of the log. The position is only a lower bound: it is updated when a new segment is created and
+// when the log is opened or closed, not for each record.
 std::string DurableWatermarkPath(const std::string& dir);
 
-// Returns nullopt if the file does not exist. CORRUPTION and INCOMPATIBLE_FORMAT errors name the
-// file.
+// Returns nullopt if the file does not exist. The message of a CORRUPTION or INCOMPATIBLE_FORMAT
+// error includes the file's path.
 StatusOr<std::optional<LogPosition>> ReadDurableWatermark(const std::string& dir,
                                                           LogFileSystem* file_system);
 

@@ -11,8 +11,10 @@
 #include "consensus/log/log_store.h"
 #include "consensus/testing/log_disk.h"
 
-// Tests that recovery distinguishes corruption from a torn write at the end of the log, where no
-// later record reveals missing data.
+// Tests how recovery treats invalid or missing data at the end of the Raft log. A torn write of
+// unsynced data must be dropped, but a loss of synced data must be reported as corruption. To tell
+// them apart, recovery uses the durable watermark, a file that holds a position up to which the log
+// is known to be synced.
 
 namespace vectron::consensus {
 namespace {
@@ -52,14 +54,14 @@ class LogEndTest : public ::testing::Test {
     block.append(kEntryBytes, static_cast<char>('a' + index % 26));
     LogBatch batch;
     batch.Append(kGroup, LogIndex(index), std::move(block));
-    // A large membership simulates many groups, so that a segment's first record spans several
-    // sectors.
+    // The first record of each segment repeats the membership of every Raft group. A large
+    // membership makes that record span several disk sectors, as it would with many groups.
     batch.SetMembership(kGroup, LogIndex(index), std::string(2000, 'm'));
     if (sync) batch.RequireSync();
     return store_->Write(batch);
   }
 
-  // Fills two segments with three entries each.
+  // Opens the log and appends entries until it has two full segments.
   void FillTwoSegments() {
     ASSERT_TRUE(TryOpen().ok());
     for (uint64_t i = 1; Segments().size() < 2 || disk_.SizeOf(Segments().back()) < 9000; ++i) {
@@ -156,7 +158,9 @@ TEST_F(LogEndTest, InvalidRecordIsCorruptionIfLaterRecordProvesItWasSynced) {
   disk_.Overwrite(last, sector, std::string(512, '\0'));
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), 1u);
-  // Reopening appends a record that proves record 2 was synced.
+  // Opening the intact log syncs it and appends a record, which proves that record 2 was synced.
+  // The log is then converted to the legacy format, which has no watermark, so that the appended
+  // record is the only proof. The same zeroed sector must now be reported as corruption.
   disk_.Restore(image);
   store_.reset();
   ASSERT_TRUE(TryOpen().ok());
@@ -192,7 +196,7 @@ TEST_F(LogEndTest, TruncationAfterRecoveryIsDetected) {
   ExpectCorruption(last);
 }
 
-TEST_F(LogEndTest, TornTailAfterWatermarkIsDroppedAndSaved) {
+TEST_F(LogEndTest, TornTailAfterWatermarkIsMovedToSeparateFile) {
   FillTwoSegments();
   const std::string last = Segments().back();
   const uint64_t size = disk_.SizeOf(last) - 100;

@@ -67,8 +67,9 @@ class PosixFile : public LogFile {
   }
 
   void Preallocate(uint64_t bytes) override {
+    // Truncating to the current size releases the space that was preallocated earlier.
     if (bytes == 0) return Truncate(size_).IgnoreError();
-    // Not every file system supports this, and appends work without it.
+    // Ignore errors: not every file system supports fallocate, and appends work without it.
     std::ignore =
         fallocate(fd_, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(size_), static_cast<off_t>(bytes));
   }

@@ -9,7 +9,8 @@
 
 #include "base/error.h"
 
-// Minimal file system interface for the log, so that tests can simulate power loss and a full disk.
+// Minimal file system interface for the Raft log, so that tests can simulate power loss and a full
+// disk.
 
 namespace vectron::consensus {
 
@@ -19,14 +20,14 @@ class LogFile {
  public:
   virtual ~LogFile() = default;
 
-  // Errors: DISK_FULL or INTERNAL. Some of the data may have been written.
+  // Errors: DISK_FULL or INTERNAL. After an error, some of the data may have been written.
   virtual Status Append(std::span<const std::string_view> parts) = 0;
   // Makes all appended data durable. After any error, the state of the data appended since the last
   // sync is unknown, even if a later sync succeeds.
   virtual Status Sync() = 0;
   virtual Status Truncate(uint64_t size) = 0;
-  // Allocates disk space for the next `bytes` of appends, if possible, without changing the size.
-  // Passing 0 releases such space, and so does Truncate.
+  // Tries to reserve `bytes` of disk space for future appends, without changing the file size.
+  // Preallocate(0) and Truncate release the reserved space.
   virtual void Preallocate(uint64_t /*bytes*/) {}
   // Returns fewer than `size` bytes only at the end of the file.
   virtual StatusOr<std::string> Read(uint64_t offset, size_t size) const = 0;

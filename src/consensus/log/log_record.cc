@@ -17,7 +17,7 @@ namespace {
 constexpr std::string_view kSegmentMagic = "VECTRLOG";
 constexpr std::string_view kRecordMagic("\xd7\x4c\x6f\x67", 4);
 
-// Size limit of a block with more than one entry.
+// A block is a sequence of encoded Raft entries. Only a single-entry block may exceed this size.
 constexpr size_t kBlockBytesMax = 1 << 20;
 
 std::string OpHeader(LogOpKind kind, GroupId group) {
@@ -66,7 +66,8 @@ void LogBatch::AddBlock(LogOpKind kind, GroupId group, LogIndex first, LogIndex 
 }
 
 void LogBatch::Append(GroupId group, LogIndex first, std::string block) {
-  // Split by term and size, because the log reads a block as a whole and stores one term per block.
+  // Split the block wherever the term changes, because the log stores one term per block. Also
+  // split it at kBlockBytesMax, because reading one entry requires reading its whole block.
   size_t begin = 0;
   size_t end = 0;
   LogIndex begin_index = first;
@@ -240,8 +241,9 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
 
 namespace {
 
-// Returns word `index` of a segment's whitening stream. Uses splitmix64, which allows random access
-// (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014).
+// Whiten XORs a segment file with a pseudorandom stream, so that a written disk sector is never all
+// zeros. Returns the 64-bit word at position `index` of that stream. Uses splitmix64, which allows
+// random access (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
 inline uint64_t StreamWord(uint64_t segment, uint64_t index) {
   uint64_t word = segment * 0xd1342543de82ef95u + (index + 1) * 0x9e3779b97f4a7c15u;
   word = (word ^ (word >> 30)) * 0xbf58476d1ce4e5b9u;

@@ -10,7 +10,7 @@
 #include "base/ids.h"
 #include "consensus/raft_types.h"
 
-// On-disk format of the log.
+// On-disk format of the Raft log, which all Raft groups on a node share.
 //
 //   segment:  header, record*; all bytes after the header are XOR-scrambled (see Whiten)
 //   record:   RecordHeader, payload, zero padding to a multiple of kRecordAlignment
@@ -29,7 +29,7 @@ struct PendingSnapshot {
 };
 
 enum class LogOpKind : uint8_t {
-  kGroup = 1,   // A group's full state except its entries. Starts each segment.
+  kGroup = 1,   // A group's full state except its entries. Written at each segment's start.
   kAppend = 2,  // Entries, which replace any entries at or after their first index.
   kHardState = 3,
   kTruncate = 4,  // Discards the entries up to an index.
@@ -99,7 +99,7 @@ struct LogOpView {
 class LogOpReader {
  public:
   explicit LogOpReader(std::string_view payload) : payload_(payload), reader_(payload) {}
-  // Reads a single op whose block, if it has one, is in a separate buffer.
+  // Reads a single op whose block of encoded entries, if it has one, is in a separate buffer.
   LogOpReader(std::string_view op, std::string_view block)
       : payload_(op), detached_block_(block), reader_(op) {}
 
@@ -117,8 +117,9 @@ class LogOpReader {
 inline constexpr uint32_t kLogFormatVersion = 2;
 inline constexpr size_t kSegmentHeaderBytes = 32;
 inline constexpr size_t kRecordHeaderBytes = 40;
-// Records are padded to a multiple of kRecordAlignment bytes. A record therefore has at least that
-// many whitened bytes in its last sector, and they are very unlikely to be all zero.
+// Recovery treats an all-zero disk sector as unwritten (see Whiten). Records are padded to a
+// multiple of this size so that a record never ends with just one or two bytes in its last sector.
+// So few scrambled bytes could all be zero by chance.
 inline constexpr size_t kRecordAlignment = 8;
 
 // Returns the payload size including padding.
@@ -126,9 +127,10 @@ inline uint64_t PaddedBytes(uint64_t payload_bytes) {
   return (payload_bytes + kRecordAlignment - 1) / kRecordAlignment * kRecordAlignment;
 }
 
-// kWatermarked guarantees that the durable watermark (see durable_watermark.h) points into the
-// segment before the segment's second record is written. kLegacy segments, written by older
-// versions, have no such guarantee.
+// The durable watermark is a separately stored position up to which the log is known to be synced
+// (see durable_watermark.h). The second record of a kWatermarked segment is written only after the
+// watermark has been advanced into that segment. kLegacy segments, written by older versions, have
+// no such guarantee.
 enum class SegmentKind : uint32_t { kLegacy = 0, kWatermarked = 1 };
 
 std::string EncodeSegmentHeader(uint64_t segment, SegmentKind kind = SegmentKind::kWatermarked);

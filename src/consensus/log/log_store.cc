@@ -12,9 +12,10 @@
 namespace vectron::consensus {
 namespace {
 
-// Maximum segments that one Write reclaims by copying their live entries. Each costs several syncs.
+// The maximum number of segments that one Write compacts. Compacting a segment copies its live
+// (untruncated) entries to a new segment, which costs several syncs.
 constexpr int kCopiedSegmentsMax = 4;
-// Bytes copied by one purge step. The writes of all groups wait during a step.
+// Bytes of live entries that one PurgeStep call copies. The call blocks the writes of all groups.
 constexpr uint64_t kPurgeStepBytes = 4 << 20;
 
 constexpr std::string_view kSuffix = ".log";
@@ -34,7 +35,9 @@ bool IsZeros(std::string_view bytes) {
 }
 
 // Returns true if any sector of `bytes`, which starts at file offset `offset`, is all zeros and so
-// may never have reached the disk. The first sector may be shared with earlier records.
+// may never have reached the disk. If `bytes` starts in the middle of a sector, only the rest of
+// that sector is checked. Written data is never all zeros, because it is whitened (XORed with a
+// pseudorandom stream; see Whiten).
 bool HasUnwrittenSector(std::string_view bytes, uint64_t offset) {
   size_t end = kSectorBytes - offset % kSectorBytes;
   for (size_t at = 0; at < bytes.size(); at = end, end += kSectorBytes) {
@@ -97,12 +100,12 @@ Status LogStore::Recover() {
 }
 
 Status LogStore::StartIncarnation() {
-  // The incarnation number is the next record's sequence number. Write an empty record, so that the
-  // next Open gets a higher number.
-  LogBatch opened;
-  opened.RequireSync();
+  // The incarnation number must increase each time the log is opened. Use the next record's
+  // sequence number, and write an empty record so that the next Open gets a higher number.
+  LogBatch empty_batch;
+  empty_batch.RequireSync();
   incarnation_ = next_sequence_;
-  Status status = Write(opened);
+  Status status = Write(empty_batch);
   if (status.ok()) status = AdvanceWatermark();
   if (status.ok() || ReasonOf(status) != Reason::kDiskFull) return status;
   VECTRON_LOG_WARN("{}", std::string(status.message()));
@@ -159,16 +162,20 @@ StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool i
   return std::optional(*kind);
 }
 
-// Returns true if the file could be the result of a crash during segment creation, after which any
-// of its sectors may be missing. Such a segment holds no acknowledged writes, because writes go to
-// a segment only after the durable watermark points into it.
+// Returns true if the file could be the result of a crash during segment creation. After such a
+// crash, any of the file's sectors may be missing. The segment holds no acknowledged writes,
+// because writes go to a segment only after the durable watermark (the separately stored position
+// up to which the log is known to be synced) points into that segment.
 StatusOr<bool> LogStore::MayBeIncompleteSegment(uint64_t id, const LogFile& file) const {
   if (file.size() < kSegmentHeaderBytes + kRecordHeaderBytes) return true;
   VECTRON_ASSIGN_OR_RETURN(std::string bytes, file.Read(0, file.size()));
   if (IsZeros(bytes)) return true;
-  // A log without a watermark is either a legacy log or a new log. In a legacy log, the segment may
-  // hold acknowledged writes. In a new log, the first record shares a sector with the header, so a
-  // crash cannot lose the header and keep the record.
+  // Here the segment header is all zeros, but the file contains other data. If the log has no
+  // watermark, treat that as corruption. There are two cases:
+  // - An older version, which had no watermark, wrote the log. The segment may then hold
+  //   acknowledged writes.
+  // - The log was just created. Its first record is in the same sector as the segment header, so a
+  //   crash cannot lose the header and keep the record.
   if (!watermark_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
   Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
@@ -256,7 +263,7 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
 // Handles an invalid record at `offset` of the last segment. The record is dropped as a torn write
 // if all of these hold:
 // - It does not lie before the durable watermark.
-// - Part of it is missing.
+// - Part of it is missing: the file ends early, or has an all-zero sector at or after `offset`.
 // - No later record's header shows that the invalid record had been synced.
 // Otherwise the log is corrupt.
 Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, uint64_t end,
@@ -265,7 +272,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
     return Corruption(fmt::format("{}; {} bytes of the file were synced", what, SyncedBytes(id)));
   }
   VECTRON_ASSIGN_OR_RETURN(std::string rest, file.Read(offset, end - offset));
-  // Check the raw bytes, in which only unwritten sectors are zero.
+  // Check before undoing the whitening, while only unwritten sectors are all zeros.
   const bool has_unwritten_sector = HasUnwrittenSector(rest, offset);
   Whiten(id, offset, rest.data(), rest.size());
   const auto header = DecodeRecordHeader(rest, id);
@@ -498,8 +505,8 @@ Status LogStore::ApplyBlock(const LogOpView& op, Location location, GroupLog* lo
   chunk.bytes = op.block.size();
   chunk.checksum = op.block_checksum;
   Retain(chunk, log);
-  // Appended blocks go at the end. A rewritten block replaces its original, which may be absent
-  // during recovery if its segment was already deleted.
+  // An appended block goes at the end. A block that compaction copied (kRewrite) replaces the
+  // original block. During recovery, the original is absent if its segment was already deleted.
   const auto pos =
       std::partition_point(log->chunks.begin(), log->chunks.end(),
                            [&](const Chunk& other) { return other.first < chunk.first; });
@@ -554,7 +561,8 @@ void LogStore::Release(const Chunk& chunk, GroupLog* log) {
 Status LogStore::Write(const LogBatch& batch) {
   if (!permanent_error_.ok()) return permanent_error_;
   Status status;
-  // On a nearly full disk, keep writing to the current segment, which owns the preallocated space.
+  // On a nearly full disk, do not start a new segment. Only the current segment can use the
+  // headroom, which is disk space preallocated at the end of its file.
   if (current_file_ == nullptr ||
       (current_file_->size() >= options_.segment_bytes && HasSpaceForHeadroom())) {
     status = StartSegment();
@@ -568,10 +576,12 @@ Status LogStore::Write(const LogBatch& batch) {
   }
   if (ShouldCompactOldestSegment()) {
     // Compact the oldest segment now instead of waiting until the current segment is full.
-    // Otherwise an idle log would keep its obsolete entries and every startup would read them. Loop
-    // because the next segment may also be mostly obsolete and this may be the last write for a
-    // long time. The loop copies at most a quarter of `segment_bytes` in total, the same limit that
-    // ShouldCompactOldestSegment applies to one segment.
+    // Otherwise an idle log would keep its obsolete entries and every startup would read them.
+    // StartSegment does the compaction: it copies the live entries into the segment that it starts.
+    //
+    // Repeat, because the second-oldest segment may also be mostly obsolete and this may be the
+    // last write for a long time. The loop copies at most a quarter of `segment_bytes` in total,
+    // the same limit that ShouldCompactOldestSegment applies to one segment.
     uint64_t copied = 0;
     for (int i = 0; i < kCopiedSegmentsMax && ShouldCompactOldestSegment(); ++i) {
       {
@@ -621,7 +631,8 @@ StatusOr<bool> LogStore::PurgeStep(uint64_t last) {
     MutexLock lock(mutex_);
     if (segments_.begin()->first <= last) return false;
   }
-  VECTRON_RETURN_IF_ERROR(DeleteDeadSegments());  // Write ignores a failed deletion.
+  // Write ignores a failure to delete a segment file, so retry here and report any error.
+  VECTRON_RETURN_IF_ERROR(DeleteDeadSegments());
   VECTRON_RETURN_IF_ERROR(file_system_->SyncDir(options_.dir));
   return true;
 }
@@ -671,7 +682,8 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   segment.size = current_file_->size();
   uint64_t offset = start + kRecordHeaderBytes;
   for (size_t i = 0; i < batch.parts_.size(); ++i) {
-    // Each op is one part. An op with a block is followed by a second part that holds the block.
+    // Each operation takes one element of `parts_`. If the operation has a block of entries, the
+    // next element holds that block.
     const std::string_view header = batch.parts_[i];
     const auto kind = static_cast<LogOpKind>(header[0]);
     const bool has_block = kind == LogOpKind::kAppend || kind == LogOpKind::kRewrite;
@@ -722,7 +734,7 @@ Status LogStore::StartSegment() {
   uint64_t id = 1;
   if (current_file_ != nullptr) {
     // Recovery needs the watermark to distinguish an incomplete new segment from corruption. A
-    // legacy log does not have one yet.
+    // log written by an older version has no watermark yet, so create one now.
     VECTRON_RETURN_IF_ERROR(watermark_.has_value() ? SyncCurrent() : AdvanceWatermark());
     MutexLock lock(mutex_);
     id = segments_.rbegin()->first + 1;
@@ -768,9 +780,9 @@ Status LogStore::StartSegment() {
   return permanent_error_;
 }
 
-// The segment's first record and directory entry are already synced. More records may be written,
-// and older segments deleted, only after the watermark has been advanced. Dropping a segment that
-// the watermark has not reached therefore loses nothing.
+// Moves the watermark into the newest segment, whose first record and directory entry must already
+// be synced. Until then, no further record is written to that segment and no older segment is
+// deleted. Recovery therefore loses nothing if it drops a segment beyond the watermark.
 Status LogStore::AdvanceWatermarkToSegment() {
   uint64_t id = 0;
   {

@@ -27,13 +27,13 @@ namespace vectron::consensus {
 // A group's log metadata: everything except the entry data.
 struct GroupLogState {
   HardState hard_state;
-  // The encoded membership and the index of the entry that produced it.
+  // The group's serialized membership, and the index of the entry that last changed it.
   std::string membership;
   LogIndex membership_index;
   LogIndex truncated_index;
   Term truncated_term;
   LogIndex last_index;
-  std::vector<TermRun> term_runs;
+  std::vector<TermRun> term_runs;      // The entries' terms, run-length encoded.
   std::vector<LogIndex> conf_changes;  // Indexes of membership change entries.
   std::optional<PendingSnapshot> pending_snapshot;
   uint64_t bytes = 0;  // Approximate size of the untruncated entries.
@@ -47,13 +47,16 @@ struct EntryBlock {
 };
 
 // The Raft log shared by all groups of a node, stored as a sequence of append-only segment files
-// (similar to TiKV's Raft Engine). Each batch of changes, across all groups, is one checksummed
-// record that takes one write call and one sync and is atomic in a crash. Entry data is written
-// once. Its location is kept in an in-memory index, which is rebuilt from the files at startup.
+// (similar to TiKV's Raft Engine). A batch of changes to any number of groups is stored as one
+// checksummed record. Writing a record takes one write call and one sync, and is atomic in a crash.
+// An in-memory index holds the file location of each entry, and is rebuilt at startup.
 //
 // Each segment starts with the metadata of all groups, so older segments are needed only for their
 // entries. The oldest segment is deleted when it has no live entries. If it has only a few live
 // entries, they are first copied to the newest segment.
+//
+// The durable watermark is a position up to which the log is known to be synced. It is stored in a
+// separate file, so that recovery can detect the loss of synced records.
 //
 // Thread safety: Write and PurgeStep must be called by one thread at a time. The other methods may
 // be called from any thread.
@@ -62,9 +65,9 @@ class LogStore {
   struct Options {
     std::string dir;
     uint64_t segment_bytes = 64 << 20;  // A segment ends with the record that reaches this size.
-    // Disk space kept allocated past the end of the log, so that a collection can be dropped on a
-    // full disk. Deleting a ballast file also frees space, but any writer can consume that space,
-    // whereas only the log can use this headroom. It is replenished when half of it is used.
+    // Disk space that is preallocated past the end of the log, where no other file can take it.
+    // This lets the log accept a few more writes on a full disk, such as the command that drops a
+    // collection. The headroom is replenished when half of it has been used.
     uint64_t headroom_bytes = 0;
   };
 
@@ -83,14 +86,14 @@ class LogStore {
   uint64_t GroupBytes(GroupId group) const;
 
   // Appends `batch` as one record. If the batch requires a sync, makes it and all earlier records
-  // durable. DISK_FULL changes nothing, and the batch may be retried. Any other error is permanent
-  // and is returned by every later Write, because a failed sync may have lost earlier data even if
-  // it failed for lack of space.
+  // durable. After DISK_FULL, the log is unchanged and the batch may be retried. Any other error is
+  // permanent: every later Write returns it too. A failed sync may have lost earlier data, so it is
+  // always a permanent error, even if the cause was a full disk.
   Status Write(const LogBatch& batch);
 
-  // Performs one bounded step toward deleting all segments up to `last`, and with them the data of
-  // truncated entries. Copies a few MiB of live entries to a newer segment. Returns true once the
-  // segments are deleted. Has the same errors as Write and Read.
+  // Erases truncated entries from disk by deleting all segments up to segment number `last`. Each
+  // call copies a few MiB of their live entries to a newer segment. Call repeatedly until it
+  // returns true, which means that the segments are deleted. Has the same errors as Write and Read.
   StatusOr<bool> PurgeStep(uint64_t last);
   uint64_t newest_segment() const;
   // Whether segments may hold entries of a destroyed group, or entries that a snapshot replaced.
@@ -100,7 +103,7 @@ class LogStore {
   // detected. No writes may follow. Errors are logged.
   void Close();
 
-  // Reads entries from `first` up to `last` or about `bytes_max` bytes, and always at least one.
+  // Reads the entries in [first, last]. Stops at about `bytes_max`, but reads at least one entry.
   // Returns CORRUPTION on a checksum mismatch, or status code NOT_FOUND if `first` was truncated.
   StatusOr<EntryBlock> Read(GroupId group, LogIndex first, LogIndex last, size_t bytes_max) const;
 
@@ -122,7 +125,8 @@ class LogStore {
     // The segment has a kDestroy or kInstallSnapshot op, which discards all entries of a group.
     bool discards_entries = false;
   };
-  // The live part of a block of entries that share a term.
+  // Entries are written in blocks: consecutive entries of one group and term, with one checksum. A
+  // chunk is the live (untruncated) part of a block.
   struct Chunk {
     LogIndex block_first;  // First index of the whole block.
     LogIndex first;        // First live index.
@@ -162,7 +166,7 @@ class LogStore {
   Status Recover();
   StatusOr<std::vector<uint64_t>> ListSegments() const;
   Status RecoverSegment(uint64_t id, bool is_last);
-  // Returns nullopt if the segment's creation was interrupted and it was dropped.
+  // If a crash interrupted the segment's creation, drops the segment and returns nullopt.
   StatusOr<std::optional<SegmentKind>> RecoverHeader(uint64_t id, bool is_last,
                                                      const LogFile& file);
   StatusOr<bool> MayBeIncompleteSegment(uint64_t id, const LogFile& file) const;
@@ -176,14 +180,17 @@ class LogStore {
   Status RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, uint64_t end,
                      std::string_view what);
   Status DropSegment(uint64_t id, uint64_t bytes, std::string_view what);
-  // Saves dropped bytes. Returns a message that gives the copy's path or the reason for failure.
+  // Saves a copy of the bytes that recovery drops. Returns a message that gives the copy's path, or
+  // the reason why the copy could not be saved.
   std::string SaveDroppedBytes(uint64_t id, std::string_view bytes) const;
   // Returns how many bytes of the segment the watermark guarantees to be synced.
   uint64_t SyncedBytes(uint64_t id) const;
-  // Returns true if `bytes` contains a record that was written after record `next_sequence_` was
-  // synced.
+  // Used when recovery finds the next record (number `next_sequence_`) invalid. Returns true if
+  // `bytes` contains a later record whose header shows that the invalid record had been synced. The
+  // invalid record is then corrupt, not a torn write.
   bool HasRecordWrittenAfterSync(uint64_t id, std::string_view bytes) const;
   Status VerifyGroups() const;
+  // Sets incarnation(), and writes an empty record so that the next Open gets a higher number.
   Status StartIncarnation();
 
   // In-memory index updates, shared by recovery and writes.
@@ -200,7 +207,8 @@ class LogStore {
   void Release(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Status WriteRecord(const LogBatch& batch);
-  // Scrambles `parts` with Whiten and appends them to current_file_. Writer thread only.
+  // Appends `parts` to current_file_, XORed with a pseudorandom stream ("whitened") so that a
+  // written sector is never all zeros. Writer thread only.
   Status AppendWhitened(uint64_t segment, std::span<const std::string_view> parts);
   Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();
@@ -208,14 +216,16 @@ class LogStore {
   // `headroom_bytes`.
   bool HasSpaceForHeadroom() const;
   void RenewHeadroom();
-  // Advances the watermark to the newest segment. Must precede that segment's second record.
+  // Moves the watermark into the newest segment. Must be called before any batch is written to a
+  // new segment, because recovery may drop a segment that lies beyond the watermark.
   Status AdvanceWatermarkToSegment();
   Status AdvanceWatermark();
+  // Returns the first record of a new segment, which holds the metadata of all groups.
   LogBatch CheckpointBatch() const;
   bool ShouldCompactOldestSegment() const;
   // Copies the oldest segment's live entries into `batch`, stopping once it holds `bytes_max`.
   Status CopyOldestSegmentEntries(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
-  // Stops at the first file that cannot be deleted. The next call retries it.
+  // Stops at the first file that cannot be deleted. The next call retries that file.
   Status DeleteDeadSegments();
   StatusOr<std::string> ReadChunk(GroupId group, const Chunk& chunk, const LogFile& file) const;
 

@@ -19,6 +19,7 @@ using testing::LogDisk;
 constexpr GroupId kA{3};
 constexpr GroupId kB{4};
 
+// Encodes one log entry with the given term for each string in `data`.
 std::string Block(Term term, const std::vector<std::string>& data) {
   std::string block;
   for (const std::string& d : data) {
@@ -58,7 +59,8 @@ class LogStoreTest : public ::testing::Test {
     ASSERT_TRUE(status.ok()) << status;
   }
 
-  // Expects writes to fail while syncs fail with `reason`, and to keep failing after syncs recover.
+  // Makes fsync fail with `reason` and expects a write to fail. Then lets fsync succeed again, and
+  // expects the next write to fail too.
   void ExpectSyncFailureIsPermanent(Reason reason) {
     LogBatch batch;
     batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
@@ -106,7 +108,9 @@ class LogStoreTest : public ::testing::Test {
   std::unique_ptr<LogStore> store_;
 };
 
-TEST_F(LogStoreTest, PurgeRemovesDeadEntriesAndKeepsLiveOnesThroughAnyCrash) {
+// In these tests, Truncate discards a prefix of a group's log (log compaction). The discarded
+// entries stay in the segment files until those files are deleted, which a purge forces.
+TEST_F(LogStoreTest, PurgeErasesDiscardedEntriesAndKeepsLiveOnesDespiteCrashes) {
   const std::string secret(10'000, 's');
   Open();
   Append(kA, 1, 1, {secret, "a"});
@@ -224,7 +228,7 @@ TEST_F(LogStoreTest, SnapshotReplacesTheLog) {
   EXPECT_EQ(Read(kA, 51, 51), "c");
 }
 
-TEST_F(LogStoreTest, DeadSegmentsAreDeletedAndBytesAreWrittenOnce) {
+TEST_F(LogStoreTest, FullyTruncatedSegmentsAreDeletedWithoutRewritingEntries) {
   options_.segment_bytes = 100'000;
   Open();
   const std::string data(10'000, 'x');
@@ -507,8 +511,8 @@ TEST_F(LogStoreTest, FullDiskDuringSegmentRolloverReturnsError) {
   LogBatch batch;
   batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
   batch.RequireSync();
-  // The first attempts cannot create the new segment. The later ones cannot update the durable
-  // watermark.
+  // The first attempts lack the space to create the new segment. The later ones lack the space to
+  // update the durable watermark, which records how much of the log has been synced.
   for (const uint64_t free_bytes : {0, 10, 40, 100, 180, 0, 10}) {
     disk_.SetFreeBytes(free_bytes);
     EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull) << free_bytes;
@@ -562,7 +566,7 @@ TEST_F(LogStoreTest, FailureToRemovePartialRecordIsPermanent) {
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
 }
 
-TEST_F(LogStoreTest, IncarnationIncreasesOnEveryOpen) {
+TEST_F(LogStoreTest, IncarnationNumberIncreasesOnEveryOpen) {
   Open();
   const uint64_t first = store_->incarnation();
   Open();

@@ -11,8 +11,9 @@ namespace {
 // Size limit for merging batches into one record. A single batch may exceed it.
 constexpr size_t kMergedRecordBytesMax = 32 << 20;
 constexpr std::chrono::milliseconds kDiskFullRetryInterval{100};
-// Reporting a disk stall makes client writes fail even though they might still succeed. The stall
-// timeout is therefore long enough for a disk that pauses for a few seconds and then writes 1 MB/s.
+// The disk counts as stalled if a log write takes longer than kLogStallTime plus
+// kLogStallTimePerByte for each byte. Clients then get errors for writes that might still succeed,
+// so the limit is generous: it allows a disk to pause for a few seconds and then write at 1 MB/s.
 constexpr std::chrono::seconds kLogStallTime{4};
 constexpr std::chrono::microseconds kLogStallTimePerByte{1};
 
@@ -71,7 +72,8 @@ std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
   return batch;
 }
 
-// Merges `writes` into the first element's batch, where it stays for retries, and writes it.
+// Merges the batches of all `writes` into one and writes it to the log. The merged batch is kept in
+// the first element of `writes`, so the caller can retry with the same argument.
 Status LogWriter::WriteAll(std::deque<Write>* writes) {
   LogBatch& batch = writes->front().batch;
   for (size_t i = 1; i < writes->size(); ++i) batch.Add(std::exchange((*writes)[i].batch, {}));

@@ -15,8 +15,8 @@
 
 namespace vectron::consensus {
 
-// Writes the log batches of all Raft groups using group commit: batches that arrive during one
-// sync are merged into the next record. Thread-safe.
+// Appends batches from all Raft groups to the node's shared log. Batches that arrive during one
+// fsync are merged and written as a single log record (group commit). Thread-safe.
 //
 // On a full disk, writes stay queued and unacknowledged, and are retried in order. Any other error
 // is permanent and is returned for all later writes.
@@ -37,8 +37,8 @@ class LogWriter {
   // Returns true if the last write failed because the disk was full.
   bool disk_full() const { return disk_full_.load(std::memory_order_relaxed); }
 
-  // Returns true if a write has been pending for longer than the stall timeout (4 s plus 1 s per
-  // MB), although the disk is not full.
+  // Returns true if the disk is not full but a write has been pending for longer than the stall
+  // timeout, which is 4 s plus 1 s per MB being written.
   bool IsStalled();
 
   // Writes the queued batches, or fails them if the disk is full, then joins the thread.
@@ -52,7 +52,7 @@ class LogWriter {
   };
 
   void Run();
-  // Dequeues the writes for one record.
+  // Dequeues the writes that will be merged into the next log record.
   std::deque<Write> TakeWritesForRecord() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status WriteAll(std::deque<Write>* writes);
 
@@ -66,7 +66,7 @@ class LogWriter {
   Mutex mutex_;
   CondVar wake_;
   std::deque<Write> queue_ ABSL_GUARDED_BY(mutex_);
-  // When the oldest pending write counts as stalled. TimePoint::max() if none is pending.
+  // The time after which the oldest pending write is stalled. TimePoint::max() if none is pending.
   TimePoint stall_deadline_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::unique_ptr<Thread> thread_;

@@ -1,5 +1,6 @@
 fn main() {
-    // Only generates the bridge's C++ half; CMake compiles it with our flags.
+    // Generates the C++ source of the cxx (Rust/C++ FFI) bridge, but does not compile it. CMake
+    // compiles it, so that it gets the same compiler flags as the rest of the C++ code.
     let _ = cxx_build::bridge("src/lib.rs");
     println!("cargo:rerun-if-changed=src/lib.rs");
 }

@@ -5,8 +5,8 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Tests followers that need entries no longer in the leader's cache. Log reads are slow and
-// sequential here, so the catch-up time measures how much was read.
+// Tests followers that need entries no longer in the leader's cache. The simulated log reads are
+// slow and run one at a time, so a limit on the catch-up time also limits the number of reads.
 
 namespace vectron::consensus {
 namespace {
@@ -16,13 +16,14 @@ using std::chrono::seconds;
 using testing::kGroup;
 using testing::SimCluster;
 
-// Duration of one log read. Longer than the interval at which followers request entries again.
+// Duration of one log read. It is longer than the heartbeat interval, so heartbeat responses arrive
+// while a read is in flight. They must not make the leader read the same entries again.
 constexpr milliseconds kReadLatency{120};
 
 class CatchUpTest : public testing::SimTest {
  protected:
-  // Makes node 3 miss `count` writes per group, each too large to share a message. Then restarts
-  // the other nodes to empty their entry caches.
+  // Makes node 3 miss `count` writes per group. Each write is so large that it needs its own append
+  // message. Then restarts the other nodes to empty their entry caches.
   static void MakeFollowerLag(SimCluster* cluster, int group_count, int count,
                               Duration read_latency) {
     const std::string large(1'300'000, 'x');

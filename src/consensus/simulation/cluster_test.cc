@@ -9,7 +9,7 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Simulation tests of replicated groups. See SimCluster.
+// Tests of Raft groups in SimCluster, a deterministic simulation of the clock, disks and network.
 
 namespace vectron::consensus {
 namespace {
@@ -54,11 +54,14 @@ TEST_F(ClusterTest, LeaderWithStalledDiskTransfersLeadershipAndFailsRequests) {
 }
 
 TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
-  // The cases stall the disks of: both followers in a group of three, the leader and one follower
-  // in a group of three, the follower in a group of two, and a sole voter.
+  // The four cases stall the disks of these replicas:
+  // - both followers in a group of three;
+  // - the leader and one follower in a group of three;
+  // - the follower in a group of two;
+  // - the leader in a group of one.
   struct Case {
     int node_count;
-    std::vector<int> stalled;  // Offsets from the leader.
+    std::vector<int> stalled;  // 0 is the leader, and 1 and 2 are the followers.
   };
   for (const Case& test : {Case{3, {1, 2}}, Case{3, {0, 1}}, Case{2, {1}}, Case{1, {0}}}) {
     SCOPED_TRACE(fmt::format("{} nodes, first offset {}", test.node_count, test.stalled[0]));
@@ -101,8 +104,11 @@ TEST_F(ClusterTest, WritesSucceedWithOneStalledFollower) {
   EXPECT_TRUE(cluster.Write(kGroup, "c").has_value());
 }
 
-// Under load, TCP retransmissions can stall a link for longer than the election timeout.
-TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
+// Under load, TCP retransmissions can stall a link for longer than the election timeout. A follower
+// that has received part of a large message (SendFragment) assumes that the link is congested and
+// extends its election timeout. The leader then keeps its leadership through a short outage, but
+// not through a lasting partition.
+TEST_F(ClusterTest, CongestedLeaderSurvivesAShortOutageButNotAPartition) {
   for (const bool is_congested : {true, false}) {
     SimCluster cluster(Nodes(3));
     ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -128,8 +134,8 @@ TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
 }
 
 // A leader sends nothing while it encodes a large proposal, so it first tells the followers that a
-// large message is coming, and they extend their election timeouts. Receiving part of a message
-// would extend the timeouts too, but the simulated network delivers no partial messages here.
+// large message is coming, and they extend their election timeouts. Unlike the previous test, this
+// test sends no partial message, so only that announcement can extend the timeouts.
 TEST_F(ClusterTest, LeaderSurvivesAPauseAfterALargeProposal) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -147,7 +153,7 @@ TEST_F(ClusterTest, LeaderSurvivesAPauseAfterALargeProposal) {
   EXPECT_EQ(cluster.host(leader).GetStatus(kGroup)->term, term);
 }
 
-TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
+TEST_F(ClusterTest, RestartedFollowerIgnoresResponseToReadIndexSentBeforeRestart) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(milliseconds(100));
@@ -163,15 +169,17 @@ TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
   cluster.RestartGroup(follower, kGroup);
   const auto written = cluster.Write(kGroup, "b");
   ASSERT_TRUE(written.has_value());
-  // Held messages are released over several milliseconds. Each read sends a heartbeat, so the
-  // follower learns who its leader is before the delayed response arrives.
+  // The restarted follower must learn who the leader is before the delayed response arrives. Each
+  // read on the leader queues a heartbeat for the follower. The network later delivers the queued
+  // messages out of order, so some heartbeats arrive before the response.
   for (int i = 0; i < 10; ++i) {
     cluster.host(leader).ReadIndex(kGroup, kNoDeadline, [](StatusOr<LogIndex>) {});
     cluster.Run(milliseconds(1));
   }
   cluster.Run(milliseconds(10));
 
-  // The restarted group sends its own first request, which gets no response for now.
+  // The restarted follower sends a new read index request, which the network drops. The delayed
+  // response to the old request must not complete the new one.
   const auto read = std::make_shared<std::optional<StatusOr<LogIndex>>>();
   cluster.network().Cut(follower_node, leader_node, true);
   cluster.host(follower).ReadIndex(kGroup, kNoDeadline,
@@ -186,7 +194,7 @@ TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
 }
 
 TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {
-  for (const int nth : {0, 1}) {  // Try both followers, to cover the one that campaigns first.
+  for (const int nth : {0, 1}) {  // Either follower may campaign first, so try both.
     SimCluster cluster(Nodes(3));
     ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
     const int leader = cluster.LeaderOf(kGroup);
@@ -470,6 +478,7 @@ TEST_F(ClusterTest, FollowersTruncateLargeLog) {
   }
 }
 
+// A hibernating group sends no heartbeats, as in TiKV.
 TEST_F(ClusterTest, IdleGroupsHibernateUntilNeeded) {
   SimCluster::Options options = Nodes(3);
   options.group_count = 4;
@@ -567,7 +576,7 @@ TEST_F(ClusterTest, FullDiskRejectsWritesAndServesReads) {
   SimCluster cluster(Nodes(1));
   const auto before = cluster.Write(kGroup, "a");
   ASSERT_TRUE(before.has_value());
-  cluster.disk(1).SetFreeBytes(64 << 20);  // Less than the reserve.
+  cluster.disk(1).SetFreeBytes(64 << 20);  // Less than `disk_reserve_bytes`.
   cluster.Run(milliseconds(200));
   Status status;
   cluster.host(1).Propose(kGroup, {{}, "b"}, kNoDeadline,
@@ -627,7 +636,7 @@ TEST_F(ClusterTest, LowDiskSpaceAllowsDeletesButRejectsWritesThatAddData) {
     cluster.RunUntil([&] { return response.has_value(); });
     return ReasonOf(response.value().status());
   };
-  cluster.disk(1).SetFreeBytes(100 << 20);  // The reserve is 256 MiB.
+  cluster.disk(1).SetFreeBytes(100 << 20);  // `disk_reserve_bytes` is 256 MiB.
   cluster.Run(milliseconds(200));
   EXPECT_EQ(propose("b", DiskSpaceUse::kGrowth), Reason::kDiskFull);
   EXPECT_EQ(propose("c", DiskSpaceUse::kRemoval), Reason::kNone);
@@ -635,7 +644,7 @@ TEST_F(ClusterTest, LowDiskSpaceAllowsDeletesButRejectsWritesThatAddData) {
   cluster.Run(milliseconds(200));
   EXPECT_EQ(propose("d", DiskSpaceUse::kRemoval), Reason::kDiskFull);
   EXPECT_EQ(propose("e", DiskSpaceUse::kEssential), Reason::kNone);
-  // With no free space at all, the log deletes a ballast file to free some.
+  // With no free space at all, the node deletes a ballast file (a file that only reserves space).
   cluster.disk(1).SetFreeBytes(0);
   EXPECT_EQ(propose("f", DiskSpaceUse::kEssential), Reason::kNone);
   // Startup on a full disk also deletes a ballast file.
@@ -768,7 +777,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasConverge) {
   while (total_done() < kGroups * kEntries && cluster.clock().Now() < limit) {
     for (int g = 0; g < kGroups; ++g) {
       for (const int i : std::exchange(retries[g], {})) propose(g, i);
-      // Limit the writes in flight to what the session table can hold.
+      // Limit the writes in flight to what the session table, which deduplicates retries, can hold.
       for (int k = 0; k < 50 && next[g] < kEntries && next[g] - done[g] < 400; ++k) {
         propose(g, next[g]++);
       }

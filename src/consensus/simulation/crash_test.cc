@@ -107,8 +107,8 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
     ASSERT_EQ(waitpid(child, &status, 0), child);
     ASSERT_TRUE(killed && WIFSIGNALED(status))
         << "the writer exited before it was killed: " << status;
-    next +=
-        kConcurrentWrites;  // Skip writes that may have been applied without being acknowledged.
+    // Skip the numbers of writes that may have been applied without being acknowledged.
+    next += kConcurrentWrites;
   }
   Process process = Open(dir.path());
   ASSERT_NE(process.host, nullptr);

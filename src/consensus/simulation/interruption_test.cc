@@ -99,7 +99,8 @@ TEST_F(InterruptionTest, RestoredSnapshotReplacesLongerUncommittedSuffix) {
   const int leader = cluster.LeaderOf(kGroup);
   cluster.Crash(old_leader);
   cluster.SetLatencies(old_leader, {});
-  // The remaining node still has all entries and sends no snapshot.
+  // Crash the current leader, so that the third node takes over. That node has not truncated its
+  // log, so it does not send `old_leader` another snapshot.
   cluster.Crash(leader);
   cluster.Restart(old_leader);
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
@@ -128,7 +129,7 @@ TEST_F(InterruptionTest, LearnerReceivesNoEntriesFromUnpersistedTerm) {
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
-  // This write also syncs the log's membership record.
+  // This write syncs the log, which also makes the new membership durable.
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }));
   cluster.Crash(1);
@@ -216,7 +217,8 @@ TEST_F(InterruptionTest, ResentSnapshotDoesNotInterruptRestore) {
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
-// The log exceeds its limit while the state machine has nothing to flush.
+// The log exceeds its size limit while the state machine is blocked. Flushing the state machine
+// frees no log space at that point, because it has not applied the new entries.
 TEST_F(InterruptionTest, LogIsTruncatedOnceSlowStateMachineCatchesUp) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -230,8 +232,9 @@ TEST_F(InterruptionTest, LogIsTruncatedOnceSlowStateMachineCatchesUp) {
 }
 
 // A node can crash after its log has recorded a new membership but before it has recorded the
-// commit index that covers the change. If the restarted node did not treat the change as committed,
-// a follower that the quorum now needs would never get its snapshot.
+// commit index that covers the change. The restarted node must treat the change as committed. In
+// this test it could not commit the change again, because the new quorum includes a follower that
+// is still waiting for a snapshot.
 TEST_F(InterruptionTest, MembershipChangeStaysCommittedAfterCrash) {
   SimCluster::Options options = Nodes(3);
   options.group_count = 2;
@@ -250,7 +253,7 @@ TEST_F(InterruptionTest, MembershipChangeStaysCommittedAfterCrash) {
   ASSERT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
   cluster.Crash(slow);
   cluster.SetLatencies(leader, {});
-  // This write syncs the shared log for both groups.
+  // The groups share one log, so a write to the other group makes kGroup's new membership durable.
   ASSERT_TRUE(cluster.Write(SimCluster::Group(1), "b").has_value());
   cluster.Crash(leader);
   cluster.Restart(leader);

@@ -31,7 +31,8 @@ StatusOr<LogIndex> ChangeMembers(SimCluster* cluster, std::vector<Member> member
         .ChangeMembers(kGroup, {members}, cluster->clock().Now() + seconds(5),
                        [&](StatusOr<LogIndex> result) { response = std::move(result); });
     cluster->RunUntil([&] { return response.has_value(); });
-    // A leader that is being removed transfers leadership first.
+    // Retry on kNotLeader. A leader that is asked to remove itself transfers leadership instead, so
+    // the change must be sent again to the new leader.
     if (ReasonOf(response->status()) != Reason::kNotLeader) return *response;
     cluster->Run(milliseconds(200));
   }
@@ -49,8 +50,8 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
   auto changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2, true), MemberOf(3, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 10); }));
-  // The TryReadIndex fast path is disabled, because learners could expose entries that the leader
-  // has not applied.
+  // TryReadIndex returns the leader's applied index, so it works only in a single-member group. A
+  // learner may serve an entry before the leader applies it, which would make that index stale.
   EXPECT_FALSE(cluster.host(1).TryReadIndex(kGroup).has_value());
   changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3)});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -62,7 +63,7 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 12); }));
 }
 
-TEST_F(MembershipTest, ChangeThatNeedsDeadReplicaIsRejected) {
+TEST_F(MembershipTest, ChangeIsRejectedIfNewQuorumNeedsDeadReplica) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -122,7 +123,7 @@ TEST_F(MembershipTest, AllMembersIncludingLeaderAreReplaced) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 5); }));
 }
 
-TEST_F(MembershipTest, RemovedLeaderTransfersToLiveReplica) {
+TEST_F(MembershipTest, LeaderBeingRemovedTransfersLeadershipToLiveReplica) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(4, kGroup);
@@ -131,8 +132,7 @@ TEST_F(MembershipTest, RemovedLeaderTransfersToLiveReplica) {
   ASSERT_TRUE(changed.ok()) << changed.status();
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 1); }));
   ASSERT_EQ(cluster.LeaderOf(kGroup), 1);
-  // The crashed replica's log is fully up to date, so the log alone would make it a good choice
-  // for the leadership transfer.
+  // Replica 3 crashes with a fully up-to-date log. The leader must not transfer leadership to it.
   cluster.Crash(3);
   changed = ChangeMembers(&cluster, {MemberOf(2), MemberOf(3), MemberOf(4)});
   EXPECT_TRUE(changed.ok()) << changed.status();
@@ -188,7 +188,8 @@ TEST_F(MembershipTest, NewVoterMustBeCaughtUpLearner) {
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).status()),
             Reason::kInvalidArgument);
-  // A lagging learner is not promoted either, because the group would need it for every write.
+  // A lagging learner cannot become a voter either. It would be part of every quorum here, so
+  // writes would stall until it caught up.
   ASSERT_TRUE(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2, true)}).ok());
   EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).status()),
             Reason::kUnavailable);
@@ -208,7 +209,8 @@ TEST_F(MembershipTest, MembershipSurvivesCrashes) {
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
   for (int node = 1; node <= 3; ++node) {
-    // The change is durable in the state machine but not in the log's membership record.
+    // Crash after the state machine has flushed its applied index, which covers the change, but
+    // before the log store has saved the resulting membership.
     cluster.machine(node, kGroup).RequestFlush();
     cluster.Crash(node);
   }

@@ -6,7 +6,8 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Simulation tests of the cost and the safety of linearizable reads (ADR 68).
+// Simulation tests of ReadIndex (ADR 68). They check how many round trips a linearizable read
+// needs, and that a stale leader cannot serve one.
 
 namespace vectron::consensus {
 namespace {
@@ -74,7 +75,8 @@ TEST_F(ReadIndexTest, ReadsArrivingDuringABatchShareTheNextBatch) {
   EXPECT_EQ(cluster.network().message_count(), before + 1);
   cluster.Run(milliseconds(2));
   EXPECT_TRUE(Succeeded(first));
-  // The first response may predate a write that the later reads must see.
+  // The later reads must not reuse the first read's index. They started after it was requested, so
+  // it could miss a write that they must see.
   for (const PendingRead& read : later) EXPECT_FALSE(read->has_value());
   cluster.Run(milliseconds(2));
   for (const PendingRead& read : later) EXPECT_TRUE(Succeeded(read));

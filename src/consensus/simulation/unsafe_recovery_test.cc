@@ -22,8 +22,8 @@ constexpr ReplicaId kRecoveredReplica{10};
 
 class UnsafeRecoveryTest : public testing::SimTest {
  protected:
-  // Waits until `node` is a leader and writes through it, even if the members from before the
-  // recovery have elected their own leader.
+  // Waits until `node` is a leader and proposes `command` on it. The caller picks the node because
+  // there can be two leaders: the recovered replica, and one elected by the old members.
   static bool WriteOnNode(SimCluster* cluster, int node, const std::string& command) {
     std::optional<StatusOr<ProposalResult>> response;
     const auto is_leader = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
@@ -87,7 +87,8 @@ TEST_F(UnsafeRecoveryTest, SurvivorRecoversAloneAndAddsMembers) {
   EXPECT_TRUE(cluster.Write(kGroup, "after the recovered replica crashed").has_value());
 }
 
-// The returning replicas form a quorum of the old group and elect their own leader.
+// Two replicas that were presumed lost restart after the recovery. They form a quorum of the old
+// membership and elect their own leader.
 TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -100,7 +101,7 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   cluster.Restart(2);
   cluster.Restart(3);
   const auto is_leader = [&](int node) { return cluster.host(node).GetStatus(kGroup)->is_leader; };
-  // Restarted members hibernate until they get a request.
+  // Restarted members hibernate: they start no election until they get a request.
   cluster.host(2).ReadIndex(kGroup, cluster.clock().Now() + seconds(1),
                             [](const StatusOr<LogIndex>&) {});
   ASSERT_TRUE(cluster.RunUntil([&] { return is_leader(2) || is_leader(3); }));

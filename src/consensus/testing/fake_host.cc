@@ -80,12 +80,12 @@ void FakeHost::Propose(GroupId id, Proposal proposal, Deadline, Callback<Proposa
       failure = group->failures.front();
       group->failures.pop_front();
     }
-    const bool is_applied = failure.ok() || ReasonOf(failure) == Reason::kOutcomeUnknown;
+    const bool should_apply = failure.ok() || ReasonOf(failure) == Reason::kOutcomeUnknown;
     if (group->machine == nullptr) {
       result = NotRunningError(id);
     } else if (!group->is_leader) {
       result = NotLeader(id, std::nullopt);
-    } else if (is_applied) {
+    } else if (should_apply) {
       result = Append(group.get(), {group->term, proposal.session, std::move(proposal.command)});
     }
     if (!failure.ok()) result = failure;
@@ -125,7 +125,8 @@ void FakeHost::WaitApplied(GroupId id, LogIndex index, Deadline, Callback<LogInd
     if (group->machine == nullptr) {
       applied = NotRunningError(id);
     } else if (applied = group->machine->AppliedIndex(); *applied < index) {
-      // The whole log is applied and `index` lies beyond it, so a real host would time out.
+      // This fake applies every entry immediately, so `index` is beyond the end of the log. Return
+      // the error that a real host would return after waiting until the deadline.
       applied = MakeError(Reason::kDeadlineExceeded, "the index is not applied");
     }
   }

@@ -12,10 +12,10 @@
 
 namespace vectron::consensus {
 
-// A fake Host for testing code that depends on a Host. Every group has one voter, and proposals are
-// applied on the calling thread before Propose returns. The disk outlives the host, so a test
-// simulates a crash by creating a new FakeHost on the same disk. Supports fault injection.
-// Thread-safe.
+// An in-memory fake of Host, the component that runs a node's Raft groups. Every group has one
+// voter, and proposals are applied on the calling thread before Propose returns. The logs are kept
+// in a `Disk` that outlives the host, so a test simulates a crash and restart by creating a new
+// FakeHost with the same `Disk`. Supports fault injection. Thread-safe.
 class FakeHost : public Host {
  public:
   struct LogEntry {
@@ -43,7 +43,7 @@ class FakeHost : public Host {
   std::optional<LogIndex> TryReadIndex(GroupId group) const override;
   void WaitApplied(GroupId group, LogIndex index, Deadline deadline,
                    Callback<LogIndex> done) override;
-  Status ReleaseLog(GroupId, LogIndex) override { return OkStatus(); }
+  Status RequestLogTruncation(GroupId, LogIndex) override { return OkStatus(); }
   Status PurgeLog(const std::atomic<bool>&) override { return OkStatus(); }
   bool HasDiscardedEntries() const override { return false; }
   StatusOr<GroupStatus> GetStatus(GroupId group) const override;
@@ -56,7 +56,7 @@ class FakeHost : public Host {
   // Makes the group's next proposals fail with `errors`, one each. A proposal that fails with
   // OUTCOME_UNKNOWN is still applied.
   void FailProposals(GroupId group, std::vector<Status> errors);
-  // Sets whether this host is the group's leader (the default) or the group has no leader.
+  // By default, this host is the group's leader. If `is_leader` is false, the group has no leader.
   void SetIsLeader(GroupId group, bool is_leader);
   // Makes TryReadIndex return nullopt, which forces readers to call ReadIndex.
   void DisableFastReads() { fast_reads_ = false; }

@@ -21,9 +21,9 @@ std::string Describe(const Operation& operation) {
                      value, operation.begin, end);
 }
 
-// Each write with an unknown outcome stays pending forever and doubles the search space. Drops such
-// a write if no read saw its value. Otherwise, sets its end time to the earliest end of a read that
-// saw its value.
+// A write with an unknown outcome has no end time, so each such write doubles the search space.
+// This function drops the write if no read saw its value. Otherwise, it sets the write's end time
+// to the earliest end of a read that saw the value. Deletes (writes of kAbsent) are left unchanged.
 std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operations) {
   std::map<uint64_t, int64_t> first_read_end;  // Value -> earliest end of a read that returned it.
   for (const Operation& operation : operations) {
@@ -45,8 +45,9 @@ std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operat
   return resolved;
 }
 
-// Searches for a linearization of one point's operations by backtracking. An operation is "placed"
-// once it has been appended to the linearization being built.
+// Searches by backtracking for a linearization of the operations on one point (a database record,
+// treated as a register). An operation is "placed" once it has been appended to the linearization
+// being built.
 class LinearizationSearch {
  public:
   explicit LinearizationSearch(std::vector<Operation> operations)
@@ -59,7 +60,7 @@ class LinearizationSearch {
 
   bool Succeeds() { return Search(kAbsent, 0); }
 
-  // Describes the operations that could not be linearized at the deepest point of the search.
+  // Describes the operations that could not be appended to the longest partial linearization.
   std::string DescribeUnplaced() const {
     std::string text;
     for (const size_t i : unplaceable_) text += "\n  " + Describe(operations_[i]);
@@ -72,7 +73,7 @@ class LinearizationSearch {
   bool Search(uint64_t value, size_t required_placed) {
     if (required_placed == required_count_) return true;
     if (!visited_.insert(MemoKey(value)).second) return false;
-    // An operation that begins after another has ended must be ordered after it.
+    // An operation can be placed next only if no unplaced operation ended before it began.
     int64_t first_end = kNever;
     for (size_t i = first_unplaced_; i < operations_.size() && operations_[i].begin <= first_end;
          ++i) {
@@ -87,8 +88,8 @@ class LinearizationSearch {
       max_placed_count_ = required_placed;
       unplaceable_ = candidates;
     }
-    // Deletes with an unknown outcome are interchangeable, so try at most one, and only if a
-    // candidate read found no value.
+    // Deletes with an unknown outcome are interchangeable, so try at most one of them. Placing one
+    // is useful only if one of the candidates is a read that found no value.
     bool may_delete =
         value != kAbsent && std::any_of(candidates.begin(), candidates.end(), [&](size_t i) {
           return operations_[i].kind == Kind::kRead && operations_[i].value == kAbsent;
@@ -105,7 +106,8 @@ class LinearizationSearch {
       if (Search(after, required_placed + (operation.end != kNever))) return true;
       is_placed_[i] = false;
       first_unplaced_ = first_before;
-      // A read has no effect, so if it can be placed now, placing it later cannot help.
+      // A read does not change the value. So if placing it first failed, every order that places
+      // it later fails too, and the other candidates need not be tried.
       if (operation.kind == Kind::kRead) return false;
     }
     return false;
@@ -125,7 +127,7 @@ class LinearizationSearch {
   std::vector<bool> is_placed_;
   size_t first_unplaced_ = 0;  // Index of the first unplaced operation.
   size_t last_placed_ = 0;     // Highest index of any operation placed so far.
-  size_t required_count_ = 0;
+  size_t required_count_ = 0;  // Operations with a known outcome. All of them must be placed.
   std::set<std::vector<uint64_t>> visited_;
   size_t max_placed_count_ = 0;
   std::vector<size_t> unplaceable_;

@@ -17,7 +17,8 @@ namespace vectron::history {
 
 // The value of a point that does not exist.
 inline constexpr uint64_t kAbsent = 0;
-// End time of an operation with an unknown outcome. It may take effect at any later time, or never.
+// End time of an operation with an unknown outcome. Such an operation may take effect at any time
+// after it begins, or never.
 inline constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
 
 // One operation on one point. `begin` and `end` come from a single clock. Operations that
@@ -26,7 +27,7 @@ struct Operation {
   enum class Kind { kWrite, kRead };
 
   Kind kind = Kind::kRead;
-  // The value written or read. Written values are unique, except kAbsent, which is a delete.
+  // The value written or read. A delete is a write of kAbsent. All other written values are unique.
   uint64_t value = kAbsent;
   int64_t begin = 0;
   int64_t end = kNever;
@@ -44,8 +45,8 @@ struct Violation {
 
 // Returns the first point whose history is not linearizable, meaning that no valid order lets each
 // operation take effect at one instant between its begin and end (Herlihy and Wing, TOPLAS 1990).
-// Points are checked independently, because linearizability is a local property. Uses the Wing and
-// Gong search with Lowe's memoization ("Testing for linearizability", 2017).
+// Points are checked independently, because a history is linearizable if each point's history is.
+// Uses Wing and Gong's algorithm with Lowe's memoization ("Testing for linearizability", 2017).
 std::optional<Violation> FindViolation(const History& history);
 
 // Parses a history with one JSON operation per line, as written by tests/cluster:
@@ -53,8 +54,9 @@ std::optional<Violation> FindViolation(const History& history);
 //   {"point": 7, "delete": true, "begin": 260, "end": 270}
 //   {"point": 7, "read": 12, "begin": 300, "end": 310}      "read": null if absent
 //   {"search": {"7": 12}, "points": [7, 8], "begin": 320, "end": 330}
-// A search returns every existing point in `points`, so it counts as a read of each. Returns
-// INVALID_ARGUMENT with the line number for malformed input.
+// "search" maps the IDs that a search returned to their values. The search must return every point
+// in "points" that exists, so it counts as a read of each point in "points".
+// Returns INVALID_ARGUMENT with the line number for malformed input.
 StatusOr<History> ReadHistory(std::istream& lines);
 
 }  // namespace vectron::history

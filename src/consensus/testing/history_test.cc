@@ -17,6 +17,8 @@ bool IsLinearizable(std::vector<Operation> operations) {
   return !FindViolation({{1, std::move(operations)}}).has_value();
 }
 
+// Operations are written as {kind, value, begin time, end time}. Writing kAbsent is a delete, and
+// an end time of kNever means that the outcome is unknown.
 TEST(HistoryTest, AcceptsLinearizableHistories) {
   EXPECT_TRUE(IsLinearizable({}));
   EXPECT_TRUE(IsLinearizable({{kRead, kAbsent, 0, 1}, {kWrite, 5, 2, 3}, {kRead, 5, 4, 5}}));
@@ -88,8 +90,8 @@ TEST(HistoryTest, DetectsStaleReadsInRandomHistories) {
     }
     detected_count += IsLinearizable(operations) ? 0 : 1;
   }
-  // Some histories stay valid because the old value comes from a write with an unknown
-  // outcome.
+  // Some histories stay linearizable: if the write of the old value has an unknown outcome, it
+  // could have taken effect just before the modified read.
   EXPECT_GT(detected_count, 230);
 }
 

@@ -192,9 +192,11 @@ std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(const PowerLoss& loss) const {
       std::string& bytes = image[path];
       bytes = content->bytes;
       if (loss.keep_last) {
+        // Only the end of the unsynced data survives. The unsynced data before it reads as zeros.
         const size_t end = (size - kept_bytes) / kSectorBytes * kSectorBytes;
         for (size_t at = content->synced; at < end; ++at) bytes[at] = '\0';
       } else if (loss.keep_sizes && kept_bytes < unsynced) {
+        // The file keeps its size, and the lost sectors at its end read as zeros.
         const size_t end = (content->synced + kept_bytes) / kSectorBytes * kSectorBytes;
         bytes.resize(std::max(content->synced, end));
         bytes.resize(size, '\0');

@@ -11,8 +11,8 @@
 
 namespace vectron::testing {
 
-// In-memory file system for log tests. Simulates a full disk, power loss and corruption. Open files
-// stay readable after they are removed. Thread-safe.
+// In-memory file system for tests of the Raft log. Simulates a full disk, power loss and
+// corruption. Open files stay readable after they are removed. Thread-safe.
 class LogDisk : public consensus::LogFileSystem {
  public:
   LogDisk();
@@ -34,7 +34,7 @@ class LogDisk : public consensus::LogFileSystem {
   void FailTruncations(bool fail);
   // Makes Remove fail for `path` only. An empty path clears the fault.
   void FailRemoval(const std::string& path);
-  // Makes every mutating call fail after `changes` more have succeeded.
+  // Lets the next `changes` mutating calls succeed, and makes all later ones fail.
   void FailAfter(uint64_t changes);
   // Returns the disk as it would be after a power loss that preserves the first `keep_percent` of
   // each file's unsynced data.
@@ -44,7 +44,8 @@ class LogDisk : public consensus::LogFileSystem {
     int keep_percent = 0;
     // Lost data reads as zeroed sectors instead of shortening the file.
     bool keep_sizes = false;
-    // Like `keep_sizes`, but the last `keep_percent` of the unsynced data survives, not the first.
+    // The last `keep_percent` of the unsynced data survives instead of the first. The lost data
+    // before it reads as zeros.
     bool keep_last = false;
     // New files survive even if their directory was not synced.
     bool keep_new_files = true;
@@ -58,7 +59,7 @@ class LogDisk : public consensus::LogFileSystem {
   void FlipBit(const std::string& path, uint64_t offset);
   void Overwrite(const std::string& path, uint64_t offset, const std::string& bytes);
 
-  using Image = std::map<std::string, std::string>;
+  using Image = std::map<std::string, std::string>;  // The content of every file, by path.
   Image Copy() const;
   void Restore(const Image& image);
 

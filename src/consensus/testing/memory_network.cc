@@ -51,7 +51,8 @@ void MemoryNetwork::SetReceiver(NodeId node, TransportReceiver* receiver) {
     crashed_.erase(node);
     return;
   }
-  // The host is gone, so drop its outgoing snapshots and their callbacks.
+  // A null receiver means that the node has stopped. Drop its outgoing snapshots (the packets that
+  // have a `dir`) without running their callbacks.
   std::erase_if(queue_, [&](const auto& entry) {
     return entry.second.from == node && !entry.second.dir.empty();
   });
@@ -67,6 +68,7 @@ void MemoryNetwork::Send(NodeId from, NodeId to, std::vector<GroupMessage> messa
   MutexLock lock(mutex_);
   if (crashed_.contains(from)) return;
   for (GroupMessage& message : messages) {
+    // kHostGroup marks node-to-node messages, which belong to no Raft group and are not counted.
     if (message.group != consensus::kHostGroup) ++message_count_;
     if (random_.Below(100) < static_cast<uint64_t>(loss_percent_)) continue;
     const bool is_duplicated =
@@ -88,6 +90,7 @@ void MemoryNetwork::SendSnapshot(NodeId from, NodeId to, SnapshotTransfer transf
           from, to, {std::move(transfer.message)}, transfer.dir, transfer.name, std::move(done)});
 }
 
+// A packet without messages tells the receiver that part of a large message has arrived.
 void MemoryNetwork::SendFragment(NodeId from, NodeId to) {
   MutexLock lock(mutex_);
   queue_.emplace(std::pair(DueTime(), next_packet_++), Packet{from, to, {}, "", "", {}});

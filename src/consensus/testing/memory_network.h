@@ -36,7 +36,7 @@ class MemoryNetwork {
   // Delivers all packets that are due. Returns false if there were none.
   bool DeliverDuePackets();
 
-  // Simulates the arrival of a fragment of a large message.
+  // Tells `to` that part of a large message from `from` has arrived. Delivers no message.
   void SendFragment(NodeId from, NodeId to);
 
   // Partitions `node` from all other nodes.
@@ -45,7 +45,7 @@ class MemoryNetwork {
   void Cut(NodeId from, NodeId to, bool cut);
   // Queues traffic to `node` instead of delivering it.
   void Hold(NodeId node, bool held);
-  // Removes all partitions, holds and packet loss.
+  // Undoes Isolate, Cut, Hold and DropSnapshotResponses, and turns off packet loss.
   void Heal();
   void SetLoss(int percent);
   // Delivers snapshots but reports failure to their senders.
@@ -57,7 +57,8 @@ class MemoryNetwork {
   // Returns the time at which the next packet is due.
   TimePoint NextDelivery() const;
 
-  // Counts the messages of Raft groups, but not node-to-node messages (those sent to kHostGroup).
+  // Counts only messages that belong to a Raft group. Excludes messages about a node as a whole,
+  // which use the reserved group id kHostGroup.
   uint64_t message_count() const;
   uint64_t snapshot_count() const;
   // Hash of all delivered messages in order. Identical runs have the same hash.
@@ -69,7 +70,7 @@ class MemoryNetwork {
     NodeId from;
     NodeId to;
     std::vector<consensus::GroupMessage> messages;
-    // Non-empty if the packet is a snapshot.
+    // The remaining fields are set only for a snapshot. See consensus::SnapshotTransfer.
     std::string dir;
     std::string name;
     std::function<void(Status)> done;
@@ -87,7 +88,7 @@ class MemoryNetwork {
   const Options options_;
   const Clock* const clock_;
 
-  // Held during calls to a receiver, so that it can be unregistered safely.
+  // Held during calls to a receiver, so that the receiver is not unregistered during a call.
   Mutex delivery_mutex_;
   std::map<NodeId, consensus::TransportReceiver*> receivers_ ABSL_GUARDED_BY(delivery_mutex_);
 

@@ -72,7 +72,7 @@ RandomRun::RandomRun(uint64_t seed, SystemUnderTest* sut) : random_(seed), sut_(
 }
 
 // Ignore the responses produced while the cluster is destroyed.
-RandomRun::~RandomRun() { is_crashing_ = true; }
+RandomRun::~RandomRun() { ignores_responses_ = true; }
 
 std::optional<std::string> RandomRun::Run() {
   const TimePoint end = cluster_->clock().Now() + kFaultPhaseDuration;
@@ -88,8 +88,9 @@ std::optional<std::string> RandomRun::Run() {
   if (!failure_.has_value()) CheckResponsiveness();
   if (!failure_.has_value()) CheckHibernation();
   if (!failure_.has_value()) CheckWrites();
-  // The linearizability check is skipped with a real state machine, because reads then come from
-  // the wrapping TestMachine, whose state survives simulated crashes.
+  // If `sut_` is set, each replica's TestMachine wraps a real state machine. The linearizability
+  // check is skipped in that case, because reads still come from the TestMachine, whose state
+  // survives simulated crashes.
   if (!failure_.has_value() && sut_ == nullptr) CheckHistory();
   if (!failure_.has_value() && sut_ != nullptr) CheckAgainstModel();
   return failure_;
@@ -211,7 +212,7 @@ void RandomRun::Write(Client* client) {
         OnWritten(client, command, result);
         // A node that has applied the write may report an unknown outcome only if it received the
         // write through a snapshot.
-        if (is_crashing_ || ReasonOf(result.status()) != Reason::kOutcomeUnknown) return;
+        if (ignores_responses_ || ReasonOf(result.status()) != Reason::kOutcomeUnknown) return;
         const TestMachine& machine = cluster_->machine(node, kGroup);
         if (machine.restore_count() == restores && machine.CountOf(command) > 0) {
           Fail(fmt::format("'{:.20}' was applied at node {} but not acknowledged", command, node));
@@ -230,7 +231,7 @@ void RandomRun::OnWritten(Client* client, const std::string& command,
         {history::Operation::Kind::kWrite, value, client->begin, ++event_count_});
     responses_[result->index] = result->result;
     acknowledged_.push_back(std::exchange(client->attempts, {}));
-  } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
+  } else if (!ignores_responses_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
     rejected_commands_.insert(command);
   }
 }
@@ -259,7 +260,7 @@ void RandomRun::Read() {
   if (const auto index = cluster_->host(node).TryReadIndex(kGroup)) check(*index);
   cluster_->host(node).ReadIndex(kGroup, cluster_->clock().Now() + RandomDuration(2000),
                                  [this, check](const StatusOr<LogIndex>& index) {
-                                   if (index.ok() && !is_crashing_) check(*index);
+                                   if (index.ok() && !ignores_responses_) check(*index);
                                  });
 }
 
@@ -299,9 +300,9 @@ bool RandomRun::IsHealthy() const {
       return false;
     }
   }
-  // A removed replica must report `is_removed` if any of its peers still exists. The exception is a
-  // replica that was removed before it applied the entry that added it. Such a replica keeps
-  // waiting to join until it is destroyed.
+  // A removed replica learns of its removal from its peers, so it must report `is_removed` if any
+  // of them still exists. The exception is a replica that was removed before it applied the entry
+  // that added it. Such a replica keeps waiting to join until it is destroyed.
   for (const int node : cluster_->Nodes()) {
     const ReplicaId replica = cluster_->ReplicaOn(node, kGroup);
     if (replica == ReplicaId() || members.contains(replica)) continue;
@@ -363,7 +364,7 @@ void RandomRun::CheckHibernation() {
   for (const int node : cluster_->Nodes()) {
     const consensus::LogStore& log = cluster_->host(node).log();
     if (log.disk_bytes() <= log_bytes_max_) continue;
-    Fail(fmt::format("the log of node {} has {} bytes in {} segments, with {} of entries:{}", node,
+    Fail(fmt::format("the log of node {} has {} bytes in {} segments, with {} entry bytes:{}", node,
                      log.disk_bytes(), log.segment_count(), log.GroupBytes(kGroup), Describe()));
   }
   const uint64_t messages = cluster_->network().message_count();
@@ -434,7 +435,8 @@ void RandomRun::ChooseFaultKinds() {
   for (const int node : cluster_->Nodes()) cluster_->SetLatencies(node, normal_latencies_);
 }
 
-// Often picks the previous victim again, because combined faults find the most bugs.
+// Returns the node for the next fault. Often picks the previous node again, because several faults
+// on one node find the most bugs.
 int RandomRun::PickVictim() {
   const bool is_usable = victim_ != 0 && cluster_->IsUp(victim_) &&
                          cluster_->ReplicaOn(victim_, kGroup) != ReplicaId();
@@ -480,7 +482,7 @@ void RandomRun::InjectFault() {
       ChangeMembers();
       WriteBurst(leader);
       return Isolate(leader);
-    case FaultKind::kTransfer:
+    case FaultKind::kTransferLeadership:
       if (leader != 0) {
         cluster_->host(leader).TransferLeadership(
             kGroup, random_.Below(2) == 0 ? ReplicaId() : cluster_->ReplicaOn(node, kGroup));
@@ -488,14 +490,14 @@ void RandomRun::InjectFault() {
       return;
     case FaultKind::kChangeMembers:
       return ChangeMembers();
-    case FaultKind::kFlush:
+    case FaultKind::kFlushStateMachine:
       cluster_->machine(node, kGroup).RequestFlush();
       return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_duration_ms_max_))
                                    : void();
-    case FaultKind::kBurst:
+    case FaultKind::kWriteBurst:
       return WriteBurst(node);
     case FaultKind::kIdlePeriod:
-      // Let the group hibernate before the next event.
+      // Pause faults and requests long enough for the group to hibernate (stop its heartbeats).
       next_fault_time_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
       for (Client& client : clients_)
         client.next_request_time = next_fault_time_ + RandomDuration(1000);
@@ -562,7 +564,7 @@ void RandomRun::WriteBurst(int node) {
           if (result.ok()) {
             acknowledged_.push_back({command});
             responses_[result->index] = result->result;
-          } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
+          } else if (!ignores_responses_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
             rejected_commands_.insert(command);
           }
         });
@@ -571,9 +573,9 @@ void RandomRun::WriteBurst(int node) {
 
 void RandomRun::CrashFor(int node, Duration time) {
   if (!cluster_->IsUp(node)) return;
-  is_crashing_ = true;  // Ignore the responses produced during shutdown.
+  ignores_responses_ = true;  // Ignore the responses produced during shutdown.
   cluster_->Crash(node);
-  is_crashing_ = false;
+  ignores_responses_ = false;
   const auto restart = [this, node] {
     const Status started = cluster_->TryRestart(node);
     if (started.ok()) return MaybeInjectFaultSoon(node);
@@ -582,7 +584,8 @@ void RandomRun::CrashFor(int node, Duration time) {
   faults_.push_back({node, cluster_->clock().Now() + time, restart});
 }
 
-// Returns a node outside `members` with a replica that is waiting to join, or 0 if none is found.
+// Picks a random node and, if necessary, starts a replica on it that waits to join the group.
+// Returns the node, or 0 if it is in `members` or cannot take a new replica now.
 int RandomRun::FindSpareNode(const std::vector<Member>& members) {
   const int node = 1 + static_cast<int>(random_.Below(kNodesMax));
   for (const Member& member : members) {
@@ -628,7 +631,7 @@ void RandomRun::ChangeMembers() {
       cluster_->clock().Now() + milliseconds(200) + RandomDuration(3000),
       [this, target, is_new](const StatusOr<LogIndex>& result) {
         --pending_membership_changes_;
-        if (is_crashing_) return;
+        if (ignores_responses_) return;
         if (result.ok()) {
           expected_memberships_.push_back(target);
         } else if (is_new && requested_memberships_[target] == 1 &&

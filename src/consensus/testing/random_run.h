@@ -17,16 +17,19 @@
 
 namespace vectron::testing {
 
-// Randomized fault-injection test of one group. Clients read and write while the run changes the
+// Randomized fault-injection test of a Raft group. Clients read and write while the run changes the
 // membership and disrupts the network, disks and state machines. All faults are then healed and the
 // group must recover. A run is determined by its seed. It checks that:
 //   - Replicas apply the same entries, and no term has two leaders.
 //   - Acknowledged writes are applied exactly once, and rejected writes never are.
-//   - A read sees every write that was acknowledged, or seen by a completed read, before it began.
+//   - A read sees every write that was acknowledged before the read began. It also sees everything
+//     that earlier, completed reads saw.
 //   - The history of writes, deletes and reads is linearizable (history.h).
-//   - No replica fails, and each can restart after a crash.
-//   - In the end, all members agree, follow one leader, respond promptly and hibernate.
-//   - The real state machine, if there is one, matches its model in both state and results.
+//   - No replica stops with an error, and each can restart after an injected crash.
+//   - In the end, all members have the same state, follow one leader and respond promptly. The idle
+//     group then hibernates (stops sending heartbeats).
+//   - If a SystemUnderTest supplies a production state machine, that machine has the same state and
+//     returns the same results as a reference model.
 class RandomRun {
  public:
   // `sut` must outlive the run. If it is null, the group replicates only a TestMachine.
@@ -36,8 +39,8 @@ class RandomRun {
   // Returns a description of the first failure, or nullopt on success.
   std::optional<std::string> Run();
 
-  // Event counts, which show how much activity a run had. Different runs rarely have equal counts,
-  // so comparing them also checks that a run is reproducible.
+  // Event counts, which show how much activity a run had. Two runs with the same seed must have
+  // equal counts, so tests also use the counts to check determinism.
   struct Stats {
     uint64_t writes = 0;
     uint64_t terms = 0;
@@ -98,10 +101,10 @@ class RandomRun {
     kSlow,
     kStaleLeader,
     kCrashAll,
-    kTransfer,
+    kTransferLeadership,
     kChangeMembers,
-    kFlush,
-    kBurst,
+    kFlushStateMachine,
+    kWriteBurst,
     kIdlePeriod,
   };
   // Picks a random subset of fault kinds and intensities for this run. Some states are reached only
@@ -146,7 +149,7 @@ class RandomRun {
   uint64_t burst_count_ = 0;
   std::vector<Fault> faults_;
   TimePoint next_fault_time_;
-  bool is_crashing_ = false;
+  bool ignores_responses_ = false;
   bool is_recovering_ = false;
 
   std::map<LogIndex, Entry> entries_;                   // As first applied by any replica.
@@ -166,6 +169,7 @@ class RandomRun {
   std::vector<consensus::Member> current_members_;              // As reported by the latest leader.
   std::map<int, std::vector<consensus::Member>> seen_members_;  // By node.
   std::set<std::string> memberships_;                           // Every membership observed.
+  // Memberships from acknowledged changes, which must also appear in `memberships_`.
   std::vector<std::string> expected_memberships_;
   std::map<std::string, int> requested_memberships_;  // Request count per membership.
   std::set<std::string> rejected_memberships_;

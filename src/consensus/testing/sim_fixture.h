@@ -25,9 +25,11 @@ class SimTest : public ::testing::Test {
   }
 };
 
-// Calls `run`, which returns a failure description or nullopt, once per seed. The seeds 1 to
-// `seed_count` are divided into `part_count` parts, which may run in parallel, and this call runs
-// only those of `part`. Set VECTRON_SEEDS=FIRST or FIRST-LAST to override the range.
+// Calls `run` once per seed. `run` returns a description of the failure, or nullopt on success.
+//
+// The seeds 1 to `seed_count` are divided into `part_count` parts, so that several tests can run
+// them in parallel. This call runs only the seeds in part number `part`, counting from 0. To use
+// other seeds, set the environment variable VECTRON_SEEDS to one seed ("7") or a range ("1-500").
 inline void ForEachSeed(uint64_t part, uint64_t part_count, uint64_t seed_count,
                         const std::function<std::optional<std::string>(uint64_t seed)>& run) {
   uint64_t first = 1;

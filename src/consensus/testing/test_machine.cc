@@ -82,6 +82,8 @@ TestMachine::TestMachine(std::string file) : file_(std::move(file)) {
 
 TestMachine::TestMachine(std::shared_ptr<SimMachine> real) : real_(std::move(real)) {}
 
+// Derives a write from the session id and sequence number. One write in five has the value 0, which
+// deletes the point.
 TestMachine::PointWrite TestMachine::PointWriteOf(const WriteSession& session) {
   const uint64_t value = session.session * 1'000'000 + session.sequence;
   Random random(value);
@@ -137,7 +139,9 @@ StatusOr<std::vector<ApplyResult>> TestMachine::Apply(std::span<const CommittedE
   MutexLock lock(mutex_);
   if (!apply_error_.ok()) return apply_error_;
   for (const CommittedEntry& entry : entries) {
-    // After a crash, the real state machine replays entries that this wrapper has already applied.
+    // If this object wraps a real state machine (real_), a simulated crash loses only the state of
+    // real_. Raft then replays entries that the wrapper has already applied, so the wrapper skips
+    // them.
     if (real_ == nullptr || entry.index > state_.applied) results.push_back(ApplyOne(entry));
   }
   if (real_ == nullptr) return results;

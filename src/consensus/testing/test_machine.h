@@ -21,20 +21,21 @@ class SimMachine : public consensus::StateMachine {
   virtual std::shared_ptr<SimMachine> CloneDurable() const = 0;
 };
 
-// A small state machine with all the features of a real one: exactly-once sessions, a durable state
-// that lags behind the applied state, and snapshots. Its state is a hash of all applied commands
-// and a count per command.
+// A small state machine with all the features of a real one: client sessions that deduplicate
+// retried commands, a durable state that lags behind the applied state, and snapshots. Its state is
+// a hash of all applied commands and the number of times that each command was applied.
 //
-// It can wrap a real state machine and forward all calls to it. In that case, a simulated crash
-// does not lose the wrapper's own state. The wrapper returns the real machine's results, including
-// application errors, formatted by FormatResult.
+// A TestMachine can also wrap a real state machine and forward all calls to it. A simulated crash
+// then loses only the real machine's unflushed state, not the wrapper's hash and counts. Apply
+// converts each of the real machine's results, even an error, to a string with FormatResult.
 //
-// A flush writes the durable state to a file, which outlives the object. Without a file, use
-// CloneDurable.
+// A flush makes the applied state durable, and writes it to the file if one was given. To simulate
+// a restart, construct a new TestMachine from that file, or call CloneDurable.
 class TestMachine : public SimMachine {
  public:
-  // Each command with a session also writes or deletes one of a few points, which are integer
-  // registers here. Clients read the points to build a history for the linearizability check.
+  // The state also has eight integer registers, which stand in for the points of a collection. Each
+  // command that has a session writes or deletes one of them. Test clients read them to build a
+  // history for the linearizability checker.
   using Points = std::array<uint64_t, 8>;  // Point values. 0 means absent.
   struct PointWrite {
     size_t point;
@@ -42,7 +43,7 @@ class TestMachine : public SimMachine {
   };
   static PointWrite PointWriteOf(const WriteSession& session);
 
-  // Loads the state from `file` if it exists. An empty name keeps the state in memory.
+  // Loads the state from `file` if it exists. If `file` is "", the state is kept only in memory.
   explicit TestMachine(std::string file = "");
   // Wraps `real` and keeps the wrapper's own state in memory.
   explicit TestMachine(std::shared_ptr<SimMachine> real);

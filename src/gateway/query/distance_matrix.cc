@@ -43,7 +43,8 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
   }
 
  private:
-  // Each query lists all sampled ids in its filter, so larger samples get smaller batches.
+  // Limit on the total size of the filters in one batch. Each query's filter lists all sampled ids,
+  // so a larger sample means fewer queries per batch.
   static constexpr size_t kBatchFilterBytes = 1 << 20;
 
   void SendBatch() {
@@ -73,7 +74,8 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
 
   void OnRows(SearchReport report) {
     batch_memory_.Release();
-    report.memory.reset();  // From here on, matrix_.memory accounts for the hits.
+    // Move the memory budget charge for the hits from `report` to `matrix_`.
+    report.memory.reset();
     if (Status charge_status = matrix_.memory->Add(MemoryBytes(report)); !charge_status.ok())
       return done_(charge_status);
     MergeSessionToken(report.token, &matrix_.token);
@@ -103,8 +105,9 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
 
 }  // namespace
 
-void RunMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
-               const MatrixQuery& request, RequestOptions options, Callback<Matrix> done) {
+void ComputeDistanceMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
+                           const MatrixQuery& request, RequestOptions options,
+                           Callback<Matrix> done) {
   QueryTree sample;
   sample.query = SampleQuery{};
   sample.limit = request.sample_count;

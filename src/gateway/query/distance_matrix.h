@@ -6,9 +6,10 @@
 
 namespace vectron::gateway {
 
-// Computes a distance matrix over a random sample. Errors are as for Gateway::Query. `gateway` must
-// outlive the call.
-void RunMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
-               const MatrixQuery& request, RequestOptions options, Callback<Matrix> done);
+// Samples random points of `collection` and finds each one's nearest neighbors within the sample.
+// Fails with the same errors as Gateway::Query. `gateway` must stay alive until `done` is called.
+void ComputeDistanceMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
+                           const MatrixQuery& request, RequestOptions options,
+                           Callback<Matrix> done);
 
 }  // namespace vectron::gateway

@@ -98,7 +98,8 @@ float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVe
 }
 
 StatusOr<QueryVector> Sum(const WeightedVectors& terms) {
-  // Check the examples here, because the search sees only their sum.
+  // `terms` are the example vectors of a query, such as a recommendation. Validate each one here,
+  // because the search receives only their weighted sum.
   for (const auto& [vector, weight] : terms) {
     const size_t size = vector.indices.size();
     if (size == 0 || size == vector.values.size()) continue;

@@ -14,11 +14,13 @@ namespace vectron::gateway {
 // Scales `vector` to unit length. A zero vector is left unchanged.
 void Normalize(std::span<float> vector);
 
-// Returns a similarity where larger is better. As in ExampleScoring, distances are negated, and L2
-// distances are also squared. For multivectors, it is MaxSim: each vector of `a` is matched with
-// the most similar vector of `b`, and these similarities are summed. `a` and `b` must match
-// `config` and, for cosine, consist of unit vectors. The result is meaningless once the request's
-// work budget has run out (see ChargeWork).
+// Returns the similarity of `a` and `b`, where larger is better. For distance metrics, this is the
+// negated distance (for L2, the negated squared distance). For multivectors, it is MaxSim: each
+// vector of `a` is matched with the most similar vector of `b`, and these similarities are summed.
+// `a` and `b` must match `config` and, for cosine, consist of unit vectors.
+//
+// If the current request exceeds its limit on CPU work (see ChargeWork), the computation may stop
+// early, and the caller must discard the result.
 float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVector& b);
 
 using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
@@ -27,9 +29,10 @@ using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
 // or sparse and dense vectors are mixed.
 StatusOr<QueryVector> Sum(const WeightedVectors& terms);
 
-// Multiplies each query value by the inverse document frequency of its sparse index:
-// ln(1 + (N - n + 0.5) / (n + 0.5)), where n of N points have that index. `counts` is the result of
-// a SparseIndexAggregation.
+// `indices` and `values` are the dimensions and values of a sparse query vector. Multiplies each
+// value by the inverse document frequency of its dimension: ln(1 + (N - n + 0.5) / (n + 0.5)),
+// where n of N points have a value in that dimension. `counts` supplies n and N, and is the result
+// of a SparseIndexAggregation.
 void ApplyIdfWeights(const AggregationResult& counts, const std::vector<uint32_t>& indices,
                      std::vector<float>* values);
 

@@ -79,6 +79,7 @@ double ApplyUnary(Op op, double value) {
 
 }  // namespace
 
+// A prefetch is a subquery that supplies the candidates to be scored. `prefetch` is its index.
 std::string ScoreName(uint32_t prefetch) {
   return prefetch == 0 ? "$score" : fmt::format("$score[{}]", prefetch);
 }
@@ -91,15 +92,15 @@ struct FormulaScorer::ScoringInput {
 
 Select PayloadFieldsOf(const Expression& formula) {
   std::vector<PayloadPath> paths;
-  // Select whole top-level fields, so that conditions are evaluated on the payload structure as it
-  // is stored.
+  // For a path such as "a.b", select the whole top-level field "a". Selecting only a part could
+  // change the field's structure, and with it the result of a condition.
   const auto add = [&paths](const PayloadPath& path) {
     if (!path.steps.empty()) paths.push_back({{path.steps.front()}});
   };
   add(formula.path);
   ForEachCondition(CompileFilter(formula.condition).value_or(Filter()), "",
-                   [&](const Condition& condition, const std::string& outer) {
-                     if (!outer.empty()) return;
+                   [&](const Condition& condition, const std::string& path_prefix) {
+                     if (!path_prefix.empty()) return;  // Inside a Nested condition.
                      if (const auto* field = std::get_if<FieldCondition>(&condition.body))
                        add(field->path);
                      if (const auto* nested = std::get_if<Nested>(&condition.body))
@@ -196,7 +197,8 @@ StatusOr<float> FormulaScorer::Score(const Record& record,
 }
 
 StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const ScoringInput& input) const {
-  // The cost includes a linear search of the defaults, which any term may need.
+  // Charge the request's work budget (its CPU limit) for this term, including a possible linear
+  // search of the query's default values.
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + query_.defaults.size() * work::kStep));
   switch (term.op) {
     case Op::kConstant:
@@ -295,6 +297,7 @@ StatusOr<double> FormulaScorer::EvaluateQuotientOrPower(const Expression& term,
   const bool is_power = term.op == Op::kPower;
   if (!is_power && left == 0) return 0;
   VECTRON_ASSIGN_OR_RETURN(const double right, Evaluate(term.operands[1], input));
+  // In a quotient, `constant` is the optional result of a division by zero.
   if (!is_power && right == 0 && term.constant.has_value()) return *term.constant;
   const double result = is_power ? std::pow(left, right) : left / right;
   if (std::isfinite(result)) return result;

@@ -16,14 +16,16 @@ namespace vectron::gateway {
 inline constexpr size_t kFormulaTermsMax = 1'024;
 inline constexpr size_t kFormulaDepthMax = 64;
 
-// Returns the key for a prefetch's score in FormulaQuery::defaults.
+// A formula computes a new score for each hit of a query's prefetches, which are the subqueries
+// that supply the query's candidates.
+
+// Returns the key in FormulaQuery::defaults for the score from the prefetch with the given index.
 std::string ScoreName(uint32_t prefetch);
 
 // Returns the payload fields that the formula reads.
 Select PayloadFieldsOf(const Expression& formula);
 
-// Evaluates a scoring formula for the hits of a query's prefetches (the subqueries that supply its
-// candidates). Not thread-safe.
+// Evaluates a formula for one hit at a time. Not thread-safe.
 class FormulaScorer {
  public:
   // Validates the formula. `query` must outlive the scorer. Errors: INVALID_ARGUMENT,
@@ -48,7 +50,8 @@ class FormulaScorer {
   StatusOr<double> EvaluateSumOrProduct(const Expression& term, const ScoringInput& input) const;
   StatusOr<double> EvaluateQuotientOrPower(const Expression& term, const ScoringInput& input) const;
   StatusOr<double> EvaluateDecay(const Expression& term, const ScoringInput& input) const;
-  // Returns the single non-null value at `path`, or the default.
+  // Returns the payload's non-null value at `path`, or the query's default if there is none. Fails
+  // if there are several values, or neither a value nor a default.
   StatusOr<PayloadValue> ValueAt(const PayloadPath& path, const ScoringInput& input) const;
 
   const FormulaQuery& query_;

@@ -11,14 +11,16 @@
 namespace vectron::gateway {
 namespace {
 
-// Returns the reciprocal rank fusion (RRF) score of a zero-based rank. The position is divided by
-// the weight, so the third hit with weight 3 scores the same as the first hit with weight 1.
-float ScoreOfRank(size_t rank, uint32_t k, float weight) {
+// Returns the reciprocal rank fusion (RRF) score of a hit. `rank` is zero-based, and `weight` is
+// the weight of the hit's list. The weight divides rank + 1, so the third hit of a list with weight
+// 3 scores the same as the first hit of a list with weight 1.
+float ScoreOfRank(size_t rank, uint32_t rrf_k, float weight) {
   if (weight <= 0) return 0;
-  return 1 / (static_cast<float>(rank + 1) / weight + static_cast<float>(k - 1));
+  return 1 / (static_cast<float>(rank + 1) / weight + static_cast<float>(rrf_k - 1));
 }
 
-// Rescales the scores so that the mean plus or minus three standard deviations spans 0 to 1.
+// Rescales the scores linearly. A score three standard deviations worse than the mean becomes 0,
+// and a score three standard deviations better becomes 1.
 void NormalizeScores(RankedHits* list) {
   std::vector<ScoredRecord>& hits = list->hits;
   double sum = 0;

@@ -17,7 +17,8 @@ namespace {
 
 using Ranking = GroupCollector::Ranking;
 
-// A grouped query repeats its search until the groups are full. Each search is called a round.
+// A grouped query groups its hits by the value of a payload field. It repeats its search until the
+// best groups are full, that is, have `group_size` hits each. Each search is called a round.
 
 // The minimum number of hits to request in the first round if HasFixedCandidates is true. It lets
 // most such queries finish in one round.
@@ -25,12 +26,14 @@ constexpr uint32_t kFirstCandidateCount = 128;
 // The maximum number of hits per round. Larger rounds would read more than needed, because later
 // rounds can exclude the groups that are full.
 constexpr uint32_t kRoundHitsMax = 16'384;
-// The maximum number of rounds that add no point to any group. Bounds the scan of a field whose
-// values, such as floating-point numbers, cannot be grouped.
+// The query stops after this many rounds have added no point to any group. Otherwise, it would scan
+// the whole collection if the field's values, such as floating-point numbers, cannot be grouped.
 constexpr int kEmptyRoundsMax = 12;
 
-// Whether the query ranks a limited set of candidates. Adding a filter would change that set and
-// the fused scores, so later rounds read more of the same ranking instead of excluding full groups.
+// Whether the query reranks a limited set of candidates: the hits of its subqueries (prefetches),
+// or the candidates for MMR (maximal marginal relevance). Later rounds of other queries add a
+// filter that excludes the full groups. Here, such a filter would change the candidates and their
+// scores, so later rounds repeat the same query with a higher limit instead.
 bool HasFixedCandidates(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   return !tree.prefetches.empty() ||
@@ -130,7 +133,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
     auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
     if (!groups.ok()) return reply_(groups.status());
     report_.groups = *std::move(groups);
-    groups_.reset();  // Releases its memory budget. The response is accounted for separately.
+    groups_.reset();  // Frees memory budget for the response, which is charged separately.
     reply_(std::move(report_));
   }
 

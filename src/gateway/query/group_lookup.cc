@@ -14,8 +14,8 @@ void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery 
                            Select select, std::optional<Select> lookup, RequestOptions options,
                            Callback<GroupsWithLookup> done) {
   EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
-  auto look_up = [gateway, from = query.lookup_collection, lookup = std::move(lookup), options,
-                  done = std::move(done)](StatusOr<GroupsReport> report) mutable {
+  auto on_groups = [gateway, from = query.lookup_collection, lookup = std::move(lookup), options,
+                    done = std::move(done)](StatusOr<GroupsReport> report) mutable {
     if (!report.ok()) return done(report.status());
     std::vector<PointId> ids;
     if (lookup.has_value()) ids = PointIdsOf(*report);
@@ -28,7 +28,7 @@ void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery 
         [from, groups = *std::move(report),
          done = std::move(done)](StatusOr<RecordsReport> records) mutable {
           if (ReasonOf(records.status()) == Reason::kCollectionNotFound) {
-            // Qdrant's wording, as for `lookup_from`.
+            // Use the same error message as Qdrant.
             return done(MakeError(Reason::kCollectionNotFound,
                                   fmt::format("Not found: Collection {} not found", from)));
           }
@@ -38,7 +38,7 @@ void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery 
         });
   };
   gateway->QueryGroups(std::move(collection), std::move(query), std::move(select),
-                       std::move(options), std::move(look_up));
+                       std::move(options), std::move(on_groups));
 }
 
 }  // namespace vectron::gateway

@@ -9,14 +9,17 @@ namespace vectron::gateway {
 
 struct GroupsWithLookup {
   GroupsReport report;
-  RecordsReport lookup_result;  // The points whose ids are the groups' values; see PointIdOf.
-  // The memory charge of the lookup or, if no lookup ran, of the grouped query.
+  RecordsReport lookup_result;  // The points that were looked up; empty if no lookup ran.
+  // Counts the result against the request's memory budget. Copied from `lookup_result`, or from
+  // `report` if no lookup ran.
   ReportMemory memory;
 };
 
-// Runs a grouped query. If `lookup` is set, it then treats each group's value as a point id and
-// reads the selected fields of that point from `query.lookup_collection`. Both steps see the same
-// metadata. `gateway` must outlive the call.
+// Runs a query that groups its hits by the value of a payload field. If `lookup` is set, it then
+// treats each group's value as a point id, and reads that point from `query.lookup_collection`.
+// `select` says which fields to return for the hits, and `lookup` says which to return for the
+// looked-up points. Both steps use the same snapshot of the cluster's metadata. `gateway` must
+// outlive the call.
 void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery query,
                            Select select, std::optional<Select> lookup, RequestOptions options,
                            Callback<GroupsWithLookup> done);

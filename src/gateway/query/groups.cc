@@ -51,7 +51,8 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
       const size_t group_count = groups_.size();
       if (!AddToGroup(value)) continue;
       is_grouped = true;
-      // A new group needs an entry in two containers and a list of hits.
+      // Estimate the memory. A new group needs an entry in `groups_`, an entry in
+      // `group_positions_` and a list of hits. An existing group needs only one more hit index.
       bytes += groups_.size() > group_count ? 3 * sizeof(Group) : sizeof(size_t);
     }
     if (is_grouped) {
@@ -74,6 +75,8 @@ FilterRef GroupCollector::NextFilter() const {
   const std::string path = options_.path.ToString();
   std::vector<FilterRef> filters = {WithField(path)};
   if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
+  // If there are enough groups, match only those of the best groups that are not full yet.
+  // Otherwise, match everything except the full groups.
   std::vector<FilterValue> group_values;
   for (size_t i = 0; i < (has_enough_groups() ? result_group_count() : groups_.size()); ++i) {
     const bool is_full = groups_[i].hits.size() == options_.group_size;
@@ -95,7 +98,7 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool with_payloa
     return options_.ranking == Ranking::kSmallerFirst ? score < other : score > other;
   };
   groups_.resize(result_group_count());
-  // A later round may find better hits than an earlier one.
+  // The hits come from several searches, and a later search may have found better ones.
   for (Group& group : groups_) std::stable_sort(group.hits.begin(), group.hits.end(), is_better);
   std::stable_sort(groups_.begin(), groups_.end(), [&](const Group& a, const Group& b) {
     return is_better(a.hits.front(), b.hits.front());

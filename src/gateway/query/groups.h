@@ -14,16 +14,18 @@
 
 namespace vectron::gateway {
 
-// Groups hits by the string and integer values of a payload field. A point with an array joins the
-// group of each element. Not thread-safe.
+// Groups hits by the string and integer values of a payload field. If the field holds an array, the
+// point joins the group of each element. Filling the groups may take several searches, called
+// rounds: the caller passes each round's hits to Add, and searches again with NextFilter.
+// Not thread-safe.
 class GroupCollector {
  public:
-  // How to order hits from different rounds. A round is one search, whose hits are passed to Add.
+  // How to order hits from different rounds: in the order in which they were added, or by score.
   enum class Ranking { kInsertionOrder, kSmallerFirst, kLargerFirst };
 
   struct Options {
     PayloadPath path;
-    bool merges_uuids = false;  // All notations of a UUID form one group.
+    bool merges_uuids = false;  // All spellings of the same UUID form one group.
     Ranking ranking = Ranking::kInsertionOrder;
     size_t group_count = 0;
     size_t group_size = 0;
@@ -42,12 +44,13 @@ class GroupCollector {
   bool is_complete() const;
   // The number of points that are in a group.
   size_t point_count() const { return hits_.size(); }
-  // Returns the filter for the next round. It matches unseen points in groups that are not full.
-  // Once there are enough groups, it matches only the best groups.
+  // Returns the filter for the next round. It excludes points that were already seen and points of
+  // groups that are full. Once `group_count` groups exist, it also excludes all points outside the
+  // best `group_count` groups.
   FilterRef NextFilter() const;
 
   // Returns the best groups. A point is copied into each of its groups, with its payload only if
-  // `with_payload`. Returns RESPONSE_TOO_LARGE if the total exceeds `bytes_max`.
+  // `with_payload`. Returns RESPONSE_TOO_LARGE if the points' total size exceeds `bytes_max`.
   StatusOr<std::vector<GroupsReport::Group>> Take(bool with_payload, size_t bytes_max);
 
  private:
@@ -63,7 +66,7 @@ class GroupCollector {
 
   const Options options_;
   std::vector<ScoredRecord> hits_;  // Each point once, even if it is in several groups.
-  std::vector<Group> groups_;       // In discovery order, which is by best hit.
+  std::vector<Group> groups_;       // In the order in which their first hits were added.
   std::map<AggregationValue, size_t> group_positions_;
   std::set<PointId> seen_;
   PayloadParser parser_;

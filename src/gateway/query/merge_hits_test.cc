@@ -10,7 +10,8 @@
 #include "gateway/query/mmr.h"
 #include "model/testing/json_filter.h"
 
-// Tests of the post-processing of hits: fusion, formulas and MMR.
+// Tests of reciprocal rank fusion (RRF), distribution-based score fusion (DBSF), score formulas,
+// maximal marginal relevance (MMR), and arithmetic on the example vectors given in a query.
 
 namespace vectron::gateway {
 namespace {
@@ -35,7 +36,7 @@ TEST(FusionTest, RrfSumsReciprocalRanksAndBreaksTiesById) {
   EXPECT_EQ(IdsOf(fused), (Ids{3, 1, 2, 4}));
   EXPECT_FLOAT_EQ(fused[0].score, 1.0F / 4 + 1.0F / 2);
   EXPECT_FLOAT_EQ(fused[3].score, 1.0F / 3);
-  // With weight 3, the third hit of the second list scores like an unweighted first hit.
+  // A hit scores 1 / (rank / weight + 1), where the first hit of a list has rank 1.
   const auto weighted = Fuse({.weights = {1, 3}}, {first, second});
   EXPECT_EQ(IdsOf(weighted), (Ids{3, 4, 1, 2}));
   EXPECT_FLOAT_EQ(weighted[1].score, 1 / (2.0F / 3 + 1));
@@ -50,7 +51,7 @@ TEST(FusionTest, DbsfNormalizesScoresByDistribution) {
   EXPECT_EQ(IdsOf(fused), (Ids{1, 2, 3}));
   EXPECT_NEAR(fused[0].score, 0.5 + 1.0 / 6 + 0.5, 1e-6);
   EXPECT_NEAR(fused[2].score, 1 - 2.0 / 6, 1e-6);
-  // A single hit has no deviation and gets the middle score.
+  // The standard deviation of a single score is zero, so that score is normalized to 0.5.
   EXPECT_EQ(Fuse(query, {{{Hit(1, 7)}}})[0].score, 0.5F);
 }
 
@@ -62,8 +63,8 @@ Expression Field(std::string_view path) {
   return {.op = Op::kField, .path = *PayloadPath::Parse(path)};
 }
 
-// Scores one hit with `payload`. It has score 2 in the first prefetch and is absent from the
-// second.
+// Evaluates `formula` for one point that has `payload`. The query has two prefetches (subqueries):
+// the first returns the point with score 2, and the second returns nothing.
 StatusOr<float> Score(Expression formula, std::string payload,
                       std::map<std::string, std::string> defaults = {}) {
   const FormulaQuery query{std::move(formula), std::move(defaults)};
@@ -115,7 +116,7 @@ TEST(FormulaTest, ReportsEvaluationErrors) {
   Expression quotient = Term(Op::kQuotient, {Number(1), Field("n")});
   EXPECT_EQ(message(quotient, R"({"n":0})"),
             "the formula for point 7: 1 divided by 0 is not finite");
-  quotient.constant = 3;
+  quotient.constant = 3;  // The result to use when the divisor is 0.
   EXPECT_EQ(*Score(quotient, R"({"n":0})"), 3);
   EXPECT_EQ(message({.op = Op::kScore, .prefetch = 2}, "{}"),
             "the formula refers to $score[2], but there are only 2 prefetches");
@@ -132,7 +133,7 @@ TEST(MmrTest, PrefersDiverseHits) {
     record.record.vectors = {{.name = "", .values = std::move(values)}};
     return record;
   };
-  // Point 2 is almost parallel to point 1, and point 3 is orthogonal to it.
+  // Point 2 is almost parallel to point 1, and point 3 is orthogonal to point 1.
   const std::vector<ScoredRecord> hits = {hit(1, 0.9F, {2, 0}), hit(2, 0.89F, {4, 0.1F}),
                                           hit(3, 0.5F, {0, 1})};
   EXPECT_EQ(IdsOf(RerankByMmr(hits, config, 0.5F, 2)), (Ids{1, 3}));

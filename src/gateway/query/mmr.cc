@@ -28,20 +28,21 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     const auto it = std::find_if(
         vectors.begin(), vectors.end(),
         [&](const NamedVector& named_vector) { return named_vector.name == config.name; });
-    // The vector was deleted from the point concurrently.
+    // Skip the hit if a concurrent write has deleted this vector from the point.
     if (it == vectors.end()) continue;
     Candidate& candidate = candidates.emplace_back();
     candidate.position = i;
     candidate.vector = {it->values, it->indices};
     if (config.metric == Metric::kCosine) {
+      // A multivector holds several vectors back to back. Normalize each one.
       const std::span<float> values(candidate.vector.values);
       for (size_t first = 0; first < values.size(); first += config.dimension) {
         Normalize(values.subspan(first, config.dimension));
       }
     }
-    const bool is_distance = IsBetterScore(config.metric, 0, 1);
-    candidate.relevance = is_distance ? -hits[i].score : hits[i].score;
-    // Square L2 distances to match the scale of Similarity().
+    const bool is_lower_better = IsBetterScore(config.metric, 0, 1);
+    candidate.relevance = is_lower_better ? -hits[i].score : hits[i].score;
+    // For L2, Similarity() is the negated squared distance, so the relevance must be squared too.
     if (config.metric == Metric::kL2) candidate.relevance *= hits[i].score;
   }
   return candidates;

@@ -50,7 +50,8 @@ void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
     return SearchDirectly(gateway, std::move(collection), std::move(queries), std::move(select),
                           std::move(options), std::move(reply));
   }
-  // Moving the vector keeps its elements in place, so the nodes' pointers stay valid.
+  // `nodes` point to the elements of `queries`. Moving a std::vector does not relocate its
+  // elements, so those pointers stay valid.
   const auto executor =
       std::make_shared<QueryExecutor>(gateway, limits, std::move(collection), std::move(queries),
                                       std::move(select), std::move(options), std::move(reply));

@@ -10,14 +10,19 @@ namespace vectron::gateway {
 
 // For both functions, `gateway` must outlive the call, and `options` must have a deadline.
 
-// Runs query trees. A batch of plain nearest neighbor searches (see IsPlainSearch) goes directly to
-// Gateway::Search, and any other batch is run by a QueryExecutor.
+// Runs a batch of queries, each of which may have nested subqueries. If all of them are plain
+// nearest neighbor searches (see IsPlainSearch), the batch goes directly to Gateway::Search.
+// Otherwise a QueryExecutor runs it.
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Callback<SearchReport> reply);
-// Runs a query that groups its hits by a payload field. Repeats the search until the best groups
-// are full or no hits are left. If prefetches or an MMR candidate limit restrict the candidates,
-// the groups contain only those candidates, ranked as they would be without grouping.
+
+// Runs a query that groups its hits by a payload field. Repeats the search until each of the
+// top-ranked groups has the requested number of hits, or no hits are left.
+//
+// A query may have a fixed set of candidates: the results of its prefetches (subqueries), or the
+// candidates for MMR (maximal marginal relevance) reranking. The groups of such a query contain
+// only those candidates, ranked as they would be without grouping.
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
                Select select, RequestOptions options, Callback<GroupsReport> reply);
 

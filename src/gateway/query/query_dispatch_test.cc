@@ -24,8 +24,9 @@ using testing::Not;
 
 constexpr uint64_t kPointCount = 60;
 
-// Returns a point with a unit vector, an L2 vector, a sparse vector whose higher indices are rarer,
-// and a payload.
+// Returns a point with a payload and three vectors: a unit vector in the unnamed vector field, a
+// dense vector in "l2", and a sparse vector in "words". The higher a sparse index, the fewer points
+// have it.
 Point MakeQueryTestPoint(uint64_t id) {
   const float angle = static_cast<float>(id * 37 % 60) / 30 * 3.1416F;
   Point point{.id = PointId(id),
@@ -59,6 +60,7 @@ QueryTree NearestSparse(std::vector<uint32_t> indices, uint32_t limit = 10) {
   return tree;
 }
 
+// As in Qdrant, a prefetch is a subquery whose hits are the candidates for the outer `query`.
 QueryTree WithPrefetches(std::vector<QueryTree> prefetches, decltype(QueryTree::query) query) {
   QueryTree tree;
   tree.prefetches = std::move(prefetches);
@@ -174,11 +176,12 @@ TEST_F(QueryExecutionTest, PlainSearchTakesOneShardCall) {
   tree.offset = 1;
   EXPECT_EQ(HitsOf(tree, {.payload = true}).size(), 2u);
   EXPECT_EQ(cluster_.Reads().size(), before + 1);
-  // Two prefetches also take one call, plus one to fetch the records.
+  // A fusion query takes two calls: one for both prefetches, and one to fetch the hits' payloads.
   HitsOf(WithPrefetches({tree, Nearest({0, 1})}, FusionQuery{}), {.payload = true});
   EXPECT_EQ(cluster_.Reads().size(), before + 3);
 }
 
+// A query that uses a point id as its query vector does not return that point.
 TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
   CreateWithPoints(4);
   QueryTree tree = WithPrefetches({}, NearestQuery{PointId(7)});
@@ -186,10 +189,11 @@ TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
   std::vector<uint64_t> ids = IdsOf(tree);
   EXPECT_EQ(ids.size(), kPointCount - 1);
   EXPECT_THAT(ids, Not(Contains(7)));
-  // This also holds for ids in a prefetch, but not for ids from another collection.
+  // The point is also excluded if only a prefetch refers to it.
   tree = WithPrefetches({WithPrefetches({}, NearestQuery{PointId(7)})},
                         std::get<NearestQuery>(Nearest({1, 0}).query));
   EXPECT_THAT(IdsOf(tree), Not(Contains(7)));
+  // No point is excluded if the id refers to a point in another collection.
   CollectionConfig other = Config(1, Metric::kDot);
   other.name = "other";
   Create(other);
@@ -210,7 +214,8 @@ TEST_F(QueryExecutionTest, OmitsPointsThatStopMatchingFilter) {
   QueryTree prefetch = Nearest({1, 0}, 5);
   prefetch.filter = tenant;
   const std::vector<uint64_t> before = IdsOf(WithPrefetches({prefetch}, FusionQuery{}));
-  // Move the point to another tenant after the prefetch has found it.
+  // Move the best hit to another tenant after the prefetch has found it. The gateway must notice
+  // the change and rerun the query, so that it still returns 5 matching hits.
   cluster_.AfterRead(cluster_.Info(kName).shards[0].id, [&] {
     const PointId moved(before.front());
     ASSERT_TRUE(Write(vectron::OverwritePayload{{moved}, R"({"tenant":"b"})"}).ok());
@@ -266,8 +271,10 @@ TEST_F(QueryExecutionTest, LimitAndOffsetMayHaveAnyValue) {
   }
 }
 
-// Each value forms a group, so a point with many values is in many groups.
-TEST_F(QueryExecutionTest, PointInManyGroupsIsStoredOnce) {
+// A grouped query forms one group per value of a payload field. If that field is a long array, the
+// point is in many groups. Its payload must not be copied for each group before the response size
+// is checked.
+TEST_F(QueryExecutionTest, PointInManyGroupsDoesNotExhaustMemory) {
   CreateWithPoints(1);
   constexpr int kValues = 100'000;
   std::string payload = "{\"many\":[0,0";
@@ -293,8 +300,8 @@ TEST_F(QueryExecutionTest, PointInManyGroupsIsStoredOnce) {
   EXPECT_EQ(group(10'000, {})->groups.size(), 10'000u);
 }
 
-// Multivectors differ in their number of vectors, so the examples are concatenated instead of
-// summed.
+// A recommendation query normally averages its example vectors. Multivector examples may contain
+// different numbers of vectors, so they are concatenated instead, with negative examples negated.
 TEST(QueryPlanTest, MultivectorRecommendationConcatenatesExamples) {
   const VectorConfig config{
       .name = "", .dimension = 2, .metric = Metric::kDot, .kind = VectorKind::kMulti};

@@ -29,8 +29,8 @@ namespace {
 // Points that a query references by id must not appear in its results. If there are at most this
 // many, the search requests extra hits and drops those points. Otherwise a filter excludes them.
 constexpr size_t kOverfetchMax = 64;
-// The maximum number of reads in flight for one request. More would fill the workers' queues and
-// keep running after the request's work budget is spent.
+// The maximum number of reads in flight for one request. Without a limit, the reads would fill the
+// queues of the worker nodes and keep running after the request's work budget is spent.
 constexpr size_t kCallsPerStageMax = 16;
 
 bool IsDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
@@ -53,9 +53,10 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
   return DeduplicateIds(std::move(ids));
 }
 
-// Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
-// The filter matters only for points that changed after the prefetch, so an empty filter is
-// returned if it would exceed the nesting limit.
+// Returns the OR of the filters of the node's prefetches (the subqueries that supply its
+// candidates). Every candidate matched this filter when it was prefetched, so checking it again
+// only excludes points that have changed since. That check is optional, so this function returns
+// an empty filter if the OR would exceed the nesting limit.
 FilterRef PrefetchFilter(const QueryNode& node) {
   std::vector<FilterRef> filters;
   for (const QueryNode* prefetch : node.prefetches) {
@@ -65,7 +66,8 @@ FilterRef PrefetchFilter(const QueryNode& node) {
   return any.shape().depth > kFilterDepthMax ? FilterRef() : any;
 }
 
-// Adds the text analysis options to a formula's conditions, as searches do for their filters.
+// Adds the options of the payload's text indexes, such as the tokenizer, to each filter condition
+// in a scoring formula.
 void AddTextIndexOptions(const PayloadSchema& schema, Expression* formula) {
   AddIndexOptions(schema, &formula->condition);
   for (Expression& operand : formula->operands) AddTextIndexOptions(schema, &operand);
@@ -276,7 +278,8 @@ FilterRef QueryExecutor::FilterOf(const QueryNode& node) const {
 
 Select QueryExecutor::SelectFor(const QueryNode& node) const {
   Select select;
-  // Fusions and formulas pass records through unchanged, so include the fields that they need.
+  // Fusion and formula nodes read nothing from the shards; they reuse the records of their
+  // prefetches. This node must therefore read the payload fields that such ancestors need.
   const QueryNode* at = &node;
   for (; at->parent != nullptr && IsFusionOrFormula(*at->parent->tree); at = at->parent) {
     select = UnionOf(std::move(select), at->parent->formula_fields);
@@ -292,7 +295,8 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery query = *node->search;
   query.k = CandidateCount(tree);
-  // With MMR, the offset applies to the reranked hits, and all pages need the same candidates.
+  // With maximal marginal relevance (MMR), the offset is applied after reranking. The search itself
+  // must use no offset, so that every page of results is reranked from the same candidates.
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
   FilterRef filter = FilterOf(*node);
@@ -312,15 +316,15 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
   // Send an invalid search separately, so that its error can identify the query.
-  const bool is_isolated = !ValidateSearch(config_, query).ok();
+  const bool is_invalid = !ValidateSearch(config_, query).ok();
   auto call = std::find_if(searches_.begin(), searches_.end(), [&](const SearchCall& other) {
-    return !is_isolated && !other.is_isolated && other.select == select &&
+    return !is_invalid && !other.is_invalid && other.select == select &&
            other.queries.size() < limits_.batch_queries_max;
   });
   if (call == searches_.end()) {
     call = searches_.emplace(call);
     call->select = std::move(select);
-    call->is_isolated = is_isolated;
+    call->is_invalid = is_invalid;
   }
   call->queries.push_back(std::move(query));
   call->nodes.push_back(node);
@@ -370,7 +374,8 @@ void QueryExecutor::SendStage() {
 }
 
 Status QueryExecutor::ProcessStage() {
-  // Release the reports' memory charges. CompleteNode charges the hits that are kept.
+  // Stop counting the responses against the request's memory budget. CompleteNode counts the hits
+  // that are kept.
   for (SearchCall& call : searches_) call.report.memory.reset();
   for (ScrollCall& call : scrolls_) call.report.memory.reset();
   for (SearchCall& call : searches_) {
@@ -396,8 +401,8 @@ Status QueryExecutor::ProcessStage() {
       explanation.query = RootOf(*call.node).position;
       report_.explanations.push_back(std::move(explanation));
     }
-    // Ordering by a field returns a point once per value. A prefetch keeps only the first
-    // occurrence.
+    // When ordering by a field, a point with several values in that field appears once per value.
+    // If this node is a prefetch, keep only the first occurrence.
     absl::flat_hash_set<PointId> seen;
     for (Record& record : call.report.records) {
       const bool should_keep = call.node->parent == nullptr || seen.insert(record.id).second;
@@ -511,7 +516,8 @@ void QueryExecutor::SendResults() {
   }
   if (Status size_status = CheckResponseSize(report_.results, limits_); !size_status.ok())
     return Fail(size_status);
-  hits_memory_.Release();  // From here on, the report's own charge covers the hits.
+  // Avoid counting the hits twice against the memory budget: the response is counted separately.
+  hits_memory_.Release();
   reply_(std::move(report_));
 }
 

@@ -10,14 +10,17 @@
 
 namespace vectron::gateway {
 
-// Executes a batch of query trees. It resolves point ids to vectors, computes IDF weights for
-// sparse vectors, and then evaluates the trees in stages from the leaves to the roots. The searches
-// of a stage are batched across queries. Fusion, formulas and MMR run here on the merged hits of
-// all shards, so the results do not depend on the number of shards.
+// Executes a batch of queries. Each query is a tree: a node's children, called prefetches, are
+// subqueries that produce its candidates.
 //
-// The records for a fusion or formula result are fetched at the end and checked against the filters
-// again. If a point was deleted or no longer matches, all stages are rerun, this time reading the
-// records together with the hits.
+// The executor looks up the vectors that queries specify by point id, computes IDF weights for
+// sparse vectors, and then evaluates the trees in stages from the leaves to the roots. The searches
+// of a stage are batched across queries. Rank fusion, scoring formulas and MMR (maximal marginal
+// relevance) run on the merged hits of all shards, so the results do not depend on the shard count.
+//
+// If the root of a tree is a fusion or a formula, the records (payloads and vectors) of its hits
+// are fetched at the end and checked against the filters again. If a point was deleted or no longer
+// matches, all stages are rerun, this time reading the records together with the hits.
 //
 // Its callbacks keep the executor alive until it has replied.
 class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
@@ -30,12 +33,14 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
 
  private:
-  // A batch of searches that share the same Select.
+  // A batch of searches that return the same payload fields and vectors (`select`).
   struct SearchCall {
     Select select;
     std::vector<SearchQuery> queries;
     std::vector<QueryNode*> nodes;
-    bool is_isolated = false;  // No other queries may join this batch.
+    // True if the batch consists of one invalid search. That search is sent alone so that its error
+    // can identify the query.
+    bool is_invalid = false;
     SearchReport report;
   };
   struct ScrollCall {
@@ -47,8 +52,8 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   // One document frequency lookup, shared by all queries with the same vector field and corpus.
   struct IdfCall {
     std::string vector_name;
-    FilterRef corpus;
-    std::vector<uint32_t> indices;
+    FilterRef corpus;               // Selects the points over which the frequencies are counted.
+    std::vector<uint32_t> indices;  // The sparse vector dimensions (terms) to look up.
     std::vector<QueryNode*> nodes;
     AggregationReport report;
   };
@@ -67,7 +72,8 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
 
   void RunStage();
   Status PlanStage();
-  // Completes a node whose prefetches are done, or adds its call to the current stage.
+  // Handles a node whose prefetches are done. Adds the node's search or scroll to the current
+  // stage, or completes the node immediately if it needs neither.
   Status ScheduleNode(QueryNode* node);
   Status FuseOrRescore(QueryNode* node);
   Status AddSearch(QueryNode* node);
@@ -78,6 +84,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
 
   // Fetches the records for the next batch of top-level queries, starting at nodes_[first].
   void FetchRecords(size_t first);
+  // Copies the fetched records into the hits. Returns false if a hit's record is missing.
   StatusOr<bool> AttachRecords();
   // Reruns all stages, reading the records together with the hits.
   void RerunWithInlineRecords();
@@ -100,8 +107,9 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   std::vector<std::unique_ptr<QueryNode>> nodes_;  // In post-order.
   CollectionConfig config_;
   PayloadSchema payload_schema_;
-  std::vector<std::vector<PointId>> referenced_ids_;  // See VectorLookupResult.
-  bool reads_records_inline_ = false;                 // True during the rerun.
+  // For each query, the points that it specifies by id. They are excluded from its results.
+  std::vector<std::vector<PointId>> referenced_ids_;
+  bool reads_records_inline_ = false;  // Set by RerunWithInlineRecords.
 
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;
@@ -109,8 +117,10 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   std::vector<FetchCall> fetches_;
   SearchReport report_;
 
+  // Charges against the request's memory budget: for the vectors looked up by point id, for the
+  // calls in flight, and for the hits.
   ReportMemory lookup_memory_;
-  MemoryCharge stage_memory_{options_.budget};  // Covers the calls in flight.
+  MemoryCharge stage_memory_{options_.budget};
   MemoryCharge hits_memory_{options_.budget};
 };
 

@@ -19,7 +19,7 @@ bool Is(const QueryTree& tree) {
 }
 
 // Qdrant clients match on the text of some of these errors.
-Status CheckCombination(const QueryTree& tree) {
+Status CheckOptionsAreCompatible(const QueryTree& tree) {
   const bool has_query = !Is<std::monostate>(tree);
   if (!tree.prefetches.empty() && !has_query) {
     return InvalidArgument(
@@ -52,7 +52,7 @@ Status CheckCombination(const QueryTree& tree) {
 Status CheckFusion(const QueryTree& tree) {
   const auto* fusion = std::get_if<FusionQuery>(&tree.query);
   if (fusion == nullptr) return OkStatus();
-  if (fusion->rrf_k == 0) return InvalidArgument("the k of a fusion is 0, it must be at least 1");
+  if (fusion->rrf_k == 0) return InvalidArgument("the RRF constant k is 0, it must be at least 1");
   const std::vector<float>& weights = fusion->weights;
   if (!weights.empty() && weights.size() != tree.prefetches.size()) {
     return InvalidArgument(fmt::format("the fusion has {} weights for {} prefetches",
@@ -75,7 +75,7 @@ Status CheckMmr(const QueryTree& tree) {
 }
 
 Status CheckQueryNode(const QueryTree& tree) {
-  VECTRON_RETURN_IF_ERROR(CheckCombination(tree));
+  VECTRON_RETURN_IF_ERROR(CheckOptionsAreCompatible(tree));
   VECTRON_RETURN_IF_ERROR(CheckFusion(tree));
   VECTRON_RETURN_IF_ERROR(CheckMmr(tree));
   if (const auto* formula = std::get_if<FormulaQuery>(&tree.query)) {
@@ -110,7 +110,7 @@ class Planner {
     return node;
   }
 
-  // Resets the node limit, which applies to each top-level query separately.
+  // Resets the node count, because kQueryNodesMax applies to each top-level query separately.
   void BeginQuery() { node_count_ = 0; }
   std::vector<std::unique_ptr<QueryNode>> Take() { return std::move(nodes_); }
 
@@ -169,6 +169,8 @@ Status PlanRecommend(const VectorConfig& config, const RecommendQuery& query, Se
     SetVector(ConcatenateExamples(query), search);
     return OkStatus();
   }
+  // As in Qdrant, the query vector is mean(positives) if there are no negative examples, and
+  // 2 * mean(positives) - mean(negatives) otherwise.
   const float positive_weight =
       (query.negatives.empty() ? 1.0F : 2.0F) / static_cast<float>(query.positives.size());
   WeightedVectors terms;
@@ -194,7 +196,8 @@ void SetPairs(ExampleScoring::Kind kind, const std::vector<ContextPair>& pairs,
   }
 }
 
-// The feedback score is a weighted sum of similarities, one for each vector of the query.
+// A relevance feedback query scores a point by a weighted sum of the point's similarities to the
+// target and to each example. Returns those vectors with their weights.
 StatusOr<WeightedVectors> FeedbackTerms(const FeedbackQuery& query) {
   WeightedVectors terms;
   terms.emplace_back(VectorOf(query.target), query.target_weight);
@@ -225,7 +228,8 @@ Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, Quer
     return OkStatus();
   }
   // The inner product is linear, so one search for the weighted sum of the vectors is enough.
-  // Cosine search normalizes that sum, so score_factor restores its length.
+  // A cosine search divides that sum by its length, so score_factor multiplies the scores by the
+  // same length.
   for (auto& term : terms) term.first = NormalizeIfCosine(config, std::move(term.first));
   VECTRON_ASSIGN_OR_RETURN(QueryVector sum, Sum(terms));
   if (config.metric == Metric::kCosine) {
@@ -278,7 +282,7 @@ bool IsPlainSearch(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest == nullptr || nearest->mmr.has_value() || !tree.prefetches.empty()) return false;
   const auto* vector = std::get_if<QueryVector>(&nearest->vector);
-  // A sparse vector may need IDF weighting.
+  // Exclude sparse vectors, because they may need an extra step that computes IDF weights.
   return vector != nullptr && vector->indices.empty() && !tree.lookup_from.has_value() &&
          tree.idf_corpus.empty();
 }

@@ -10,7 +10,8 @@
 #include "model/data_ops.h"
 #include "model/limits.h"
 
-// Pure functions that validate and plan query trees before execution.
+// Pure functions that validate and plan query trees before execution. As in Qdrant, a query can
+// have subqueries, called prefetches, whose hits it rescores or merges.
 
 namespace vectron::gateway {
 
@@ -24,7 +25,7 @@ struct QueryNode {
   // The search to send to the shards. Set only for queries that compare vectors.
   std::optional<SearchQuery> search;
   float score_factor = 1;      // Multiplies the scores that the shards return.
-  Select formula_fields = {};  // The payload fields that its formula reads.
+  Select formula_fields = {};  // The payload fields that a formula query reads.
 
   bool is_done = false;
   std::vector<ScoredRecord> hits;
@@ -35,7 +36,7 @@ inline const QueryNode& RootOf(const QueryNode& node) {
   return node.parent == nullptr ? node : RootOf(*node.parent);
 }
 
-// Validates `trees` and returns their nodes in post-order, so prefetches (subqueries) precede their
+// Validates `trees` and returns their nodes in post-order, so that prefetches precede their
 // parent. The nodes point into `trees`, whose elements must not move. Fails with INVALID_ARGUMENT
 // or LIMIT_EXCEEDED and a message that identifies the invalid query.
 StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryTree>* trees,
@@ -44,17 +45,22 @@ StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryT
 // Returns the node's location for error messages, such as "query 2: prefetch[0]". `query_count` is
 // the number of queries in the request.
 std::string QueryPathOf(const QueryNode& node, size_t query_count);
-// Prefixes the message with the node's location, unless it is the request's only top-level query.
+// Prefixes the message of `status` with the node's location. Adds no prefix if the node is the
+// request's only top-level query.
 Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t query_count);
 
-// Returns true if the query only fuses or rescores the hits of its prefetches.
+// Returns true if the query does no search of its own: it merges the rankings of its prefetches
+// (fusion), or rescores their hits with a formula.
 bool IsFusionOrFormula(const QueryTree& tree);
-// Returns true if the query is a single-stage nearest neighbor search for an explicit dense vector.
+// Returns true if the query is a nearest neighbor search without prefetches or reranking, and the
+// request contains the dense query vector itself rather than a point id.
 bool IsPlainSearch(const QueryTree& tree);
 
-// Fills `node->search`, except for the filter. The query must compare vectors, and all of its
-// inputs must be resolved (see VectorInput). Errors: INVALID_ARGUMENT, UNSUPPORTED.
+// Fills `node->search`, except for the filter. ComparesVectors must be true for the query, and each
+// VectorInput in it must already hold a QueryVector (LookUpVectors replaces point ids with their
+// vectors). Errors: INVALID_ARGUMENT, UNSUPPORTED.
 Status PlanSearch(const VectorConfig& config, QueryNode* node);
+// Returns true if the query scores points by their similarity to one or more vectors.
 bool ComparesVectors(const QueryTree& tree);
 
 // Calls visit(VectorInput&) for each input of the query, excluding its prefetches.

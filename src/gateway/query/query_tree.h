@@ -21,9 +21,9 @@ struct VectorList {
   std::vector<float> values;  // The vectors, concatenated.
   uint32_t count = 0;
 };
-// A vector used in a query, or the id of a stored point, which is then excluded from the results.
-// LookUpVectors resolves every input to a QueryVector and rejects inputs that do not match the
-// configuration of the vector field.
+// A vector used in a query. It can be given as the id of a stored point; that point is excluded
+// from the results. LookUpVectors resolves every input to a QueryVector and rejects inputs that do
+// not match the configuration of the vector field.
 using VectorInput = std::variant<QueryVector, PointId, VectorList>;
 
 // Reranks hits for diversity by maximal marginal relevance (Carbonell and Goldstein, "The use of
@@ -52,17 +52,20 @@ struct ContextPair {
   VectorInput positive;
   VectorInput negative;
 };
+// Ranks points by the number of pairs in which they are nearer to the positive example than to the
+// negative one, and then by similarity to `target`.
 struct DiscoverQuery {
   VectorInput target;
   std::vector<ContextPair> pairs;
 };
+// Finds points that are nearer to the positive example of each pair than to the negative one.
 struct ContextQuery {
   std::vector<ContextPair> pairs;
 };
 
 // A search for `target`, adjusted by relevance feedback. The score is target_weight * sim(target),
 // plus pair_weight * (a.score - b.score)^exponent * (sim(a) - sim(b)) for every two examples with
-// a.score > b.score. See ExampleScoring for the similarity under distance metrics.
+// a.score > b.score. sim(v) is the similarity of the scored point to v (see ExampleScoring).
 struct FeedbackQuery {
   struct Example {
     VectorInput vector;
@@ -75,7 +78,7 @@ struct FeedbackQuery {
   float pair_weight = 1;
 };
 
-// Merges the results of the prefetches into one ranking.
+// Merges the results of the prefetches (the subqueries of a QueryTree) into one ranking.
 struct FusionQuery {
   enum class Kind : uint8_t {
     // Reciprocal rank fusion (Cormack, Clarke and Buettcher, SIGIR 2009).
@@ -93,7 +96,7 @@ struct FusionQuery {
 struct Expression {
   enum class Op : uint8_t {
     kConstant,
-    kScore,        // The hit's score in prefetch `prefetch`, or 0 if it is absent there.
+    kScore,        // The hit's score in subquery number `prefetch`, or 0 if it has none.
     kField,        // The number at `path`.
     kTimeField,    // The datetime at `path`, in seconds since the Unix epoch.
     kCondition,    // 1 if `condition` matches, otherwise 0.
@@ -102,14 +105,14 @@ struct Expression {
     kProduct,
     kNegation,
     kAbsolute,
-    kQuotient,  // Yields `constant`, if set, when the divisor is 0.
+    kQuotient,  // If the divisor is 0 and `constant` is set, the result is `constant`.
     kPower,
     kSquareRoot,
     kExponential,
     kLogarithm10,
     kLogarithm,
-    // Decay functions of the distance between the first operand and the second (default 0). They
-    // are 1 at distance 0 and `midpoint` at distance `scale`.
+    // Decay functions of the distance between the two operands. The second operand defaults to 0.
+    // The result is 1 at distance 0, and falls to `midpoint` at distance `scale`.
     kLinearDecay,
     kExponentialDecay,
     kGaussDecay,
@@ -139,8 +142,8 @@ struct LookupLocation {
   std::string vector_name;
 };
 
-// A query and its prefetches, which are subqueries whose hits it takes as input. If `query` is not
-// set, points are returned in id order.
+// A query and its prefetches. A prefetch is a subquery whose hits are the input of the parent
+// query. If `query` is not set, points are returned in id order.
 struct QueryTree {
   std::vector<QueryTree> prefetches;
   std::variant<std::monostate, NearestQuery, RecommendQuery, DiscoverQuery, ContextQuery,
@@ -150,12 +153,12 @@ struct QueryTree {
   FilterRef filter;         // Also applies to the prefetches.
   uint32_t limit = 10;
   uint32_t offset = 0;  // Intended for the root query.
-  // The root's `explain` applies to all searches in the tree.
+  // The root query's `params.explain` applies to all searches in the tree.
   model::SearchParams params = {};
   // The pagination cursor (see SearchQuery::after). Only for a NearestQuery without prefetches.
   std::optional<SearchQuery::Hit> after;
   std::optional<LookupLocation> lookup_from;
-  // A filter that selects the points for IDF statistics. Empty means all points.
+  // Selects the points over which inverse document frequencies are computed. Empty means all.
   FilterRef idf_corpus;
 };
 
@@ -172,8 +175,8 @@ struct GroupQuery {
   QueryTree query;       // Its limit is the number of groups.
   PayloadPath group_by;  // Strings and integers, including array elements, form groups.
   uint32_t group_size = 3;
-  // The collection in which the caller will look up the groups' values as point ids, using the same
-  // RequestOptions::catalog. Empty if there is no lookup.
+  // If not empty, each group's value is used as a point id, and that point is read from this
+  // collection (see group_lookup.h).
   std::string lookup_collection = {};
 };
 

@@ -36,11 +36,13 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       status.ok() ? self->GetPoints() : self->done_(status);
     });
     for (auto& [name, source] : sources_) {
-      const bool is_searched = name == collection_;
+      const bool is_queried_collection = name == collection_;
       gateway_->FindCollection(
           name, options_,
-          calls->AddCall(&source.info, [name = name, is_searched](const Status& status) {
-            if (is_searched || ReasonOf(status) != Reason::kCollectionNotFound) return status;
+          calls->AddCall(&source.info, [name = name, is_queried_collection](const Status& status) {
+            if (is_queried_collection || ReasonOf(status) != Reason::kCollectionNotFound) {
+              return status;
+            }
             return MakeError(Reason::kCollectionNotFound,
                              fmt::format("Not found: Collection {} not found", name));
           }));
@@ -74,7 +76,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         if (from.collection != collection_) return;
         result_.referenced_ids[RootOf(*node).position].push_back(*id);
       });
-      // Skip an unknown vector field here. FindStoredVector reports it if the point exists.
+      // Do not request a vector field that the collection lacks. FindStoredVector returns the error
+      // for such a field later, after checking that the point exists.
       if (source.ids.size() > previous_id_count &&
           FindVectorConfig(source.info.config, from.vector_name).ok()) {
         source.vector_names.push_back(from.vector_name);
@@ -125,8 +128,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     return OkStatus();
   }
 
-  // Converts a multivector to a QueryVector. The dimension must be validated here, because a
-  // QueryVector does not record the number of vectors.
+  // Converts a multivector to a QueryVector, which holds all components in one flat array. The
+  // dimension must be validated here, because it cannot be recovered from that array.
   StatusOr<QueryVector> Flatten(VectorList& list, const std::string& name) const {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
                              FindVectorConfig(sources_.at(collection_).info.config, name));
@@ -150,7 +153,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(source.info.config, name).status());
     for (const NamedVector& vector : it->second->vectors) {
       if (vector.name != name) continue;
-      constexpr size_t kCopies = 2;  // One in the query and one in the planned search.
+      // The vector is copied into the query tree, and again into the search built from that tree.
+      constexpr size_t kCopies = 2;
       VECTRON_RETURN_IF_ERROR(
           result_.memory->Add(kCopies * (sizeof(QueryVector) + ContentBytes(vector))));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + ContentBytes(vector)));

@@ -16,7 +16,7 @@ namespace vectron::gateway {
 // the first error, or OK:
 //
 //   auto calls = WaitGroup::Begin(on_done);
-//   gateway->Get(..., calls->AddCall(&report));
+//   gateway->Get(..., calls->AddCall(&response));
 //   calls->DoneAdding();
 //
 // One thread must start all calls. Their callbacks may run on any thread.
@@ -69,7 +69,7 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
     std::exchange(on_done_, nullptr)(std::move(status));
   }
 
-  std::atomic<size_t> pending_{1};  // Starts at 1 for the pending call to DoneAdding.
+  std::atomic<size_t> pending_{1};  // Unfinished calls, plus one until DoneAdding is called.
   DoneCallback on_done_;
   Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);

@@ -51,13 +51,16 @@ inline float Score(Metric metric, const std::vector<float>& a, const std::vector
   return metric == Metric::kDot ? dot : dot / std::sqrt(aa * bb);
 }
 
-// Scores a vector against examples as a shard would. See ExampleScoring.
+// Scores `vector` against the positive and negative example vectors of a query such as recommend or
+// discover. The formulas are simplified from those in ExampleScoring, so the scores can differ from
+// a real shard's. Only kDiscover uses `target`.
 inline float ScoreByExamples(const ExampleScoring& examples, Metric metric,
                              const QueryVector& target, const NamedVector& vector) {
   const auto similarity = [&](const QueryVector& query) {
     if (!vector.indices.empty()) return SparseScore(query, vector);
     const float score = Score(metric, query.values, vector.values);
-    return IsBetterScore(metric, 0, 1) ? -score : score;
+    const bool is_lower_better = IsBetterScore(metric, 0, 1);
+    return is_lower_better ? -score : score;
   };
   const auto sigmoid = [](float x) { return 0.5F * (x / (1 + std::abs(x)) + 1); };
   float best = -INFINITY;

@@ -99,12 +99,14 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
         });
   }
 
+  // A real worker appends a marker entry to the shard's log and returns its index. This fake
+  // returns the index of the last write.
   void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
     StatusOr<cluster::MarkResult> result;
     {
       MutexLock lock(cluster_.mutex_);
       Status status;
-      Shard* shard = cluster_.Find(node_, request.route, true, &status);
+      Shard* shard = cluster_.FindShard(node_, request.route, true, &status);
       if (shard == nullptr) {
         result = status;
       } else {
@@ -131,14 +133,14 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(std::move(result));
   }
 
-  // A frozen replica does not catch up to the log index `request.mark`, so it reports a different
-  // hash.
+  // A replica frozen by FreezeOtherReplicas does not catch up to the log index `request.mark`, so
+  // its hash differs from that of an up-to-date replica.
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
     StatusOr<cluster::ContentHash> result;
     {
       MutexLock lock(cluster_.mutex_);
       Status status;
-      Shard* shard = cluster_.Find(node_, request.route, false, &status);
+      Shard* shard = cluster_.FindShard(node_, request.route, false, &status);
       if (shard == nullptr) {
         result = status;
       } else {
@@ -158,7 +160,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
       MutexLock lock(cluster_.mutex_);
       cluster_.writes_.push_back(request);
       Status status;
-      Shard* shard = cluster_.Find(node_, request.route, true, &status);
+      Shard* shard = cluster_.FindShard(node_, request.route, true, &status);
       if (shard == nullptr) {
         result = status;
       } else if (shard->faults.empty()) {
@@ -183,7 +185,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     {
       MutexLock lock(cluster_.mutex_);
       cluster_.reads_.emplace_back(node_, request.read);
-      Shard* shard = cluster_.Find(node_, request.route, false, &status);
+      Shard* shard = cluster_.FindShard(node_, request.route, false, &status);
       if (shard != nullptr && !shard->faults.empty()) {
         status = shard->faults.front().status;
         shard->faults.pop_front();
@@ -197,7 +199,8 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     std::function<void()> after;
     {
       MutexLock lock(cluster_.mutex_);
-      if (Shard* shard = cluster_.Find(node_, request.route, false, &status); shard != nullptr) {
+      if (Shard* shard = cluster_.FindShard(node_, request.route, false, &status);
+          shard != nullptr) {
         const State& state = cluster_.ReplicaStateFor(node_, request.read, shard);
         response.seen_index = LogIndex(state.index);
         fill(shard->config, state, &response);
@@ -242,8 +245,8 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     return hits;
   }
 
-  // Counts the points that have each requested sparse vector index. Payload field aggregations are
-  // not implemented.
+  // For each requested dimension (an entry of `indices`), counts the points whose sparse vector has
+  // that dimension. Payload field aggregations are not implemented.
   static AggregationResult CountSparseIndices(const State& state, const AggregationQuery& query) {
     AggregationResult result;
     const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
@@ -532,13 +535,13 @@ void FakeCluster::FailGetMap(Status error) {
   map_error_ = std::move(error);
 }
 
-void FakeCluster::StopPlacement() {
+void FakeCluster::StopPlacementDriver() {
   const Status error = MakeError(Reason::kUnavailable, "the placement driver is down");
   std::vector<Callback<cluster::ClusterMapPtr>> watchers;
   {
     MutexLock lock(mutex_);
     map_error_ = error;
-    is_placement_stopped_ = true;
+    is_placement_driver_stopped_ = true;
     watchers.swap(watchers_);
   }
   for (auto& watcher : watchers) watcher(error);
@@ -549,7 +552,7 @@ void FakeCluster::WatchMap(uint64_t known_version, Deadline,
   StatusOr<cluster::ClusterMapPtr> map;
   {
     MutexLock lock(mutex_);
-    if (is_placement_stopped_) {
+    if (is_placement_driver_stopped_) {
       map = map_error_;
     } else if (map_->version <= known_version || watchers_held_) {
       watchers_.push_back(std::move(done));
@@ -620,8 +623,8 @@ void FakeCluster::GetStatus(Deadline, Callback<cluster::ClusterStatus> done) {
   done(std::move(status));
 }
 
-FakeCluster::Shard* FakeCluster::Find(NodeId node, const cluster::ShardRoute& route, bool is_write,
-                                      Status* status) {
+FakeCluster::Shard* FakeCluster::FindShard(NodeId node, const cluster::ShardRoute& route,
+                                           bool is_write, Status* status) {
   const auto it = shards_.find(route.shard);
   const auto hosts = [&](const cluster::ShardReplica& replica) { return replica.node == node; };
   if (it == shards_.end() ||

@@ -16,9 +16,10 @@
 
 namespace vectron::gateway {
 
-// An in-memory placement driver and workers for tests. The shards check routes and epochs,
-// deduplicate writes by session and sequence, search exactly, and support fault injection.
-// Callbacks run synchronously. Thread-safe.
+// An in-memory cluster for tests: a placement driver (the metadata service) and workers that host
+// shards. The shards reject requests with stale routing, deduplicate writes by session and sequence
+// number, search by brute force, and support fault injection. Callbacks run synchronously.
+// Thread-safe.
 class FakeCluster final : public cluster::PlacementApi {
  public:
   explicit FakeCluster(int node_count);
@@ -40,8 +41,8 @@ class FakeCluster final : public cluster::PlacementApi {
   // Runs `callback` once, after the shard's next read obtains its read index and before it
   // executes.
   void BeforeRead(ShardId shard, std::function<void(NodeId)> callback);
-  // Freezes the shard's replicas on all nodes except `node`. Each one catches up when a read
-  // requires newer data.
+  // Stops the shard's replicas on all nodes except `node` from applying writes. A frozen replica
+  // catches up when a read requires newer data.
   void FreezeOtherReplicas(ShardId shard, NodeId node);
   // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a leader
   // hint.
@@ -52,25 +53,26 @@ class FakeCluster final : public cluster::PlacementApi {
   // Makes GetMap fail with `error`. Pass OK to restore it.
   void FailGetMap(Status error);
   // Makes GetMap and WatchMap fail from now on. Gateways still get maps from their peers.
-  void StopPlacement();
+  void StopPlacementDriver();
   // Queues writes without processing them until ReleaseWrites is called.
   void HoldWrites();
   void ReleaseWrites();
   size_t held_write_count();
-  // The two steps of a metadata change. FenceShard makes the shard reject requests that were routed
-  // with the current or an older cluster map, and EditMap publishes a modified map.
+  // Makes the shard reject requests that were routed with the current or an older cluster map. This
+  // is the first step of a metadata change, and EditMap is the second.
   void FenceShard(ShardId shard);
+  // Publishes a copy of the cluster map that `edit` has modified.
   void EditMap(const std::function<void(cluster::ClusterMap&)>& edit);
-  // Splits a shard at the middle of its range. Both halves inherit its session table.
+  // Splits a shard at the middle of its hash range. Both halves inherit its session table.
   void Split(const std::string& collection, ShardId shard);
 
   cluster::CollectionInfo Info(const std::string& collection);
-  // Return every write or read request received, including retries, in order of arrival.
+  // These return every write or read request received, including retries, in order of arrival.
   std::vector<cluster::WriteRequest> Writes();
   std::vector<std::pair<NodeId, cluster::ReadOptions>> Reads();
   std::vector<PointId> IdsOn(ShardId shard);
-  // Returns the admin commands received, which are recorded but not executed. Payload index changes
-  // are not included.
+  // Returns the admin commands that ChangeCluster has received, except payload index changes. The
+  // returned commands were only recorded, not executed.
   std::vector<cluster::ClusterChange> Changes();
   int get_map_count();
   int search_count();
@@ -111,7 +113,7 @@ class FakeCluster final : public cluster::PlacementApi {
   };
 
   // Returns the shard, or null with the error in `status` if the request must be rejected.
-  Shard* Find(NodeId node, const cluster::ShardRoute& route, bool is_write, Status* status)
+  Shard* FindShard(NodeId node, const cluster::ShardRoute& route, bool is_write, Status* status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the state of the replica on `node`, after catching it up if the read requires that.
   const State& ReplicaStateFor(NodeId node, const cluster::ReadOptions& read, Shard* shard)
@@ -126,7 +128,7 @@ class FakeCluster final : public cluster::PlacementApi {
   std::vector<std::unique_ptr<Worker>> workers_;
   std::vector<Callback<cluster::ClusterMapPtr>> watchers_ ABSL_GUARDED_BY(mutex_);
   Status map_error_ ABSL_GUARDED_BY(mutex_);
-  bool is_placement_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_placement_driver_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   bool watchers_held_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::function<void()>> held_writes_ ABSL_GUARDED_BY(mutex_);
   bool writes_held_ ABSL_GUARDED_BY(mutex_) = false;

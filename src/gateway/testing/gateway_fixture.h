@@ -11,7 +11,8 @@
 #include "gateway/gateway.h"
 #include "gateway/testing/fake_cluster.h"
 
-// Test points and a fixture with a gateway on an in-memory cluster.
+// Helpers that create points for tests, and a fixture that runs a gateway against a fake in-memory
+// cluster.
 
 namespace vectron::gateway {
 
@@ -40,7 +41,7 @@ inline std::string MessageOf(const Status& status) { return std::string(status.m
 
 class GatewayFixture : public ::testing::Test {
  protected:
-  static constexpr const char* kName = "c";
+  static constexpr const char* kName = "c";  // The name of the test collection.
 
   void SetUp() override { gateway_ = cluster_.NewGateway(SystemClock()); }
 
@@ -89,8 +90,8 @@ class GatewayFixture : public ::testing::Test {
     return count.ok() ? count->count : 0;
   }
 
-  RequestOptions WithTimeout(std::chrono::milliseconds time) {
-    return {.deadline = SystemClock().Now() + time};
+  RequestOptions WithTimeout(std::chrono::milliseconds timeout) {
+    return {.deadline = SystemClock().Now() + timeout};
   }
 
   FakeCluster cluster_{3};

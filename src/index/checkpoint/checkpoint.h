@@ -24,10 +24,10 @@ struct LiveSlots {
 };
 
 // Writes a checkpoint while the index continues to be updated. Vectors are saved exactly as of the
-// snapshot. Graph links are saved as they are when the writer reaches them. Deleted nodes that are
-// still in the graph are included, so no repair is needed before the first search. The snapshot
-// keeps its slots from being freed. If the index keeps its full vectors on disk (see VectorSource),
-// the quantized codes are saved in place of the vectors.
+// snapshot, which prevents their slots from being freed. Graph links are not part of the snapshot:
+// the writer saves each node's current links. Deleted nodes that are still in the graph are saved
+// too, so the loaded graph can be searched without being repaired first. If the index keeps its
+// full vectors on disk (see VectorSource), the quantized codes are saved in place of the vectors.
 class CheckpointWriter {
  public:
   CheckpointWriter(const IndexCore& core, const LiveSlots& live_slots)
@@ -41,7 +41,7 @@ class CheckpointWriter {
   struct Counts {
     uint64_t blocks = 0;
     uint64_t live = 0;
-    uint64_t present = 0;
+    uint64_t present = 0;  // Slots that hold a vector, whether live or deleted.
     uint64_t indexed = 0;
   };
 
@@ -80,21 +80,22 @@ class CheckpointReader {
   // index is unusable after an error.
   Status Read(const std::string& path);
 
-  // The slots of deleted nodes and the empty slots, each in ascending order.
+  // The slots of deleted vectors, in ascending order.
   const std::vector<Slot>& dead() const { return dead_; }
+  // The slots that hold no vector, in ascending order.
   const std::vector<Slot>& free() const { return free_; }
   // Whether the file holds full vectors.
   bool has_vectors() const { return has_vectors_; }
 
  private:
-  struct Worker;
+  struct Worker;  // The state of one reader thread.
   using RunReader = Status (CheckpointReader::*)(const CheckpointFile& file,
                                                  const CheckpointFile::Run& run, Worker* worker);
 
   Status ReserveSlots(const CheckpointFile& file);
   Status CheckOptions(const CheckpointFile& file) const;
   Status ReadQuantizer(const CheckpointFile& file);
-  // Calls `read` for every run of slots (see CheckpointFile::Run), using one thread per worker.
+  // Calls `read` for every run (contiguous range of slots) in the file, with one thread per worker.
   Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, RunReader read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   // Restores one vector, stored with one byte per component if `bytes` is set and as floats
@@ -103,6 +104,8 @@ class CheckpointReader {
   bool RestoreCodeRow(Slot slot, const std::byte* row);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   void ReadNeighborList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
+  // A duplicate of another vector has no links of its own and refers to that vector's graph node.
+  // Marks each duplicate whose reference is invalid as not indexed. Returns how many it marked.
   uint64_t MarkOrphanedDuplicatesUnindexed();
   uint64_t RestoreSlotStates();
   void ChooseEntryPoint();
@@ -112,7 +115,9 @@ class CheckpointReader {
   uint64_t slot_count_ = 0;
   bool has_vectors_ = false;
   bool has_lossy_codes_ = false;
-  std::unique_ptr<std::atomic<uint8_t>[]> flags_;  // SlotFlags and kSlotWeak, indexed by slot.
+  // For each slot, its SlotFlags from the file, plus a bit (kSlotLostLinks) that is set if the
+  // node has too few valid links and must be inserted into the graph again.
+  std::unique_ptr<std::atomic<uint8_t>[]> flags_;
   std::vector<Slot> dead_;
   std::vector<Slot> free_;
 };

@@ -68,7 +68,7 @@ Status CheckpointFile::ReadHeader() {
                      fmt::format("checkpoint {} has format version {}, not {}", path_,
                                  header_.version, kCheckpointVersion));
   }
-  // Each slot takes at least one byte, for its flags.
+  // Each slot (internal vector id) takes at least one byte in the file, for its flags.
   if (header_.slot_count > size_bytes_ || header_.slot_count > kSlotsMax) {
     return CorruptionErrorAt(0, "slot count is too large for the file");
   }
@@ -122,6 +122,8 @@ Status CheckpointFile::ReadLayout() {
   }
 }
 
+// A run is a pair of blocks for one contiguous range of slots: a vector block, followed by a link
+// block with the graph's neighbor lists. Reads the link block's header and adds the pair to runs_.
 Status CheckpointFile::AddRun(const Block& vectors, uint64_t* offset, uint64_t first_slot) {
   const BlockHeader& header = vectors.header;
   if (header.first_slot != first_slot || header.slot_count == 0 ||

@@ -12,9 +12,9 @@
 
 namespace vectron::index {
 
-// Reads the blocks of an untrusted checkpoint file. Open verifies each block header against its
-// checksum, the file size and the required block order, without reading the payloads. ReadPayload
-// verifies a payload against its checksum.
+// Reads a checkpoint file of a vector index. The file may be corrupt. It consists of blocks, each
+// with a header and a payload. Open verifies the checksum of each block header, and checks that the
+// blocks fit in the file and are in the required order. ReadPayload verifies a payload's checksum.
 //
 // After Open has returned, any number of threads may call ReadPayload.
 class CheckpointFile {
@@ -23,7 +23,8 @@ class CheckpointFile {
     BlockHeader header;
     uint64_t offset = 0;  // File offset of the block header.
   };
-  // The vector block and the link block of a contiguous range of slots.
+  // A run is a contiguous range of slots (internal vector ids). It is stored as two blocks: the
+  // vectors, and their neighbor lists in the HNSW graph.
   struct Run {
     Block vectors;
     Block links;
@@ -41,8 +42,9 @@ class CheckpointFile {
   uint64_t size_bytes() const { return size_bytes_; }
   const CheckpointHeader& header() const { return header_; }
   const std::optional<Block>& quantizer_block() const { return quantizer_block_; }
-  // The runs cover all slots (internal vector ids) in ascending order.
+  // The runs cover all slots in ascending order.
   const std::vector<Run>& runs() const { return runs_; }
+  // The payload of the file's last block, which holds counts used to validate the file.
   const EndPayload& end() const { return end_; }
   // Returns a CORRUPTION error that identifies `block`.
   Status CorruptionError(const Block& block, std::string_view what) const {

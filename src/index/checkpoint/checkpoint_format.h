@@ -15,7 +15,8 @@ namespace vectron::index {
 static_assert(std::endian::native == std::endian::little);
 
 inline constexpr char kCheckpointMagic[8] = {'V', 'E', 'C', 'T', 'I', 'D', 'X', '\n'};
-inline constexpr uint32_t kCheckpointVersion = 2;  // Version 1 had no spanning tree parents.
+// Version 2 added each slot's parent to the kLinks block.
+inline constexpr uint32_t kCheckpointVersion = 2;
 
 // This header must be the same in all versions, so that an older reader can report the version.
 struct CheckpointHeader {
@@ -36,10 +37,10 @@ static_assert(sizeof(CheckpointHeader) == 56);
 enum class BlockType : uint32_t {
   // A QuantizerHeader, followed by floats:
   // - SQ8: the minimum of each dimension, then the range (max - min) of each dimension.
-  // - RaBitQ: the centroid, then the radius.
+  // - RaBitQ: the centroid, then a bound on the residual norm (RabitqQuantizer::radius).
   kQuantizer = 1,
-  // One byte of SlotFlags per slot, then the 64-bit labels of the present slots, then their
-  // vectors.
+  // One byte of SlotFlags per slot, then the 64-bit labels (external ids) of the slots with
+  // kSlotPresent, then their vectors.
   kFloats = 2,
   // Like kFloats, with one byte per component. Used if all components are integers in 0..255.
   kBytes = 3,
@@ -48,7 +49,7 @@ enum class BlockType : uint32_t {
   kLinks = 4,
   kEnd = 5,  // EndPayload
   // Like kFloats, for an index that keeps its full vectors on disk (see VectorSource). Each vector
-  // is replaced by its 64-bit Fingerprint and, if there is a kQuantizer block, its quantized code.
+  // is replaced by its 64-bit hash and, if there is a kQuantizer block, its quantized code.
   // Readers that predate this type reject the file.
   kCodes = 6,
 };
@@ -67,8 +68,8 @@ static_assert(sizeof(BlockHeader) == 48);
 struct QuantizerHeader {
   uint64_t sample_count;
   uint32_t integral;  // 1 if the codes are the components themselves (integers in 0..255), else 0.
-  // 1 if a component in a kCodes block may have been clipped to its range, or rounded even though
-  // `integral` is 1.
+  // 1 if a vector in a kCodes block may not have fit the quantizer: a component was outside the
+  // trained range, or was not an integer although `integral` is 1.
   uint32_t has_lossy_codes;
 };
 
@@ -81,7 +82,7 @@ struct EndPayload {
 
 enum SlotFlags : uint8_t {
   kSlotPresent = 1,    // The slot holds a vector.
-  kSlotLive = 2,       // The vector was live in the snapshot.
+  kSlotLive = 2,       // The vector was not deleted as of the checkpoint.
   kSlotIndexed = 4,    // The vector is indexed in the graph.
   kSlotDuplicate = 8,  // The vector equals its parent's, so it has no neighbor lists.
 };

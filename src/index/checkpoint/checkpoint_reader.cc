@@ -19,11 +19,13 @@ constexpr uint64_t kBytesPerThread = uint64_t{16} << 20;
 // Number of blocks to read ahead.
 constexpr size_t kReadAhead = 6;
 
-// An in-memory flag that is stored alongside SlotFlags during loading.
-constexpr uint8_t kSlotWeak = 16;  // The node lost many of its links and must be indexed again.
+// Marks a node that lost many of its links during loading and must be indexed again. This flag
+// shares a byte with the SlotFlags in memory, but never appears in the file.
+constexpr uint8_t kSlotLostLinks = 16;
 
 // Returns the quantizer that the floats of a kQuantizer block describe, or null if they are invalid
-// or do not match the index options.
+// or do not match the index options. `integral` means that each component is an integer from 0 to
+// 255 and is used as its own code.
 std::unique_ptr<const Quantizer> ParseQuantizer(const IndexCore& core, std::vector<float> values,
                                                 bool integral) {
   const Metric metric = core.options.metric;
@@ -168,7 +170,8 @@ Status CheckpointReader::ReadQuantizer(const CheckpointFile& file) {
   return OkStatus();
 }
 
-// Threads take runs in file order, so reads are nearly sequential.
+// A run is a contiguous range of slots, stored as one vector block and one link block. Threads take
+// runs in file order, so reads are nearly sequential.
 Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers,
                                     RunReader read) {
   const bool reads_vectors = read == &CheckpointReader::ReadVectors;
@@ -200,7 +203,8 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   const auto* flags = reinterpret_cast<const uint8_t*>(payload.data());
   uint64_t present = 0;
   for (uint64_t i = 0; i < count; ++i) {
-    // An empty slot has no flags. A slot with a vector must be live, indexed in the graph, or both.
+    // An empty slot has no flags. A slot with a vector must be live (not deleted), indexed in the
+    // graph, or both. Only an indexed slot may have kSlotDuplicate.
     const int duplicate = flags[i] & kSlotIndexed ? flags[i] & kSlotDuplicate : 0;
     const int rest = flags[i] - duplicate;
     const bool valid = rest == 0 || rest == (kSlotPresent | kSlotLive) ||
@@ -212,7 +216,7 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   const bool bytes = block.header.type == BlockType::kBytes;
   const bool codes = block.header.type == BlockType::kCodes;
   const uint64_t code_bytes =
-      core_.codes.current() != nullptr ? core_.codes.current()->saved_bytes() : 0;
+      core_.codes.current() != nullptr ? core_.codes.current()->serialized_bytes() : 0;
   const uint64_t row_bytes =
       codes ? sizeof(uint64_t) + code_bytes : core_.options.dimension * (bytes ? 1 : sizeof(float));
   if (payload.size() - count != present * (sizeof(uint64_t) + row_bytes)) {
@@ -240,24 +244,24 @@ bool CheckpointReader::RestoreRow(Slot slot, const std::byte* row, bool bytes, W
   if (bytes) {
     const auto* values = reinterpret_cast<const uint8_t*>(row);
     core_.vectors.RestoreBytes(slot, values);
-    if (core_.codes.RestoreExact(slot, values)) return true;
-    Widen(values, worker->vector.size(), worker->vector.data());
+    if (core_.codes.RestoreFromUint8(slot, values)) return true;
+    BytesToFloats(values, worker->vector.size(), worker->vector.data());
   } else {
     std::memcpy(worker->vector.data(), row, worker->vector.size() * sizeof(float));
     core_.vectors.Restore(slot, worker->vector.data());
   }
   if (!core_.space.Validate(worker->vector, "vector").ok()) return false;
-  worker->out_of_range_count += core_.codes.RestoreCode(slot, worker->vector.data());
+  worker->out_of_range_count += core_.codes.RestoreByEncoding(slot, worker->vector.data());
   return true;
 }
 
 bool CheckpointReader::RestoreCodeRow(Slot slot, const std::byte* row) {
-  uint64_t fingerprint = 0;
+  uint64_t fingerprint = 0;  // A hash of the full vector, which is stored outside the index.
   std::memcpy(&fingerprint, row, sizeof(fingerprint));
   core_.external->RestoreFingerprint(slot, fingerprint);
   if (core_.codes.current() == nullptr) return true;
-  return core_.codes.RestoreSaved(slot,
-                                  reinterpret_cast<const uint8_t*>(row + sizeof(fingerprint)));
+  return core_.codes.RestoreSavedCode(slot,
+                                      reinterpret_cast<const uint8_t*>(row + sizeof(fingerprint)));
 }
 
 Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run,
@@ -296,8 +300,9 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
   return at == payload.size() ? OkStatus() : file.CorruptionError(block, "link block is too long");
 }
 
-// Drops dangling links, such as those to vectors added after the snapshot. A list that changed
-// while it was being written may have stale entries after its terminator.
+// The graph can change while a checkpoint is being written. A stored list may therefore have
+// dangling links, for example to vectors that are not in the checkpoint, and stale entries after
+// its kNoSlot terminator. Both are dropped.
 void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* stored,
                                         std::vector<Slot>* list) {
   size_t stored_count = 0;
@@ -305,8 +310,8 @@ void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* s
     Slot to = kNoSlot;
     std::memcpy(&to, stored + i * sizeof(Slot), sizeof(to));
     if (to == kNoSlot) break;
-    // A value above kSlotsMax is a marked link to a duplicate (a node with an identical vector). A
-    // list has at most one. Skip it, because SpanningTreeRestorer rebuilds these links.
+    // A value above kSlotsMax encodes a link to a duplicate (a node with an identical vector). A
+    // list has at most one such link. Skip it, because SpanningTreeRestorer rebuilds these links.
     if (to > kSlotsMax) continue;
     ++stored_count;
     if (to >= slot_count_ || to == slot) continue;
@@ -317,13 +322,14 @@ void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* s
   }
   // The node has no neighbors or lost at least half of them.
   if (level == 0 && list->size() * 2 <= stored_count) {
-    flags_[slot].fetch_or(kSlotWeak, std::memory_order_relaxed);
+    flags_[slot].fetch_or(kSlotLostLinks, std::memory_order_relaxed);
   }
 }
 
-// A duplicate is a node whose vector equals its parent's. Marks each duplicate as unindexed if its
-// parent is missing, or if the parent's slot was reused for another vector while the file was
-// written. Returns the number of such nodes.
+// A duplicate is a node without neighbors of its own. It is attached to a graph node that has an
+// identical vector, its parent. Marks a duplicate as unindexed if its parent is missing, or if the
+// parent's slot was reused for another vector while the file was written. Returns the number of
+// nodes marked.
 uint64_t CheckpointReader::MarkOrphanedDuplicatesUnindexed() {
   uint64_t orphan_count = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
@@ -358,8 +364,8 @@ uint64_t CheckpointReader::RestoreSlotStates() {
     }
     const bool indexed = flags & kSlotIndexed;
     const bool live = flags & kSlotLive;
-    const bool weak = indexed && (flags & kSlotWeak);
-    const bool needs_indexing = live && (!indexed || weak);
+    const bool lost_links = indexed && (flags & kSlotLostLinks);
+    const bool needs_indexing = live && (!indexed || lost_links);
     core_.graph.RestoreState(slot,
                              static_cast<uint8_t>(Graph::kUsed | (indexed ? Graph::kIndexed : 0) |
                                                   (live ? 0 : Graph::kDead) |

@@ -64,8 +64,8 @@ std::string JoinFile(Parts parts) {
   return file;
 }
 
-// With this dimension, a run has 512 slots. Each vector has a non-integer component, so all blocks
-// use floats.
+// With this dimension, a run has 512 slots. The fixture gives each vector a non-integer component,
+// so that the checkpoint stores the vectors as floats rather than as bytes.
 constexpr uint32_t kDimension = 2048;
 constexpr size_t kRunSlots = 512;
 constexpr size_t kRuns = 6;
@@ -180,7 +180,7 @@ TEST_F(CheckpointRuns, RejectsWrongSlotRanges) {
       }
     }
   }
-  // Move a slot between adjacent runs, in the headers only.
+  // Shift the boundary between two adjacent runs by one slot, changing only the block headers.
   for (size_t run = 0; run + 1 < kRuns; ++run) {
     for (const int64_t by : {-1, 1}) {
       ExpectCorrupt([&](Parts* parts) {
@@ -211,6 +211,7 @@ TEST_F(CheckpointRuns, RejectsMissingOrExtraRuns) {
   ExpectCorrupt([](Parts* parts) { ++parts->header.slot_count; });
   ExpectCorrupt([](Parts* parts) { --parts->header.slot_count; });
   ExpectCorrupt([](Parts* parts) { ++parts->header.live_count; });
+  // Make each count in the file's last block off by one.
   for (size_t number = 0; number < sizeof(EndPayload) / sizeof(uint64_t); ++number) {
     for (const int64_t by : {-1, 1}) {
       ExpectCorrupt([&](Parts* parts) {
@@ -242,8 +243,8 @@ TEST_F(CheckpointRuns, DetectsCorruptionInAnyRun) {
   });
 }
 
-// Links point to both earlier and later runs.
 TEST_F(CheckpointRuns, PreservesLinksAcrossRuns) {
+  // First check that run 1 has links to slots in both earlier and later runs.
   uint64_t forward_count = 0;
   uint64_t backward_count = 0;
   const Block block = SplitFile(*content_).blocks[LinkBlockIndex(1)];

@@ -50,7 +50,8 @@ std::map<Slot, std::pair<uint64_t, std::vector<float>>> ContentOf(const VectorIn
   return content;
 }
 
-// Returns an index with a mix of indexed, deleted, free and unindexed slots.
+// Returns an index with a mix of indexed, deleted, free and unindexed slots (vector positions). If
+// `bytes` is set, all vector components are integers that fit in a byte.
 std::unique_ptr<VectorIndex> MixedIndex(const IndexOptions& options, bool bytes) {
   auto index = MakeIndex(options);
   const auto make = [&](size_t count, uint64_t seed) {
@@ -174,8 +175,8 @@ TEST(Checkpoint, SnapshotPinsOnlyItsOwnSlots) {
     IndexAll(*index);
     ConsolidateAll(*index);
   }
-  // The bound allows kCount slots each for the snapshot and the live vectors, and 2 * kCount for
-  // deleted or unindexed vectors.
+  // Allow kCount slots for the snapshot, kCount for the live vectors, and 2 * kCount for deleted or
+  // unindexed vectors.
   EXPECT_LE(index->Stats().slot_count, 4 * kCount);
   const TempFile file;
   ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 0).ok());
@@ -384,6 +385,7 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
     }
   }
   expect_rejected(kVectors, [](BlockHeader* header, char*) { header->first_slot = 1; });
+  // Set the SlotFlags of slot 1 to values that are invalid or contradict the rest of the file.
   for (const int flags : {2, 3 + 4 + 8, 1, 4, 0}) {
     expect_rejected(kVectors,
                     [&](BlockHeader*, char* payload) { payload[1] = static_cast<char>(flags); });
@@ -394,7 +396,8 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
   });
 }
 
-// If a neighbor list shrinks while it is being written, stale entries can follow its terminator.
+// If a neighbor list shrinks while the checkpoint writer copies it, the file can contain stale
+// links after the kNoSlot that ends the list.
 TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
   const std::string modified = WithModifiedBlock(2, [](BlockHeader* header, char* payload) {
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {

@@ -11,7 +11,8 @@
 namespace vectron::index {
 namespace {
 
-// Block size limits. Each block's vectors are read under one epoch guard.
+// Limits on the size of a block of the checkpoint file. They also limit how long the writer delays
+// memory reclamation, because it holds an epoch guard while it reads one block's vectors.
 constexpr uint64_t kBlockBytes = uint64_t{4} << 20;
 constexpr uint64_t kBlockSlotsMax = 65'536;
 
@@ -82,9 +83,9 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
   return file.Sync();
 }
 
-// Records which nodes are in the graph before any neighbor list is written. Nodes that are added to
-// the graph later are saved as unindexed, because their incoming links might belong in lists that
-// were already written.
+// Records which nodes are in the graph. Must run before any neighbor list is written. A node that
+// is added to the graph later is saved as unindexed (not in the graph), because the neighbor lists
+// that were already written would lack the links to it.
 void CheckpointWriter::RecordIndexedNodes() {
   indexed_.assign((live_slots_.slot_count + 63) / 64, 0);
   for (uint64_t slot = 0; slot < live_slots_.slot_count; ++slot) {
@@ -112,7 +113,8 @@ Status CheckpointWriter::WriteQuantizer(File* file) {
     Append(&payload_, codes_->rabitq->centroid().data(), bytes);
     Append(&payload_, &radius, sizeof(radius));
   }
-  // If the full vectors are saved, the codes are not needed, because the reader recomputes them.
+  // An index without external vector storage saves its full-precision vectors in the checkpoint.
+  // It does not save their quantized codes, because the checkpoint reader recomputes them.
   if (core_.external == nullptr) codes_.reset();
   ++counts_.blocks;
   return file->WriteBlock(BlockType::kQuantizer, 0, 0, payload_.data(), payload_.size());
@@ -135,7 +137,7 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
     type = BlockType::kBytes;
     const size_t start = payload_.size();
     payload_.resize(start + rows_.size());
-    Narrow(rows_.data(), rows_.size(), reinterpret_cast<uint8_t*>(payload_.data() + start));
+    FloatsToBytes(rows_.data(), rows_.size(), reinterpret_cast<uint8_t*>(payload_.data() + start));
   } else {
     Append(&payload_, rows_.data(), rows_.size() * sizeof(float));
   }
@@ -145,7 +147,8 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
                           links_.size() * sizeof(Slot));
 }
 
-// Requires an epoch guard, which keeps used slots from being overwritten.
+// The caller must hold an epoch guard, so that a deleted vector's slot is not reused for another
+// vector while it is being read.
 void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
   flags_.assign(count, 0);
   labels_.clear();
@@ -177,7 +180,7 @@ void CheckpointWriter::CollectRow(Slot slot) {
   }
   const uint64_t fingerprint = core_.external->fingerprint(slot);
   Append(&code_rows_, &fingerprint, sizeof(fingerprint));
-  if (codes_ != nullptr) Append(&code_rows_, codes_->Row(slot), codes_->saved_bytes());
+  if (codes_ != nullptr) Append(&code_rows_, codes_->Row(slot), codes_->serialized_bytes());
 }
 
 void CheckpointWriter::CollectLinks(uint64_t first) {

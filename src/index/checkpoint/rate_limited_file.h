@@ -29,7 +29,7 @@ class RateLimitedFile {
   // Creates or truncates the file.
   Status Open();
   Status Write(std::initializer_list<std::span<const std::byte>> parts);
-  // Sleeps until the average write rate is within the limit.
+  // Sleeps until the average write rate is within the limit. Call it between calls to Write.
   void Throttle();
   Status Sync();
 
@@ -46,7 +46,7 @@ class RateLimitedFile {
   CondVar pause_;  // Used only to sleep; never notified.
 };
 
-// Returns the object representation of `value`.
+// Returns a view of the raw bytes of `value`.
 template <typename T>
 std::span<const std::byte> BytesOf(const T& value) {
   return std::as_bytes(std::span<const T, 1>(&value, 1));

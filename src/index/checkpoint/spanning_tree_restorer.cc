@@ -67,8 +67,9 @@ Slot SpanningTreeRestorer::FindSet(Slot slot) {
   return slot;
 }
 
-// Makes `slot` the child of a neighbor in another subtree. If no such neighbor can take another
-// child, uses the root or one of its descendants instead.
+// `slot` is the root of a detached subtree. Gives it a parent: preferably one of its graph
+// neighbors outside that subtree. If none of those can take another child, searches the main tree
+// breadth-first for a node that can.
 void SpanningTreeRestorer::AttachSubtree(Slot slot) {
   std::vector<Slot> parents;
   graph_.CopyLinks(slot, 0, &parents);
@@ -100,7 +101,8 @@ bool SpanningTreeRestorer::MakeLink(Slot from, Slot to) {
   graph_.CopyLinks(from, 0, &links);
   if (std::find(links.begin(), links.end(), to) != links.end()) return true;
   if (links.size() == graph_.degree_max(0)) {
-    // Replace the last link that is not a tree edge, which is the farthest one.
+    // The neighbor list is full. Replace the farthest neighbor that is not connected by a tree
+    // edge. The farthest neighbors are at the end of the list.
     const auto last = std::find_if(links.rbegin(), links.rend(),
                                    [&](Slot other) { return !graph_.IsTreeEdge(from, other); });
     if (last == links.rend()) return false;

@@ -6,14 +6,18 @@
 
 namespace vectron::index {
 
-// Repairs the spanning tree (see GraphBuilder) of a graph loaded from a checkpoint. Afterwards
-// every node in the graph except the root has a parent, parent and child link to each other, and
-// there are no cycles. This is needed because the graph changes while a checkpoint is written, so
-// parents may be missing or stale. Also rebuilds the duplicate chains, which are linked lists of
-// nodes with identical vectors.
+// Repairs the spanning tree of an HNSW graph that was loaded from a checkpoint. The tree keeps
+// layer 0 connected, because its edges are never pruned (see GraphBuilder). A node's saved parent
+// may be missing or stale, because the graph changes while a checkpoint is written. After the
+// repair, every node except the root has a parent, each node and its parent link to each other, and
+// the tree has no cycles.
 //
-// The graph must not be in use yet, and its states, links and parents must be loaded. The parent of
-// each duplicate must be valid. Other parent values may be arbitrary.
+// Also rebuilds the duplicate chains. A duplicate is a node whose vector is identical to that of an
+// earlier node, which is its parent. A duplicate chain is the linked list of one node's duplicates.
+//
+// The graph must not be in use yet. Each node's state flags, links and parent must be loaded. The
+// parent of each duplicate must be valid, but other parent values may be arbitrary. A slot is a
+// node's id.
 class SpanningTreeRestorer {
  public:
   SpanningTreeRestorer(Graph& graph, uint64_t slot_count)

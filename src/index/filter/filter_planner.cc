@@ -8,11 +8,13 @@ namespace {
 
 // Cost of reading one match from the bitmap during a scan, in nanoseconds.
 constexpr double kScanMatchCost = 5;
-// For each unvisited matching neighbor, a search also encounters one that it has visited.
+// About half of the matching neighbors that a search encounters were already visited, so it must
+// test twice as many neighbors to find a given number of new matches.
 constexpr double kRevisitFactor = 2;
 // Cost of expanding a node, relative to an unfiltered search. Inline filtering also tests the
 // neighbors against the filter and inserts them into the results. A two-hop search computes more
-// distances, because it collects unvisited matches until it has as many as the maximum degree.
+// distances: for each expanded node, it collects up to `degree` unvisited matches from the node's
+// neighbors and their neighbors (ACORN-1).
 constexpr double kInlineExpandFactor = 1.3;
 constexpr double kTwoHopExpandFactor = 2.5;
 // Minimum expected number of matches within two hops of a node for the two-hop plan. With fewer,
@@ -40,13 +42,14 @@ double EffectiveSelectivity(const FilterStats& stats) {
 }  // namespace
 
 double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count) {
-  constexpr size_t kMatches = 16;
-  constexpr size_t kMatchesMin = 3;
+  constexpr size_t kSampleSize = 16;
+  constexpr size_t kSampleSizeMin = 3;
   constexpr uint64_t kSlotDivisor = 64;  // Test at most 1/64 of the slots.
-  constexpr double kPassRateMin = 0.2;   // Below this, a graph search misses some distant matches.
+  // If a smaller fraction of the neighbors match, a graph search misses some distant matches.
+  constexpr double kLocalSelectivityMin = 0.2;
   std::vector<Slot> matches;
-  filter.Sample(slot_count, kMatches, slot_count / kSlotDivisor, &matches);
-  if (matches.size() < kMatchesMin) return 0;
+  filter.Sample(slot_count, kSampleSize, slot_count / kSlotDivisor, &matches);
+  if (matches.size() < kSampleSizeMin) return 0;
   std::vector<Slot> neighbors;
   size_t checked_count = 0;
   size_t passed = 0;
@@ -63,7 +66,7 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
   }
   const double fraction =
       checked_count > 0 ? static_cast<double>(passed) / static_cast<double>(checked_count) : 0;
-  return fraction >= kPassRateMin ? fraction : 0;
+  return fraction >= kLocalSelectivityMin ? fraction : 0;
 }
 
 double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
@@ -94,7 +97,8 @@ bool CanSearchClustered(const FilterStats& stats) {
 }
 
 size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
-  constexpr double kDivisor = 32;  // Spend 1/32 of the plan's cost on probing.
+  // The probe is a short graph search that checks whether most nodes near the query match.
+  constexpr double kDivisor = 32;  // Spend 1/32 of the plan's cost on the probe.
   // Skip the probe if the plan costs less than this many node expansions, because the descent
   // through the upper layers alone would cost about a dozen expansions.
   constexpr double kPlanNodesMin = 160;

@@ -71,7 +71,8 @@ class SlotFilterTest : public ::testing::Test {
 };
 
 TEST_F(SlotFilterTest, MatchesBitmapForAllContainerTypes) {
-  // Covers array, run and bitset containers, a missing container, and nonexistent slots.
+  // Covers Roaring's array, run and bitset containers, a range of slots without a container, and
+  // slots beyond the end of the index.
   Bitmap bitmap(roaring_bitmap_create());
   for (uint32_t slot = 0; slot < 65'536; slot += 31) roaring_bitmap_add(bitmap.get(), slot);
   roaring_bitmap_add_range(bitmap.get(), 70'000, 90'000);
@@ -131,6 +132,10 @@ TEST_F(SlotFilterTest, EstimatesMatchCount) {
   EXPECT_EQ(estimate(options), 0u);
 }
 
+// The plans for a filtered search are:
+// - kScan: compute the distance to every match.
+// - kTwoHop: traverse only the matching graph nodes, hopping over the others (ACORN-1).
+// - kInline: traverse all graph nodes, and collect the matching ones.
 TEST(FilterPlanner, ChoosesPlanBySelectivity) {
   FilterStats stats{.node_count = 1'000'000,
                     .ef = 128,
@@ -184,10 +189,12 @@ TEST(FilterPlanner, UsesTwoHopForClusteredMatches) {
   EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
   stats.local_selectivity = 0.3;
   EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kTwoHop);
-  stats.matches = 1'000;  // A graph search would miss some of these.
+  stats.matches = 1'000;  // With so few matches, a graph search would miss some of them.
   EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
 }
 
+// Before it runs a plan, a search may probe: it tests some nodes near the query against the filter,
+// and switches to kInline if most of them match. Probing must cost much less than the plan.
 TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
   FilterStats stats{.matches = 10'000, .node_count = 1'000'000, .ef = 128, .degree = 32};
   const PlanCosts costs{
@@ -201,7 +208,7 @@ TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
   stats.node_count = 20'000;
   stats.matches = 200;
   EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), 0u);
-  // Scanning this bitmap takes no longer than a graph search.
+  // With a bitmap of only 200 matches, a scan is too cheap to be worth probing first.
   stats.node_count = 1'000'000;
   stats.has_bitmap_filter = true;
   EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), 0u);
@@ -371,7 +378,8 @@ TEST_P(EveryPlan, FindsMatchesFarFromTheQuery) {
   }
 }
 
-// In high-dimensional noise, hundreds of vectors are almost as near as the nearest.
+// In high-dimensional random data, hundreds of vectors are almost as near to the query as its
+// nearest neighbor (low contrast). The search detects this and raises ef (adaptive ef).
 TEST(FilteredSearch, AdaptiveEfImprovesRecallOnLowContrastData) {
   constexpr size_t kCount = 4000;
   const Vectors vectors = ClusteredVectors(kCount + 100, 96, 1, /*cluster_count=*/1);
@@ -435,7 +443,8 @@ TEST_P(EveryPlan, EmptyOrOutOfRangeBitmapReturnsNoHits) {
   }
 }
 
-// The caller's estimate affects the plan but not the results.
+// `filter_count`, the caller's estimate of the number of matches, affects the choice of plan but
+// not the results.
 TEST_P(EveryPlan, WrongFilterCountDoesNotChangeResults) {
   const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 1000));
   SearchOptions options;
@@ -470,7 +479,7 @@ class PredicateWithKnownCount : public ::testing::Test {
   }
   static void TearDownTestSuite() { index_.reset(); }
 
-  // Adds the `matches` vectors nearest to vector `pivot` to the matching set.
+  // Adds the vectors nearest to the one in slot `pivot` to `matches_`. `matches` is their number.
   void AddMatchesAround(Slot pivot, size_t matches) {
     const std::vector<Slot> order = SlotsByDistance(vectors_, vectors_[pivot]);
     matches_.insert(order.begin(), order.begin() + static_cast<ptrdiff_t>(matches));
@@ -518,7 +527,8 @@ TEST_F(PredicateWithKnownCount, FindsClusteredMatchesWithoutFullScan) {
   EXPECT_LT(outcome.checked_fraction, 0.8);
 }
 
-TEST_F(PredicateWithKnownCount, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
+// One match lies just outside the cluster, and can be reached only through non-matching nodes.
+TEST_F(PredicateWithKnownCount, FindsMatchThatNoOtherMatchLinksTo) {
   constexpr size_t kClustered = 39;
   AddMatchesAround(77, kClustered);
   matches_.insert(SlotsByDistance(vectors_, vectors_[77])[600]);
@@ -543,7 +553,7 @@ TEST_F(PredicateWithKnownCount, ScatteredMatchesAreAllFound) {
   EXPECT_LT(outcome.checked_fraction, 1.2);
 }
 
-// Nearly all matches are in the cluster, but the remaining ones are the nearest.
+// Nearly all matches are in one cluster, but the few outside it are the nearest to the queries.
 TEST_F(PredicateWithKnownCount, InexactCountDoesNotReduceRecall) {
   constexpr size_t kOutsideCluster = 10;
   const Vectors queries = ClusteredVectors(20, 24, 2);
@@ -564,7 +574,8 @@ TEST_F(PredicateWithKnownCount, TooSmallCountDoesNotReduceRecall) {
   EXPECT_GE(Search(kMatches / 4).recall, 0.98);
 }
 
-// There are so few matches that sampling rarely finds one.
+// The caller reports 0 or 1 matches, but there are 12. The search must find them all, although a
+// sample of the slots rarely contains any of them.
 TEST_F(PredicateWithKnownCount, ZeroCountDoesNotReduceRecall) {
   for (Slot shift = 0; shift < 5; ++shift) {
     matches_.clear();
@@ -585,8 +596,8 @@ TEST(Predicate, FindsNearbyMatchesWithFewPredicateCalls) {
 
   for (Slot pivot = 0; pivot < 5; ++pivot) {
     const std::vector<Slot> order = SlotsByDistance(vectors, vectors[pivot]);
-    // Use more or fewer matches than ef. With fewer, the search needs extra nodes to decide that it
-    // can stop.
+    // Alternate between more matches than ef and fewer. With fewer, the result list never fills, so
+    // the search must visit extra nodes before it can stop.
     const std::set<Slot> matches(order.begin(), order.begin() + (pivot % 2 == 0 ? 300 : 30));
     size_t checked = 0;
     SearchOptions options;

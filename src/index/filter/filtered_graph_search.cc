@@ -7,15 +7,16 @@
 namespace vectron::index {
 namespace {
 
-// InlineFilter checks the fraction of recent candidates that passed the filter after
-// InlineFilterBounds::nodes_min expansions, and then at this interval.
+// The pass rate is the fraction of recent candidates that passed the filter. InlineFilter first
+// checks it after InlineFilterBounds::nodes_min node expansions, and then at this interval.
 constexpr size_t kPassRateCheckInterval = 24;
 constexpr size_t kPassRateDivisor = 5;  // The minimum pass rate is 1/5.
-// If fewer than this many matches lie within two hops of the start node, the matches are considered
-// far from the query.
+// A match is a node that passes the filter. If fewer than this many matches lie within two hops of
+// the start node, the matches are considered far from the query.
 constexpr size_t kNearbyMatchesMin = 4;
-// Number of sampled matches that seed TwoHop. If the matches are far from the query, up to
-// 1/kSeedSampleDivisor of the slots are tested, so that the seeds also cover smaller clusters.
+// TwoHop adds kSeeds sampled matches to its initial candidates. If the matches are far from the
+// query, it samples kSeedsFar instead, so that even small clusters of matches get a seed. To find
+// that many, it tests up to 1/kSeedSampleDivisor of the index's slots against the filter.
 constexpr size_t kSeeds = 16;
 constexpr size_t kSeedsFar = 256;
 constexpr uint64_t kSeedSampleDivisor = 16;
@@ -28,17 +29,17 @@ constexpr uint64_t kFloodSampleDivisor = 32;
 // FloodFill succeeds if the ratio of found to expected matches is in this range.
 constexpr double kReachedRatioMin = 0.994;
 constexpr double kReachedRatioMax = 1.1;
-// If FloodFill finds too few matches but the ratio is at least kBorderSearchRatioMin, SearchBorder
-// looks for the remaining matches, unless it would have to read more links than 1/kBorderDivisor of
-// the number of slots.
+// If FloodFill finds too few matches but the ratio is at least this high, SearchBorder looks for
+// the remaining matches.
 constexpr double kBorderSearchRatioMin = 0.97;
+// SearchBorder gives up if it would have to read more than (slot count / kBorderDivisor) links.
 constexpr uint64_t kBorderDivisor = 3;
-// FloodFill records the tested slots in a LossyVisitedSet, whose size is specified as an ef value,
-// with 64 entries per unit of ef. Passing ef = node count / 4 (at most kVisitedEfMax) gives 16
-// entries per expanded node.
+// FloodFill records the tested slots in a LossyVisitedSet, and needs 16 entries for each node that
+// it will expand. LossyVisitedSet::Reset(ef) allocates 64 * ef entries, so FloodFill passes the
+// number of those nodes divided by 4, but at most kVisitedEfMax.
 constexpr size_t kNodesPerVisitedEf = 4;
 constexpr size_t kVisitedEfMax = 16'384;
-constexpr size_t kBatch = 32;  // Number of rows prefetched together.
+constexpr size_t kBatch = 32;  // Number of vectors prefetched together.
 
 }  // namespace
 
@@ -210,9 +211,9 @@ bool FilteredGraphSearch::ContinueFlood(size_t first, size_t reached_max) {
   return true;
 }
 
-// A match that no other match links to lies on the border of the cluster. Searches for such matches
-// by following the links of the cluster's non-matching neighbors. Does nothing if there are too
-// many of those neighbors.
+// The flood fill misses a match if no other match links to it, which happens on the border of a
+// cluster of matches. This function looks for such matches by following the links of the cluster's
+// non-matching neighbors. It does nothing if there are too many of those neighbors.
 bool FilteredGraphSearch::SearchBorder() {
   std::vector<Slot>& border = seeds_;
   border.clear();

@@ -12,13 +12,14 @@ namespace vectron::index {
 enum class TraversalResult {
   kFinished,
   kAborted,  // The request exhausted its work budget, timed out or was cancelled.
-  // The caller needs another plan. InlineFilter saw too few matches, FloodFill did not reach the
-  // expected number, or TwoHop was given a beam of width 0.
+  // The caller needs another plan. InlineFilter saw too few matches, FloodFill found more or fewer
+  // matches than expected, or TwoHop was given a beam of width 0.
   kNeedsFallback,
 };
 
 // The graph traversals for filtered searches. Like GraphSearcher, an instance only holds references
-// and is created for a single operation, during which the caller must hold an epoch guard.
+// and is created for a single operation, during which the caller must hold an epoch guard
+// (epoch-based memory reclamation). A "match" is a node that passes the filter.
 class FilteredGraphSearch {
  public:
   FilteredGraphSearch(const Graph& graph, const Scorer& scorer, SlotFilter& filter,
@@ -30,24 +31,25 @@ class FilteredGraphSearch {
         scratch_(*scratch) {}
 
   struct InlineFilterBounds {
-    Beam beam;             // The beam of matching nodes.
-    size_t nodes_min;      // Nodes to expand before the first pass rate check.
-    size_t pool_capacity;  // Capacity of the pool of all candidates.
+    Beam beam;             // How many matching nodes to keep (HNSW's ef).
+    size_t nodes_min;      // Nodes to expand before first checking the filter's pass rate.
+    size_t pool_capacity;  // How many candidates to keep, whether they match or not.
     size_t matches_min;    // Matches required to continue despite a low pass rate.
   };
-  // Traverses all nodes from `start` and collects the matches in `found`, until they are all nearer
-  // than every unexpanded candidate. Returns kNeedsFallback if few candidates pass the filter,
-  // unless `bounds.matches_min` matches were already found. In that case, the search continues for
-  // as many expansions as an unfiltered search would make, and succeeds if those matches are then
-  // nearer than all remaining candidates.
+  // Searches the graph from `start`, through matching and non-matching nodes, and collects the
+  // matches in `found`. Stops when no unexpanded candidate is near enough to enter `found`. If few
+  // candidates pass the filter, the outcome depends on the number of matches found so far:
+  // - Fewer than `bounds.matches_min`: returns kNeedsFallback.
+  // - Otherwise: expands as many nodes as an unfiltered search would, and succeeds only if the
+  //   nearest `matches_min` matches are nearer than every unexpanded candidate.
   TraversalResult InlineFilter(const PreparedQuery& query, Candidate start,
                                const InlineFilterBounds& bounds, CandidatePool* found);
 
   // Traverses only matching nodes. Expanding a node visits its matching neighbors and the matching
   // neighbors of its non-matching neighbors (ACORN-1: Patel et al., "ACORN: Performant and
   // Predicate-Agnostic Search Over Vector Embeddings and Structured Data", SIGMOD 2024, section 5).
-  // Starts around `start`, which need not match, and at sampled matches. Leaves the results in
-  // `scratch->pool`.
+  // The initial candidates are the matches within two hops of `start` and a sample of all matches.
+  // `start` itself need not match. Leaves the results in `scratch->pool`.
   //
   // `choose_beam` is called with `far` set if there are almost no matches within two hops of
   // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
@@ -57,7 +59,7 @@ class FilteredGraphSearch {
   TraversalResult TwoHop(const PreparedQuery& query, Slot start, const BeamChooser& choose_beam);
 
   // Finds a small, clustered set of matches by breadth-first search over matching nodes, without
-  // testing the rest of the index. `matches` is their exact number.
+  // testing the rest of the index. `matches` is the exact number of nodes that pass the filter.
   //
   // The search starts at `flood_seeds`, which must match. If matches are still missing, it
   // continues from sampled matches, and then checks nodes two hops from those it has found. Finally

@@ -10,19 +10,21 @@
 namespace vectron::index {
 namespace {
 
-// Costs are measured only for graphs with at least this many nodes. In smaller ones, every plan
-// takes only microseconds.
+// Costs are measured only for graphs with at least this many nodes. In smaller graphs, every
+// search plan takes only microseconds, so the choice does not matter.
 constexpr uint64_t kNodeCountMin = 4096;
 
-// A row is one stored vector or its quantized code.
+// A row is one stored vector or its quantized code, and a slot is the row's position in the index.
+// A slot is live if it holds a vector that has not been deleted.
 constexpr size_t kRowsPerBatch = 32;
 constexpr size_t kRowsPerChunk = 256;  // Rows per timing sample.
 constexpr size_t kSampleSearches = 7;
 constexpr size_t kSampleEf = 128;
 constexpr size_t kFilterCheckNodes = 32;
 
-// Calls `run`, which returns its number of operations, `repeats` times. Returns the median
-// nanoseconds per operation, which is robust against preemption, or 0 if there are no measurements.
+// Calls `run` up to `repeats` times, and stops early if the request's work budget is exhausted.
+// `run` returns how many operations it performed. Returns the median nanoseconds per operation, or
+// 0 if nothing was measured. The median ignores calls during which the thread was preempted.
 template <typename Run>
 double MedianCost(const Clock& clock, size_t repeats, Run&& run) {
   std::vector<double> costs;
@@ -40,6 +42,7 @@ double MedianCost(const Clock& clock, size_t repeats, Run&& run) {
 }
 
 // Returns live slots spread over the whole index, in ascending order and at irregular intervals.
+// Their rows total about `bytes`.
 std::vector<Slot> SpreadSlots(const CostSample& sample, uint64_t bytes, Random* random) {
   std::vector<Slot> slots;
   const uint64_t count = std::max<uint64_t>(bytes / sample.scorer.row_bytes(), 1);
@@ -63,8 +66,8 @@ std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
   return nodes;
 }
 
-// Times a realistic scan, which prefetches the next batch while computing the current one and keeps
-// the best candidates.
+// Returns the nanoseconds per row of a brute-force scan of `slots`. Like a real scan, it prefetches
+// the next batch of rows while computing distances for the current one, and keeps the best results.
 double ScanOnce(const CostSample& sample, const PreparedQuery& query,
                 const std::vector<Slot>& slots, CandidatePool* best) {
   constexpr size_t kBest = 64;
@@ -95,16 +98,18 @@ double ScanOnce(const CostSample& sample, const PreparedQuery& query,
   return cost;
 }
 
-// Measures the cached cost by scanning the same rows twice, and the uncached cost on fresh rows.
+// For each working set size, measures the cost of rows that are in the CPU cache, by
+// scanning the same rows twice and timing the second scan. Then measures the uncached cost on a
+// different sample of rows.
 void MeasureScans(const CostSample& sample, const PreparedQuery& query, CandidatePool* best,
                   PlanCosts* costs) {
   Random random(sample.slot_count);
-  for (size_t i = 0; i < PlanCosts::kFootprints.size(); ++i) {
-    const auto slots = SpreadSlots(sample, PlanCosts::kFootprints[i], &random);
+  for (size_t i = 0; i < PlanCosts::kWorkingSetBytes.size(); ++i) {
+    const auto slots = SpreadSlots(sample, PlanCosts::kWorkingSetBytes[i], &random);
     ScanOnce(sample, query, slots, best);
     costs->scan_row[i] = ScanOnce(sample, query, slots, best);
   }
-  const auto others = SpreadSlots(sample, PlanCosts::kFootprints.back(), &random);
+  const auto others = SpreadSlots(sample, PlanCosts::kWorkingSetBytes.back(), &random);
   costs->uncached_scan_row =
       std::max(ScanOnce(sample, query, others, best), costs->scan_row.back());
 }
@@ -121,8 +126,9 @@ double MeasureExpansion(const CostSample& sample, const std::vector<Slot>& nodes
   });
 }
 
-// Tests the neighbors of each node's neighbors, like a two-hop search. `nodes` should be as close
-// together as the nodes that a search visits.
+// Returns the nanoseconds to check one node against a filter. Like a two-hop filtered search, it
+// checks the neighbors of each node's neighbors. The bitmap of live slots stands in for the filter.
+// For realistic cache behavior, `nodes` should be close together, like those that a search visits.
 double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nodes,
                           GraphSearchScratch* scratch) {
   scratch->visited.Reset(sample.slot_count);
@@ -153,16 +159,17 @@ double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nod
 
 }  // namespace
 
-double PlanCosts::ScanRow(double footprint_bytes) const {
-  double low_bytes = static_cast<double>(kFootprints[0]);
+double PlanCosts::ScanRow(double working_set_bytes) const {
+  double low_bytes = static_cast<double>(kWorkingSetBytes[0]);
   double low = scan_row[0];
-  for (size_t i = 1; i <= kFootprints.size(); ++i) {
-    const bool last = i == kFootprints.size();
-    const auto high_bytes = static_cast<double>(last ? kUncachedFootprint : kFootprints[i]);
+  for (size_t i = 1; i <= kWorkingSetBytes.size(); ++i) {
+    const bool last = i == kWorkingSetBytes.size();
+    const auto high_bytes =
+        static_cast<double>(last ? kUncachedWorkingSetBytes : kWorkingSetBytes[i]);
     const double high = last ? uncached_scan_row : scan_row[i];
-    if (footprint_bytes < high_bytes) {
+    if (working_set_bytes < high_bytes) {
       const double fraction =
-          std::max(std::log(footprint_bytes / low_bytes) / std::log(high_bytes / low_bytes), 0.0);
+          std::max(std::log(working_set_bytes / low_bytes) / std::log(high_bytes / low_bytes), 0.0);
       return low + fraction * (high - low);
     }
     low_bytes = high_bytes;

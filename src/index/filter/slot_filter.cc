@@ -6,7 +6,8 @@
 namespace vectron::index {
 namespace {
 
-// Number of matches sampled to estimate the selectivity.
+// To estimate a predicate's selectivity, random slots (positions of vectors in the index) are
+// tested until this many have matched or the attempts run out.
 constexpr size_t kSelectivitySampleSize = 32;
 
 }  // namespace
@@ -101,8 +102,9 @@ void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries,
   }
 }
 
-// Picks the first slot at or after a random position in a random container. The seed is
-// deterministic, so repeating a search gives the same results.
+// Each attempt picks a random position in a random Roaring container, and tests the first slot of
+// the bitmap at or after that position. The seed is deterministic, so repeating a search gives the
+// same results.
 size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries,
                                 std::vector<Slot>* slots) {
   const roaring_array_t& containers = bitmap_->high_low_container;
@@ -124,8 +126,9 @@ size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t trie
   return checked_count;
 }
 
-// The first samples are independent. Later ones are taken in runs of consecutive slots, which are
-// cheaper for a predicate to evaluate.
+// Samples from all live (not deleted) slots. The first kRandomSamples attempts each pick a random
+// slot. Later attempts test runs of kRun consecutive slots, on which the predicate is cheaper to
+// evaluate.
 size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
                               std::vector<Slot>* slots) {
   constexpr uint64_t kRandomSamples = 1024;

@@ -15,15 +15,16 @@
 
 namespace vectron::index {
 
-// Decides which slots (positions of vectors in the index) a search may return: live slots that are
-// in the bitmap and satisfy the predicate given in the SearchOptions. Created for one search or one
-// batch of searches.
+// Decides which slots (positions of vectors in the index) a search may return. SearchOptions may
+// specify a Roaring bitmap of allowed slots, a predicate, or both. A slot passes if it is live (not
+// deleted), is in that bitmap and satisfies the predicate. Created for one search or one batch of
+// searches.
 //
 // A graph search tests tens of thousands of slots, so the Roaring containers are indexed by a
 // direct lookup table instead of being found by binary search. Array and run containers are
 // converted to bitsets once enough lookups have been made to pay for the conversion.
 //
-// Not thread-safe. The caller must hold an epoch guard.
+// Not thread-safe. The caller must hold an EpochManager::Guard, so that slots are not reused.
 class SlotFilter {
  public:
   // `options` must outlive the filter.
@@ -37,7 +38,7 @@ class SlotFilter {
   bool has_predicate() const { return predicate_ != nullptr; }
 
   bool Passes(Slot slot) { return IsLiveInBitmap(slot) && PassesPredicate(slot); }
-  // Whether the slot is live and in the bitmap, if there is one.
+  // Like Passes, but ignores the predicate.
   bool IsLiveInBitmap(Slot slot) {
     return (bitmap_ == nullptr || BitmapContains(slot)) && live_.Test(slot);
   }
@@ -58,7 +59,7 @@ class SlotFilter {
     const SlotFilter& filter_;
     const uint64_t slot_count_;
     roaring_uint32_iterator_t iterator_;
-    uint64_t next_word_ = 0;  // Next word of the live bitmap. Used without a filter bitmap.
+    uint64_t next_word_ = 0;  // Next 64-bit word of `live_`. Used only if has_bitmap() is false.
     uint64_t word_ = 0;       // Remaining bits of the current word.
   };
 

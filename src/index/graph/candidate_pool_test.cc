@@ -37,7 +37,7 @@ TEST(CandidatePool, KeepsTheNearestInOrder) {
     std::vector<Candidate> expected;
     for (uint32_t slot = 0; slot < 500; ++slot) {
       const Candidate candidate{RandomDistance(random), slot};
-      // An earlier candidate stays ahead of later ties and is not evicted by them.
+      // Candidates with equal distances stay in insertion order.
       const auto position = std::upper_bound(
           expected.begin(), expected.end(), candidate,
           [](const Candidate& a, const Candidate& b) { return a.distance < b.distance; });
@@ -63,7 +63,8 @@ TEST(CandidatePool, InsertUniqueRejectsExistingSlot) {
     EXPECT_TRUE(pool.InsertUnique(static_cast<float>(i % 7), i));
   }
   uint32_t slot = 0;
-  ASSERT_TRUE(pool.ExpandNext(&slot));  // The expanded flag must not matter.
+  // InsertUnique must also recognize a candidate that is marked as expanded.
+  ASSERT_TRUE(pool.ExpandNext(&slot));
   for (uint32_t i = 0; i < 60; ++i) {
     EXPECT_FALSE(pool.InsertUnique(static_cast<float>(i % 7), i));
   }
@@ -75,7 +76,8 @@ TEST(CandidatePool, CopyFromKeepsNearestMatching) {
   searched.Reset(100);
   for (uint32_t i = 0; i < 80; ++i) searched.Insert(static_cast<float>(80 - i), i);
   uint32_t slot = 0;
-  ASSERT_TRUE(searched.ExpandNext(&slot));  // The expanded flag must not matter.
+  // CopyFrom must also copy a candidate that is marked as expanded.
+  ASSERT_TRUE(searched.ExpandNext(&slot));
   CandidatePool pool;
   pool.Reset(30);
   pool.Insert(0, 1'000);  // Discarded by CopyFrom.

@@ -6,13 +6,15 @@
 namespace vectron::index {
 namespace {
 
-// A pass starts when 1/kDeadDivisor of the nodes are deleted.
+// A consolidation pass, which removes deleted nodes from the graph, starts when 1/kDeadDivisor of
+// the nodes are deleted.
 constexpr uint64_t kDeadDivisor = 10;
-// A search is called obstructed if its results were mostly deleted nodes, which wastes about
-// 300 us. A pass also starts when the time wasted by such searches roughly equals the cost of the
-// pass, which is about 100 ns per neighbor list.
+// A search is called obstructed if most of the nodes it found were deleted. A pass starts early
+// once obstructed searches have wasted about as much time as the pass would take. One such search
+// wastes about 300 us and a pass takes about 100 ns per neighbor list, so one search costs roughly
+// as much as this many lists.
 constexpr uint64_t kListsPerObstructedSearch = 4096;
-// Maximum number of slots examined and repaired per step of a sweep.
+// One call to Sweep stops when it has examined kSlotsPerStep slots or made kRepairsPerStep repairs.
 constexpr uint64_t kSlotsPerStep = 8192;
 constexpr uint64_t kRepairsPerStep = 256;
 
@@ -35,7 +37,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
       made_progress = MaybeStartPass();
       break;
     case Phase::kWaitForBuilders:
-      made_progress = context_.epochs.Passed(epoch_);
+      made_progress = context_.epochs.CanReclaim(epoch_);
       if (!made_progress) break;
       context_.graph.extra_entry_points().Remove(context_.removing);
       context_.graph.max_norm_nodes().Remove(context_.removing);
@@ -57,7 +59,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
       phase_ = Phase::kWaitForReaders;
       break;
     case Phase::kWaitForReaders:
-      made_progress = context_.epochs.Passed(epoch_);
+      made_progress = context_.epochs.CanReclaim(epoch_);
       if (!made_progress) break;
       Free(freed);
       scratch_.reset();
@@ -83,12 +85,12 @@ bool Consolidator::MaybeStartPass() {
       context_.indexed_vector_count.load(std::memory_order_relaxed);
   const uint64_t dead = context_.dead_count.load(std::memory_order_relaxed) - deferred_.size() -
                         never_indexed_.size();
-  const uint64_t obstructed = context_.obstructed_count.load(std::memory_order_relaxed);
-  const bool is_obstructed =
+  const uint64_t obstructed = context_.obstructed_search_count.load(std::memory_order_relaxed);
+  const bool searches_waste_too_much =
       obstructed > 0 && obstructed * kListsPerObstructedSearch >= indexed_vector_count;
-  const bool is_urgent = std::exchange(is_purge_requested_, false) || is_obstructed;
-  if (dead == 0 || (!is_urgent && dead * kDeadDivisor < indexed_vector_count)) return false;
-  context_.obstructed_count.store(0, std::memory_order_relaxed);
+  const bool start_early = std::exchange(is_purge_requested_, false) || searches_waste_too_much;
+  if (dead == 0 || (!start_early && dead * kDeadDivisor < indexed_vector_count)) return false;
+  context_.obstructed_search_count.store(0, std::memory_order_relaxed);
   SelectSlotsToRemove();
   if (removing_slots_.empty()) return false;
   for (const Slot slot : removing_slots_) context_.removing.Set(slot);
@@ -103,8 +105,8 @@ std::vector<Consolidator::Tombstone> Consolidator::DrainDead(SnapshotPinCheck* i
   std::vector<Tombstone> dead;
   MutexLock lock(dead_mutex_);
   dead.swap(dead_);
-  // Query the snapshots under the lock. A snapshot is registered before any later deletion reaches
-  // dead_, so each entry here either predates a snapshot or is correctly seen as pinned by it.
+  // A snapshot pins a slot only if the snapshot was taken before the slot was deleted. List the
+  // open snapshots after taking the tombstones, so that no snapshot that pins one is missed.
   const uint64_t oldest_snapshot = context_.oldest_snapshot();
   *is_pinned = context_.make_pin_check();
   if (deferred_.empty()) deferred_snapshot_ = oldest_snapshot;
@@ -137,7 +139,7 @@ void Consolidator::SelectSlotsToRemove() {
 // the graph, so they can be freed without a pass.
 bool Consolidator::FreeNeverIndexed(std::vector<Slot>* freed) {
   if (!never_indexed_.empty()) {
-    if (!context_.epochs.Passed(never_indexed_epoch_)) return false;
+    if (!context_.epochs.CanReclaim(never_indexed_epoch_)) return false;
     context_.dead_count.fetch_sub(never_indexed_.size(), std::memory_order_relaxed);
     freed->insert(freed->end(), never_indexed_.begin(), never_indexed_.end());
     never_indexed_.clear();
@@ -165,7 +167,8 @@ bool Consolidator::FreeNeverIndexed(std::vector<Slot>* freed) {
   return true;
 }
 
-// Other snapshots may still pin some of the requeued slots. Those slots are deferred again later.
+// Moves the deferred slots back to dead_ once the oldest snapshot has been released. If a newer
+// snapshot still pins one of them, that slot is deferred again later.
 void Consolidator::RequeueDeferred() {
   if (deferred_.empty() || context_.oldest_snapshot() == deferred_snapshot_) return;
   MutexLock lock(dead_mutex_);
@@ -173,8 +176,8 @@ void Consolidator::RequeueDeferred() {
   deferred_.clear();
 }
 
-// Moves the entry point to the live node with the highest level, or to a deleted one if none is
-// live.
+// If this pass removes the entry point, replaces it with the highest-level live node. If no node is
+// live, uses the highest-level deleted node that stays in the graph.
 void Consolidator::MoveEntryPoint() {
   Graph& graph = context_.graph;
   for (;;) {
@@ -200,8 +203,8 @@ void Consolidator::MoveEntryPoint() {
   }
 }
 
-// No links to the removed nodes remain. Clearing their state also hides them from code that
-// iterates over slots.
+// Called once no links to the removed nodes remain, so graph searches cannot reach them. Clears
+// their state so that code that iterates over all slots skips them too.
 void Consolidator::ClearRemovedStates() {
   uint64_t indexed_count = 0;
   for (const Slot slot : removing_slots_) {
@@ -214,8 +217,9 @@ void Consolidator::ClearRemovedStates() {
 void Consolidator::Free(std::vector<Slot>* freed) {
   for (const Slot slot : removing_slots_) context_.removing.Clear(slot);
   context_.dead_count.fetch_sub(removing_slots_.size(), std::memory_order_relaxed);
-  // Most of the counted searches were obstructed by the nodes just removed.
-  context_.obstructed_count.store(0, std::memory_order_relaxed);
+  // Most searches that were obstructed during this pass were obstructed by the nodes just removed,
+  // so they must not trigger another pass.
+  context_.obstructed_search_count.store(0, std::memory_order_relaxed);
   freed->insert(freed->end(), removing_slots_.begin(), removing_slots_.end());
   removing_slots_.clear();
   oldest_removing_sequence_ = kNoSnapshot;

@@ -12,21 +12,24 @@
 namespace vectron::index {
 
 // Removes deleted nodes (tombstones) from the graph so that their slots can be reused, like delete
-// consolidation in FreshDiskANN. A pass starts when a tenth of the nodes are deleted, or earlier if
-// they crowd live nodes out of search results:
-// 1. Mark the deleted nodes as `removing`, so that no new links to them are added, and move the
-//    entry point off them.
-// 2. Wait for all earlier epoch guards, so that in-flight link insertions finish.
-// 3. Give a new parent to every node whose parent is being removed (see GraphBuilder).
+// consolidation in FreshDiskANN. (A slot is a node's position in the index's arrays.) A pass starts
+// when a tenth of the nodes are deleted, or earlier if many searches find mostly deleted nodes. A
+// pass does the following:
+// 1. Mark the deleted nodes as `removing`, so that no new links to them are added. If one of them
+//    is the entry point, choose a new entry point.
+// 2. Wait until the existing epoch guards are released, so that in-flight link insertions finish.
+// 3. Give a new parent to every node whose parent is being removed. The parent links form a
+//    spanning tree that keeps the graph connected (see GraphBuilder).
 // 4. Repair every neighbor list that refers to a node being removed.
-// 5. Wait for all earlier epoch guards again, so that no search is still visiting those nodes.
+// 5. Wait for the epoch guards again, so that no search is still visiting the removed nodes.
 // 6. Free the slots.
 //
-// Each Step does a bounded part of this work: it repairs a few hundred lists or makes one pass over
-// the tombstones. A vector that was deleted before it was added to the graph is in no neighbor
-// list, so its slot is freed as soon as concurrent readers have finished. A slot that is live in an
-// open snapshot is not removed, because a checkpoint written from that snapshot may need it. Slots
-// filled after the snapshot was taken can be removed as usual.
+// Each call to Step does a bounded part of this work: it repairs a few hundred neighbor lists or
+// scans the tombstones once.
+//
+// A vector that was deleted before it was added to the graph is in no neighbor list, so its slot
+// can be freed without a pass. A vector that is still live in an open snapshot is pinned: its slot
+// is not freed, because a checkpoint written from that snapshot may need the vector.
 //
 // Thread-safe. Only one Step runs at a time; concurrent calls return immediately.
 class Consolidator {
@@ -50,8 +53,8 @@ class Consolidator {
     std::atomic<uint64_t>& indexed_vector_count;  // Number of nodes in the graph.
     // Deleted slots that are not free yet. The caller increments it before calling AddDead.
     std::atomic<uint64_t>& dead_count;
-    // Number of searches whose results were mostly deleted nodes. The consolidator resets it.
-    std::atomic<uint64_t>& obstructed_count;
+    // Number of searches that found mostly deleted nodes. Reset at the start and end of a pass.
+    std::atomic<uint64_t>& obstructed_search_count;
   };
 
   static constexpr uint64_t kNoSnapshot = ~uint64_t{0};
@@ -79,8 +82,8 @@ class Consolidator {
   };
 
   bool MaybeStartPass() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Takes all entries from dead_ and sets `is_pinned`. The caller passes the entries that it
-  // does not consume to PutBack.
+  // Removes and returns all entries of dead_. Stores in `*is_pinned` a function that tests whether
+  // a snapshot pins an entry. The caller must pass the entries that it does not use to PutBack.
   std::vector<Tombstone> DrainDead(SnapshotPinCheck* is_pinned)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void PutBack(const std::vector<Tombstone>& remaining) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -117,8 +120,8 @@ class Consolidator {
   std::unique_ptr<LinkScratch> scratch_ ABSL_GUARDED_BY(mutex_);  // Allocated only during a pass.
   // FreeNeverIndexed scans dead_ when it reaches this size.
   uint64_t tombstone_scan_threshold_ ABSL_GUARDED_BY(mutex_) = kTombstoneScanThresholdMin;
-  // Deleted slots that were never added to the graph. They are freed once never_indexed_epoch_ has
-  // passed.
+  // Deleted slots that were never added to the graph. They are freed once all epoch guards from
+  // before never_indexed_epoch_ are released.
   std::vector<Slot> never_indexed_ ABSL_GUARDED_BY(mutex_);
   uint64_t never_indexed_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -8,7 +8,8 @@ void EntryPointSet::Offer(Candidate node) {
   if (!WouldAccept(node.distance)) return;  // Lock-free fast path for nearly all calls.
   MutexLock lock(mutex_);
   if (!WouldAccept(node.distance)) return;
-  // Find the node's current position. If it is absent, append it or replace the last entry.
+  // The entries are sorted by descending `distance`. Find the node's current position. A new node
+  // starts at the end, where it replaces the last entry if the set is full.
   size_t rank = 0;
   while (rank < std::min(size(), kCountMax - 1) && (*this)[rank].slot != node.slot) ++rank;
   if (rank < size() && (*this)[rank].distance >= node.distance) return;

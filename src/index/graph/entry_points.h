@@ -11,10 +11,12 @@
 
 namespace vectron::index {
 
-// A bounded set of the nodes with the highest scores, in descending order of score. Searches
-// use them as extra entry points into regions that greedy traversal would not reach. The score is
-// a node's distance to its parent in Graph::extra_entry_points(), and a node's norm in
-// Graph::max_norm_nodes().
+// A bounded set of the graph nodes with the highest scores, in descending order of score. Searches
+// use these nodes as extra entry points into regions that greedy traversal would not reach. A Graph
+// has two such sets, with different scores:
+// - In extra_entry_points(), the score is the distance from the node to its parent in the spanning
+//   tree that keeps the graph connected. A high score indicates an outlier or an isolated cluster.
+// - In max_norm_nodes(), the score is the norm of the node's vector.
 //
 // Thread-safe. Readers take no lock, and may see a node twice or miss it during a concurrent
 // update.
@@ -28,7 +30,8 @@ class EntryPointSet {
   void Remove(const SlotBitmap& removing);
 
   size_t size() const { return size_.load(std::memory_order_acquire); }
-  // `rank` must be less than a size() observed under the same epoch guard.
+  // `rank` must be less than a value returned by size(). The caller must hold one epoch guard
+  // (epoch-based memory reclamation) across both calls.
   Candidate operator[](size_t rank) const { return nodes_[rank].load(std::memory_order_acquire); }
 
   uint64_t memory_bytes() const { return nodes_.memory_bytes(); }

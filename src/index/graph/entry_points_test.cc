@@ -5,8 +5,9 @@
 namespace vectron::index {
 namespace {
 
-TEST(EntryPointSet, KeepsHighestInDescendingOrder) {
-  constexpr uint32_t kCount = 10'007;  // Prime, so that the loop visits a permutation.
+TEST(EntryPointSet, KeepsHighestScoringNodesInDescendingOrder) {
+  // kCount is prime, so the loop offers each slot (graph node id) once, in a scrambled order.
+  constexpr uint32_t kCount = 10'007;
   EntryPointSet entry_points;
   for (uint32_t i = 0; i < kCount; ++i) {
     const uint32_t slot = i * 7'919 % kCount;
@@ -20,12 +21,13 @@ TEST(EntryPointSet, KeepsHighestInDescendingOrder) {
 
 TEST(EntryPointSet, DeduplicatesAndRemovesNodes) {
   EntryPointSet entry_points;
+  // Each candidate is {score, slot}. Slot 3 is offered three times and keeps its highest score.
   for (const Candidate node : {Candidate{3, 1}, {2, 2}, {1, 3}, {9, 3}, {0, 3}})
     entry_points.Offer(node);
-  SlotBitmap removing;
-  ASSERT_TRUE(removing.Reserve(4));
-  removing.Set(1);
-  entry_points.Remove(removing);
+  SlotBitmap slots_to_remove;
+  ASSERT_TRUE(slots_to_remove.Reserve(4));
+  slots_to_remove.Set(1);
+  entry_points.Remove(slots_to_remove);
   ASSERT_EQ(entry_points.size(), 2u);
   EXPECT_EQ(entry_points[0].slot, 3u);
   EXPECT_EQ(entry_points[1].slot, 2u);

@@ -5,28 +5,40 @@
 #include <algorithm>
 #include <cfloat>
 
+// This file builds an HNSW graph with three additions (see graph_builder.h for details):
+// - Layer 0 contains a spanning tree whose edges are never pruned, so every node stays reachable.
+//   "Parent", "child" and "root" refer to this tree.
+// - Of several identical vectors, only one is a regular node, the chain head. The others
+//   ("duplicates") form a linked list that starts at the head.
+// - A deleted node is no longer "live" but stays in the graph until a background task, the
+//   consolidator, removes it. The consolidator first marks the node in `removing_` and then repairs
+//   the neighbor lists that link to it. A "surviving" node is one that is not in `removing_`.
+
 namespace vectron::index {
 namespace {
 
 // A node that has fewer links than this after a repair is inserted again to find new neighbors.
 constexpr size_t kLinksMin = 4;
-// Number of a removed node's neighbors that are considered as replacements. They are taken
-// alternately from both ends of the removed node's list. The front holds its nearest neighbors, so
-// a long link to the removed node is replaced by a similar long link. The back holds its farther
-// neighbors and the reverse links added by later insertions, which keep clusters connected.
+// A repair replaces a link to a removed node with links to that node's neighbors. At most this many
+// of them are considered, taken alternately from both ends of the removed node's neighbor list:
+// - The front holds the nearest neighbors. A link to one of them is almost the same as the old
+//   link, which preserves long-range links.
+// - The back holds the farther neighbors and the reverse links added by later insertions. These
+//   keep clusters connected.
 constexpr size_t kRepairCandidatesMax = 12;
 // Number of a new node's nearest candidates that are checked for being duplicates.
 constexpr size_t kDuplicateCandidatesMax = 4;
-// When a full list overflows, pruning leaves 1/kSlackDivisor of it empty, so that the next few
+// When a neighbor list overflows, pruning leaves 1/kSlackDivisor of it empty, so that the next few
 // links can be added without pruning.
 constexpr size_t kSlackDivisor = 8;
 // If a search finds too few usable candidates for a new node, ef grows by this factor, at most
 // twice.
 constexpr size_t kEfGrowth = 4;
 constexpr size_t kEfGrowthMax = kEfGrowth * kEfGrowth;
-// If fewer neighbors than this survive pruning, the search probably ended far from the node. Closer
-// nodes may exist that are hard to reach. Inserting the node without links to them would start a
-// second cluster in the same region, and later searches would find only one of the two clusters.
+// If pruning leaves a new node fewer neighbors than this, the search is repeated with a larger ef.
+// So few neighbors suggest that the search ended far from the new node and missed closer nodes.
+// Without links to those nodes, the new node would start a second cluster in the same region, and
+// later searches would find only one of the two clusters.
 constexpr size_t kSelectedMin = 3;
 
 // Appends the slots of `additions` that are not in `list` yet.
@@ -69,7 +81,9 @@ void GraphBuilder::Link(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
 
 void GraphBuilder::OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   if (graph_.IsDuplicate(slot)) return;
-  float parent_distance = FLT_MAX;  // The root has no parent and always qualifies.
+  // The nodes farthest from their parents serve as extra entry points, because they are likely to
+  // be outliers or to lead to isolated clusters. The root has no parent and is always included.
+  float parent_distance = FLT_MAX;
   if (const Slot parent = graph_.Parent(slot); parent != kNoSlot) {
     scorer.PrepareNode(slot, &scratch->origin);
     parent_distance = scorer.ComparableDistance(scratch->origin, parent,
@@ -95,13 +109,14 @@ void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch
 
 bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
                            LinkScratch* scratch) {
-  // Load the slot count after the entry point, so that the entry point is below it.
+  // The slot count must be loaded after `entry` was read, so that entry.slot < slot count.
   const GraphSearcher graph_searcher(graph_, scorer, slot_count_.load(std::memory_order_acquire));
   if (!FindNeighbors(graph_searcher, scorer, slot, level, entry, scratch)) {
+    // The quantized codes are too imprecise to rank the candidates. Use full-precision vectors.
     const Scorer floats = scorer.WithFloats();
     floats.PrepareNode(slot, &scratch->node);
     const bool inserted = TryLink(floats, slot, level, entry, scratch);
-    if (!inserted) scorer.PrepareNode(slot, &scratch->node);  // Restore for the retry.
+    if (!inserted) scorer.PrepareNode(slot, &scratch->node);  // Link retries with `scorer`.
     return inserted;
   }
   const bool is_orphan = graph_.Parent(slot) == kNoSlot && graph_.root() != slot;
@@ -171,22 +186,22 @@ bool GraphBuilder::FindNeighbors(const GraphSearcher& graph_searcher, const Scor
       const size_t live_count = FindCandidates(graph_searcher, slot, l, ef, scratch);
       if (l == 0 && selector_.CodesAreTooNoisy(scorer, slot, scratch)) return false;
       SelectNeighbors(scorer, slot, l, entry, scratch);
-      const bool is_isolated = l == 0 && scratch->selected.size() < kSelectedMin;
-      const bool is_last = !scratch->graph_search.pool.full() ||
-                           ef >= ef_construction_ * kEfGrowthMax ||
-                           (live_count >= graph_.m() && !is_isolated);
-      // Keep the neighbors found with the smaller ef too. Later searches with a small ef will end
-      // at those nodes and need a link from there to the new node.
-      if (is_isolated || is_last) AddMissing(scratch->selected, &list);
-      if (is_last) break;
+      const bool has_few_neighbors = l == 0 && scratch->selected.size() < kSelectedMin;
+      const bool is_last_attempt = !scratch->graph_search.pool.full() ||
+                                   ef >= ef_construction_ * kEfGrowthMax ||
+                                   (live_count >= graph_.m() && !has_few_neighbors);
+      // If this attempt found few neighbors, keep them even if a larger ef is tried next. Later
+      // searches with a small ef will also end at these nodes and need a link to the new node.
+      if (has_few_neighbors || is_last_attempt) AddMissing(scratch->selected, &list);
+      if (is_last_attempt) break;
     }
     GraphSearcher::StartFromResults(&scratch->graph_search);
   }
   return true;
 }
 
-// Sets the node's list to the selected neighbors, preceded by its spanning tree edges, which must
-// be kept if the node is being inserted again.
+// Sets the node's neighbor list to the selected neighbors. A node that is being inserted again
+// already has spanning tree edges. Those are kept at the front of the list.
 void GraphBuilder::SetOutgoingLinks(Slot slot, int level, LinkScratch* scratch) {
   std::vector<Slot>& list = scratch->neighbors;
   Graph::NodeLock lock(graph_, slot);
@@ -212,7 +227,8 @@ void GraphBuilder::AddLinkLocked(const Scorer& scorer, Slot from, int level, Slo
     graph_.SetLink(from, level, neighbors.size(), to);
     return;
   }
-  // If the next duplicate is being removed, link to the next surviving one to preserve the chain.
+  // If `from` has duplicates, its first link points to the next one in the chain. Skip duplicates
+  // that are being removed, so that erasing the links to removed nodes does not break the chain.
   const Slot duplicate = level == 0 ? NextSurvivingDuplicate(from) : kNoSlot;
   if (duplicate != kNoSlot) neighbors.front() = duplicate;
   neighbors.push_back(to);
@@ -293,14 +309,14 @@ bool GraphBuilder::IsDescendant(Slot slot, Slot ancestor) const {
   return true;
 }
 
-// Returns the nearest ancestor that is not being removed. If there is none, the old root is being
-// removed, so returns the new root, or kNoSlot if there is no new root yet.
+// Returns the nearest ancestor that is not being removed. If all ancestors, including the old root,
+// are being removed, returns the new root. Returns kNoSlot if no new root has been chosen yet.
 Slot GraphBuilder::SurvivingAncestor(Slot slot) {
   Slot ancestor = graph_.Parent(slot);
   while (ancestor != kNoSlot && removing_.Test(ancestor)) {
     const Slot next = graph_.Parent(ancestor);
-    // Path halving shortens later lookups. It is safe because nothing else uses the parents of
-    // removed nodes.
+    // Path halving, as in union-find, shortens later lookups. It is safe because nothing else reads
+    // the parent pointers of removed nodes.
     if (next != kNoSlot && removing_.Test(next)) graph_.SetParent(ancestor, graph_.Parent(next));
     ancestor = graph_.Parent(ancestor);
   }
@@ -360,8 +376,8 @@ Slot GraphBuilder::NextSurvivingDuplicate(Slot slot) const {
 // Promotes the next surviving duplicate to chain head. `old_head` is being removed.
 void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot old_head, LinkScratch* scratch) {
   const Slot promoted = NextSurvivingDuplicate(old_head);
-  // Clear the flag before linking to the new head. Otherwise those links would be marked as
-  // duplicate links and the chain would form a cycle.
+  // Each duplicate links back to its head. Unmark the new head before writing those links.
+  // Otherwise they would be stored as links to a next duplicate, and the chain would form a cycle.
   graph_.UnmarkDuplicate(promoted);
   const Slot next = NextSurvivingDuplicate(promoted);
   for (Slot duplicate = next; duplicate != kNoSlot;) {
@@ -377,7 +393,8 @@ void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot old_head, LinkScr
   Link(scorer, promoted, scratch);
 }
 
-// Links `slot` to the next surviving duplicate. Returns true if any were skipped.
+// If the duplicate after `slot` in its chain is being removed, links `slot` to the next surviving
+// duplicate instead and returns true.
 bool GraphBuilder::UnlinkRemovedDuplicates(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   const Slot next = graph_.NextDuplicate(slot);
   if (next == kNoSlot || !removing_.Test(next)) return false;
@@ -401,14 +418,14 @@ bool GraphBuilder::Reparent(const Scorer& scorer, Slot slot, LinkScratch* scratc
 bool GraphBuilder::Repair(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   bool repaired = UnlinkRemovedDuplicates(scorer, slot, scratch);
   if (graph_.IsDuplicate(slot)) return repaired;
-  bool is_weak = false;
+  bool needs_reinsertion = false;
   for (int level = graph_.LevelOf(slot); level >= 0; --level) {
     if (!RepairLevel(scorer, slot, level, scratch)) continue;
     repaired = true;
-    is_weak = level == 0 && scratch->selected.size() < kLinksMin;
+    needs_reinsertion = level == 0 && scratch->selected.size() < kLinksMin;
   }
   // Nearly all of the node's neighbors were removed, so it probably lost most incoming links too.
-  if (is_weak) Link(scorer, slot, scratch);
+  if (needs_reinsertion) Link(scorer, slot, scratch);
   return repaired;
 }
 
@@ -445,7 +462,8 @@ bool GraphBuilder::RepairLevel(const Scorer& scorer, Slot slot, int level, LinkS
   selector_.ComputeCandidates(scorer, slot, scratch);
   std::vector<Candidate>& candidates = scratch->candidates;
   if (!candidates.empty() && selector_.IsDuplicate(scorer, candidates.front())) {
-    // The limit on duplicates applies to the whole list, so select all neighbors again.
+    // The nearest candidate has the same vector as this node. A neighbor list may hold only a
+    // limited number of such neighbors, including existing ones, so select the whole list again.
     neighbors.insert(neighbors.end(), list.begin(), list.end());
     selector_.ComputeCandidates(scorer, slot, scratch);
     list.clear();

@@ -11,13 +11,15 @@ namespace vectron::index {
 //
 // Pruning by distance alone could drop the last link to a node or cluster. To keep layer 0 strongly
 // connected, the builder maintains a spanning tree: every node except the root has a parent
-// (Graph::Parent), and the links between the two are never pruned. A new node becomes the child of
-// a neighbor. When a parent is removed, consolidation picks a new one that is not a descendant of
-// the node. Nothing else changes parents, so there are no cycles.
+// (Graph::Parent), and the links between a node and its parent are never pruned. A new node becomes
+// the child of a neighbor. When a node's parent is removed, Reparent picks a new parent that is not
+// a descendant of that node. Nothing else changes parents, so there are no cycles.
 //
-// Of several identical vectors, the first becomes a regular node and the others are chained to it
-// (Graph::NextDuplicate). Links are never added to slots in `removing`, which are about to be
-// freed.
+// If several vectors are identical, the first becomes a regular node and the others form a linked
+// list that starts at that node (Graph::NextDuplicate).
+//
+// A slot is a node's position in the index. The `removing` bitmap marks deleted nodes whose slots
+// are about to be freed. The builder never adds a link to such a node.
 //
 // Thread safety: any number of threads may call Link, each with its own scratch and under an epoch
 // guard. Synchronization uses per-node locks. Reparent and Repair must be called by one thread at a
@@ -35,12 +37,13 @@ class GraphBuilder {
   // returns true.
   bool Reparent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
 
-  // Replaces the neighbors of `slot` that are being removed with the best of their own neighbors,
-  // and keeps the other links. Returns true if there were any to replace.
+  // Replaces the links from `slot` to nodes that are being removed, and keeps its other links. The
+  // replacements are chosen among the neighbors of the removed nodes. Returns true if `slot` had
+  // any such link.
   bool Repair(const Scorer& scorer, Slot slot, LinkScratch* scratch);
 
-  // Recomputes the extra entry points from the spanning tree of a loaded graph, which must not be
-  // in use yet.
+  // Recomputes the extra entry points of a loaded graph, which must not be in use yet. These are
+  // the nodes farthest from their parents, from which searches can reach isolated clusters.
   void RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch);
 
  private:

@@ -10,7 +10,8 @@
 namespace vectron::index {
 namespace {
 
-// In benchmarks, speculatively prefetching the next node's rows helped only for short rows.
+// A row is a node's stored vector or quantized code. In benchmarks, PrefetchNextRows helped only
+// for rows up to this size.
 constexpr size_t kPrefetchRowBytesMax = 256;
 
 // A greedy descent can get stuck in one cluster and miss nearer nodes in an adjacent cluster, so
@@ -19,9 +20,11 @@ constexpr size_t kPrefetchRowBytesMax = 256;
 constexpr size_t kDescentEfMax = 8;
 constexpr size_t kDescentEfDivisor = 8;
 
-// Visiting the extra entry points roughly doubles the cost of a search. They are limited to a small
-// fraction of the nodes, so that only those with unusually long parent edges are used. A typical
-// query ends at a shorter distance than that, and skips them (see VisitEntryPoints).
+// The extra entry points are the nodes that are farthest from their parents in the graph's spanning
+// tree. Visiting them roughly doubles the cost of a search, so a search visits them only if its
+// best result is farther from the query than one of these nodes is from its parent. Their number is
+// limited to a small fraction of all nodes. That keeps this distance threshold high, so most
+// searches skip them.
 constexpr size_t kEntryPointsPerEf = 16;
 constexpr uint64_t kNodesPerEntryPoint = 32;
 
@@ -48,8 +51,8 @@ void GraphSearcher::VisitEntryPoints(const PreparedQuery& query, Candidate neare
 }
 
 Candidate GraphSearcher::ChooseStart(const PreparedQuery& query, Candidate start, size_t ef) const {
-  // Use fewer entry points here. A start node is farther from the query than a search result, so it
-  // passes the distance test in VisitEntryPoints more often.
+  // Use fewer entry points than BestFirstSearch does. A start node is farther from the query than a
+  // search result, so the entry points are visited more often here.
   VisitEntryPoints(query, start, ef * kEntryPointsPerEf / 4, [&](Candidate candidate) {
     if (Nearer(candidate, start)) start = candidate;
   });
@@ -68,7 +71,7 @@ Candidate GraphSearcher::Descend(const PreparedQuery& query, Graph::EntryPoint e
   return *std::min_element(scratch->starts.begin(), scratch->starts.end(), Nearer);
 }
 
-// Adds the nodes whose norm is much larger than that of the current start.
+// For the dot metric: appends to `starts` the nodes with a much larger norm than the first start.
 void GraphSearcher::AddMaxNormStarts(const PreparedQuery& query, size_t count_max,
                                      std::vector<Candidate>* starts) const {
   const EntryPointSet& max_norm_nodes = graph_.max_norm_nodes();
@@ -177,7 +180,7 @@ bool GraphSearcher::BestFirstSearch(const PreparedQuery& query, int level, const
       // LossyVisitedSet can evict slots, so the node may already be in the pool.
       const bool inserted = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
                                      : pool.Insert(candidate.distance, candidate.slot);
-      // The node may be expanded next, and loading its list is the slowest step here.
+      // The node may be expanded next, and loading its neighbor list is the slowest step.
       if (kIsBaseLayer && inserted) PrefetchLinks(graph_, candidate.slot);
     }
   }

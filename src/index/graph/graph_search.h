@@ -25,22 +25,23 @@ struct GraphSearchScratch {
   CandidatePool pool;
   std::vector<Candidate> starts;  // Start nodes of the next SearchLayer call.
   std::array<Slot, kDegreeMax> slots;
-  // Non-matching nodes that a two-hop search passes through.
+  // For filtered search: neighbors that fail the filter, whose own neighbors are visited instead.
   std::array<Slot, kDegreeMax> intermediates;
   std::array<const std::byte*, kDegreeMax> rows;
   std::array<float, kDegreeMax> distances;
 };
 
-// Defines which candidates a search keeps and expands (adaptive ef). It keeps the `width` nearest,
-// plus those almost as near as the `k`-th, up to `growth_max` times `width` in total. When
-// hundreds of candidates are almost equally near, distances give little guidance and a fixed ef
-// loses the most recall.
+// Defines which candidates a search keeps and expands (adaptive ef). The search keeps the `width`
+// nearest candidates, plus those almost as near as the `k`-th, up to `growth_max` times `width` in
+// total. The extra candidates help when hundreds of nodes are almost equally near the query.
+// Distances then say little about which node to expand, so a fixed ef would give poor recall.
 struct Beam {
   size_t width = 0;  // ef
   size_t growth_max = 1;
   size_t k = 1;  // At most `width`.
-  // A candidate is almost as near as the k-th if its distance is less than `distance_ratio` times
-  // that of the k-th, both measured from `min_distance` (Scorer::MinDistance).
+  // A candidate is almost as near as the k-th if
+  //   distance - min_distance < distance_ratio * (k-th distance - min_distance).
+  // `min_distance` is 0 for all metrics except inner product (see Scorer::MinDistance).
   float distance_ratio = 1;
   float min_distance = 0;
 
@@ -66,8 +67,12 @@ inline void PrefetchLinks(const Graph& graph, Slot slot) {
 // Implements graph search (HNSW paper, algorithms 2 and 5). To hide memory latency, it gathers and
 // prefetches all unvisited neighbors of a node before computing the first distance.
 //
-// This is a view for one operation under one epoch guard. It ignores slots at or above
-// `slot_limit`, which were added after the operation started.
+// Create one searcher per operation, and hold an epoch guard (epoch-based memory reclamation) while
+// using it. The searcher ignores nodes whose slot (node id) is at or above `slot_limit`, because
+// they were added after the operation started.
+//
+// Besides the usual HNSW entry point, the graph has "extra entry points": the nodes that are
+// farthest from their parents in a spanning tree of the graph. They lead into isolated clusters.
 class GraphSearcher {
  public:
   GraphSearcher(const Graph& graph, const Scorer& scorer, uint64_t slot_limit)
@@ -95,9 +100,9 @@ class GraphSearcher {
  private:
   void AddMaxNormStarts(const PreparedQuery& query, size_t count_max,
                         std::vector<Candidate>* starts) const;
-  // Calls visit(candidate) for up to `count_max` extra entry points, but only if the distance from
-  // the query to `nearest` exceeds the smallest distance between any of those entry points and its
-  // spanning tree parent.
+  // Calls visit(candidate) for up to `count_max` extra entry points, but only if `nearest` is far
+  // from the query. "Far" means farther than at least one of those entry points is from its parent
+  // in the spanning tree.
   template <typename Visit>
   void VisitEntryPoints(const PreparedQuery& query, Candidate nearest, size_t count_max,
                         Visit&& visit) const;

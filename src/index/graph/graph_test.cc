@@ -13,7 +13,8 @@ namespace {
 
 constexpr uint64_t kSeed = 7;
 
-using ListId = std::pair<Slot, int>;  // Slot and level.
+// Identifies a neighbor list by its node's slot (position in the index) and its HNSW layer.
+using ListId = std::pair<Slot, int>;
 
 std::map<ListId, std::atomic<Slot>*> AllLinks(const Graph& graph, Slot slots) {
   std::map<ListId, std::atomic<Slot>*> links;
@@ -52,7 +53,7 @@ TEST(Graph, GrowthDoesNotMoveLinks) {
   Graph graph(4, kSeed);
   ASSERT_TRUE(graph.Reserve(100));
   const auto before = AllLinks(graph, 100);
-  // Grow both incrementally, as puts do, and in one large step, as checkpoint loading does.
+  // Grow both incrementally, as inserts do, and in one large step, as checkpoint loading does.
   for (const uint64_t slots : {uint64_t{128}, uint64_t{192}, uint64_t{256}, uint64_t{200'000}}) {
     ASSERT_TRUE(graph.Reserve(slots));
     EXPECT_EQ(AllLinks(graph, 100), before);
@@ -71,8 +72,12 @@ TEST(Graph, UpperLayersUseLittleMemory) {
   constexpr uint64_t kSlots = 100'000;
   Graph graph(16, kSeed);
   ASSERT_TRUE(graph.Reserve(kSlots));
-  // Per slot: 128 bytes for layer 0, 64/15 for upper layers, 1 for the state, 4 for the parent, and
-  // 24/64 for the UpperGroup.
+  // Expected bytes per slot:
+  // - 128 for the layer 0 neighbor list.
+  // - 64/15 for the upper layers: a list has 64 bytes, and a node has 1/15 of a list on average.
+  // - 1 for the node's state, and 4 for its parent in the graph's spanning tree.
+  // - 0.4 for the table that locates the upper-layer lists (24 bytes per 64 slots).
+  // - 21 for rounding up to a 2 MB huge page.
   EXPECT_LT(static_cast<double>(graph.memory_bytes()) / kSlots, 128 + 64.0 / 15 + 1 + 4 + 0.4 + 21);
 }
 

@@ -8,10 +8,11 @@
 
 namespace vectron::index {
 
-// A visited set implemented as a direct-mapped hash table in which a collision evicts the
-// previous slot. An evicted slot is reported as new again, so the search must tolerate revisits.
+// The set of graph nodes that a search has visited. A node is identified by its `slot` (internal
+// vector id). The set is a direct-mapped hash table: on a collision, the new node evicts the old
+// one. An evicted node is reported as unvisited, so the search must tolerate visiting it again.
 //
-// Its size depends on ef rather than the index size. It is typically a few KB, so the table
+// The table's size depends on ef rather than on the index size. It is typically a few KB, which
 // fits in the L1 cache. Not thread-safe.
 class LossyVisitedSet {
  public:
@@ -34,7 +35,7 @@ class LossyVisitedSet {
   }
 
  private:
-  // A search visits about 20 slots per unit of ef at M = 16.
+  // At HNSW M = 16, a search visits about 20 * ef nodes, so most entries stay empty.
   static constexpr size_t kEntriesPerEf = 64;
   static constexpr size_t kEfMin = 16;
   static constexpr size_t kEfMax = size_t{1} << 16;

@@ -10,11 +10,12 @@
 namespace vectron::index {
 namespace {
 
-// Returns the pruning factor alpha (see NeighborSelector): 1.1, or its square for squared
-// distances.
+// Returns the pruning factor alpha, as in DiskANN's RobustPrune: 1.1, or its square for squared
+// distances. A candidate c is occluded, and dropped, if an already selected neighbor s has
+// alpha * distance(s, c) < distance(node, c).
 float AlphaOf(const Scorer& scorer) { return scorer.is_squared() ? 1.21f : 1.1f; }
 
-// Number of candidates examined after the list is full.
+// Number of further candidates that SelectWithReplacement examines after the neighbor list is full.
 constexpr size_t kOverflowCandidatesMax = 8;
 
 }  // namespace
@@ -51,10 +52,10 @@ void NeighborSelector::PreferLive(std::vector<Candidate>* candidates) const {
 bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
                                         LinkScratch* scratch) const {
   constexpr size_t kSampleSize = 16;
-  // Tolerated fraction of missed candidates. A miss costs little, because the next candidate is
-  // nearly as good a neighbor.
+  // The fraction of the true nearest candidates that a search on quantized codes may miss. A miss
+  // costs little, because the next candidate is nearly as good a neighbor.
   const double loss_max = scorer.low_bit() ? 0.1 : 0.02;
-  if (scorer.exact() || scorer.LosslessRows()) return false;
+  if (scorer.uses_floats() || scorer.LosslessRows()) return false;
   const std::vector<Candidate>& candidates = scratch->candidates;
   const size_t count = std::min(candidates.size(), kSampleSize);
   if (count == 0) return false;
@@ -78,8 +79,9 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   // Selection depends on ratios of distances, so also limit the relative error.
   const double noise_max = floats.is_squared() ? 0.25 : 0.125;
   const double sum = std::accumulate(exact.begin(), exact.begin() + count, 0.0);
-  // Vectors much closer together than one quantization step all get the same code distance. Their
-  // error then appears as bias rather than deviation, and is as large as the distances.
+  // If the vectors are much closer together than one quantization step, their quantized distances
+  // are all equal. The error is then as large as the exact distances, but shows up in its mean (the
+  // bias) and not in its standard deviation. So use the larger of the two.
   const double typical_error = std::max(noise.deviation(), std::abs(noise.bias()));
   needs_fallback = needs_fallback || typical_error * static_cast<double>(count) > noise_max * sum;
   scorer.RecordFallback(needs_fallback);
@@ -87,13 +89,15 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
 }
 
 bool NeighborSelector::IsDuplicate(const Scorer& scorer, const Candidate& candidate) const {
-  const bool has_rounding_error = scorer.space().metric() == Metric::kCosine && scorer.exact();
+  const bool has_rounding_error =
+      scorer.space().metric() == Metric::kCosine && scorer.uses_floats();
   return candidate.distance <= (has_rounding_error ? 1e-6f : 0.0f);
 }
 
-// Keeps a random `duplicates_max` of the candidates that equal the node. Such candidates sort first
-// and never occlude each other. Without a limit, nodes in a large cluster of duplicates would link
-// only to each other, and searches could neither enter nor leave it.
+// Keeps at most `duplicates_max` duplicates, chosen at random. A duplicate is a candidate with the
+// same vector as the node whose neighbors are being selected. Duplicates sort first and never
+// occlude each other. Without a limit, the nodes in a large set of duplicates would link only to
+// each other, and searches could neither enter nor leave that set.
 void NeighborSelector::LimitDuplicates(const Scorer& scorer, size_t duplicates_max,
                                        std::vector<Candidate>* candidates) const {
   size_t count = 0;
@@ -163,11 +167,11 @@ void NeighborSelector::AddUnoccluded(const Scorer& scorer, Limits limits,
     if (is_overflow) limits.alpha = 1.0f;
     bool occluded = false;
     bool is_dominated = false;
-    if (!selected.empty()) scorer.PrepareNode(candidate.slot, &scratch->pivot);
+    if (!selected.empty()) scorer.PrepareNode(candidate.slot, &scratch->current_candidate);
     for (size_t first = 0; first < selected.size() && !occluded; first += kBatch) {
       const size_t count = std::min(kBatch, selected.size() - first);
-      scorer.Distances(scratch->pivot, rows.data() + first, count, distances);
-      scorer.AdjustForNorms(scratch->pivot, selected.data() + first, count, distances);
+      scorer.Distances(scratch->current_candidate, rows.data() + first, count, distances);
+      scorer.AdjustForNorms(scratch->current_candidate, selected.data() + first, count, distances);
       for (size_t i = 0; i < count; ++i) {
         occluded = occluded || limits.alpha * distances[i] < candidate.distance;
         is_dominated = is_dominated || distances[i] < candidate.distance;

@@ -6,8 +6,9 @@
 
 namespace vectron::index {
 
-// An exact visited set with one bit per slot. It records which words were modified, so that
-// clearing takes time proportional to the number of visits. Not thread-safe.
+// The set of nodes that a graph search has visited, as a bitmap with one bit per slot (node
+// number). It records which 64-bit words were modified, so that clearing takes time proportional to
+// the number of visits. Not thread-safe.
 class VisitedSet {
  public:
   // Clears the set and sizes it for slots [0, slots).

@@ -24,7 +24,8 @@ TEST(VisitedSet, TracksVisitedSlots) {
   for (uint64_t round = 0; round < 5; ++round) {
     visited.Reset(kSlots);
     std::set<uint32_t> seen;
-    // Alternate between few and many slots to cover both paths of Reset.
+    // Reset clears only the touched words after a few inserts, and the whole bitmap after many.
+    // Alternate between the two cases.
     for (const uint32_t slot : RandomSlots(round % 2 ? 10 : 4000, kSlots, round)) {
       EXPECT_EQ(visited.Contains(slot), seen.contains(slot));
       EXPECT_EQ(visited.Insert(slot), seen.insert(slot).second);
@@ -47,7 +48,7 @@ TEST(LossyVisitedSet, HasNoFalsePositives) {
         evicted += reported_new;
       }
     }
-    // There are more slots than table entries.
+    // Some slots must have been evicted, because more were inserted than the table can hold.
     EXPECT_GT(evicted, 0u);
   }
 }
@@ -69,12 +70,12 @@ TEST(LossyVisitedSet, SizeScalesWithEf) {
   EXPECT_EQ(LossyVisitedSet::BytesOf(0), LossyVisitedSet::BytesOf(16));
   EXPECT_EQ(LossyVisitedSet::BytesOf(64), 64u * 64 * sizeof(uint32_t));
   EXPECT_EQ(LossyVisitedSet::BytesOf(65), 2 * LossyVisitedSet::BytesOf(64));
-  // The size is capped, so that an ef as large as the index does not use more memory than the
-  // index.
+  // The table stops growing at ef = 65,536, so that a huge ef cannot exhaust memory.
   EXPECT_EQ(LossyVisitedSet::BytesOf(~size_t{0}), LossyVisitedSet::BytesOf(size_t{1} << 16));
 }
 
-// The index is large enough for searches to use LossyVisitedSet.
+// A search uses LossyVisitedSet only if that is smaller than a bitmap of all slots, so this test
+// needs a large index.
 TEST(LossyVisitedSet, SearchReturnsNoDuplicatesDespiteEvictions) {
   constexpr size_t kCount = 40'000;
   constexpr uint32_t kEf = 16;

@@ -33,7 +33,7 @@ const char* IsaName(Isa isa) {
 
 namespace {
 
-// Returns whether `text` names `isa`, ignoring case and dashes (for example, AVX512-VNNI).
+// Returns whether `text` names `isa`, ignoring case, '-' and '_' (for example, AVX512-VNNI).
 bool IsNameOf(Isa isa, std::string_view text) {
   std::string normalized;
   for (const char c : text) {

@@ -3,9 +3,9 @@
 #include <cstddef>
 #include <cstdint>
 
-// Use only plain types in this header. Each implementation file is compiled for its own instruction
-// set, and the linker could pick that file's copy of an inline standard library function for the
-// whole program.
+// Do not use standard library classes or inline functions in this header. Each implementation file
+// is compiled for its own instruction set. The linker could pick, say, the AVX-512 copy of an
+// inline function for the whole program, which would then crash on CPUs without AVX-512.
 
 namespace vectron::index {
 
@@ -21,14 +21,15 @@ struct ScaledQuerySums {
   float offset;   // Sum over d of query[d] * low[d].
 };
 
-// The distance and encoding kernels for one instruction set. They work on batches, so one indirect
-// call covers all 32 neighbors of a node, and four rows at a time share the query loads and one
-// horizontal sum.
+// The distance and encoding kernels for one instruction set. A distance kernel compares the query
+// with a batch of `count` vectors, called rows, so one indirect call covers all neighbors of an
+// HNSW node. Rows are processed four at a time, to share the query loads and the horizontal sum.
 //
-// `rows[i]` points to a code (`padded` bytes, a multiple of 64, zero-padded) or to `dimension`
-// floats, which need not be aligned. The result for a row does not depend on its position in the
-// batch. Code kernels give identical results on every instruction set; float kernels differ in
-// summation order.
+// For the *_codes kernels, `rows[i]` points to an 8-bit scalar quantization code, zero-padded to
+// `padded` bytes (a multiple of 64). Their results are identical on every instruction set. For the
+// *_floats kernels, `rows[i]` points to `dimension` floats, which need not be aligned. Their
+// results can differ slightly between instruction sets, because the summation order differs. The
+// result for a row never depends on its position in the batch.
 struct Kernels {
   const char* name;
 
@@ -41,8 +42,8 @@ struct Kernels {
   void (*l2_weighted_codes)(const int16_t* query, const int16_t* weights,
                             const std::byte* const* rows, size_t count, size_t padded,
                             uint32_t* sums);
-  // sums[i] = sum over d of query[d] * rows[i][d], where 255 * sum of |query[d]|
-  // fits 31 bits.
+  // sums[i] = sum over d of query[d] * rows[i][d]. To avoid overflow, 255 * (sum of |query[d]|)
+  // must be below 2^31.
   void (*dot_codes)(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
                     int32_t* sums);
 
@@ -56,9 +57,10 @@ struct Kernels {
                             uint32_t* sums);
 
   // Inner products with rows that pack 8 / `bits` components into each byte, for `bits` of 1, 2 or
-  // 4. The query has one plane of `bytes` values for each position p in a byte:
-  // sums[i] = sum over p and j of query[p * bytes + j] * ((rows[i][j] >> p * bits) % 2^bits).
-  // `bytes` is a multiple of kPackedUnitBytes. At most 65,536 dimensions.
+  // 4. Each row is `bytes` long, a multiple of kPackedUnitBytes. Component p of byte j is
+  // multiplied by query[p * bytes + j]:
+  // sums[i] = sum over p and j of query[p * bytes + j] * ((rows[i][j] >> (p * bits)) % 2^bits).
+  // At most 65,536 dimensions.
   void (*dot_packed)(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
                      uint32_t bits, int32_t* sums);
 
@@ -96,9 +98,9 @@ bool IsaSupported(Isa isa);    // Whether this CPU supports `isa`.
 // Returns the scalar kernels if `isa` belongs to another architecture.
 const Kernels& KernelsFor(Isa isa);
 
-// Returns the kernels of the instruction set named `requested`, ignoring case and dashes. If it
-// is null, unknown or unsupported, returns the best kernels for this CPU. Sets `warning` to the
-// reason if a request could not be honored, and to nullptr otherwise.
+// Returns the kernels of the instruction set named `requested`, ignoring case and dashes. If
+// `requested` is null, unknown or unsupported, returns the best kernels for this CPU. Sets
+// `*warning` to a message for an unknown or unsupported name, and to nullptr otherwise.
 const Kernels& ChooseKernels(const char* requested, const char** warning);
 // Returns the kernels selected by the VECTRON_ISA environment variable, or otherwise the best for
 // this CPU. Logs a warning if the variable cannot be honored. The choice is made once per process.
@@ -106,7 +108,8 @@ const Kernels& BestKernels();
 
 // Each kernel table is defined in its own source file.
 extern const Kernels kScalarKernels;
-// Kernels that several instruction sets share. DotPackedPortable is auto-vectorized.
+// DotPackedPortable and DotPackedAvx2 are declared here because several kernel tables use them.
+// DotPackedPortable is plain C++ that the compiler auto-vectorizes.
 void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t count,
                        size_t bytes, uint32_t bits, int32_t* sums);
 #if defined(__x86_64__)

@@ -262,8 +262,8 @@ void QuantizeScaledQuery(const float* query, const float* step, float scale, siz
   kScalarKernels.quantize_scaled_query(query + d, step + d, scale, dimension - d, factors + d);
 }
 
-// The 16-bit partial sums for one 32-byte unit cannot overflow. The worst case is 4-bit codes: 2
-// codes per byte * 2 bytes per lane * code 15 * query magnitude 128.
+// The 16-bit lanes of `part` cannot overflow. The worst case is 4-bit codes: a lane then sums 4
+// products (2 bytes with 2 codes each), and each product has a magnitude of at most 15 * 128.
 template <int kBits>
 void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
                 int32_t* sums) {

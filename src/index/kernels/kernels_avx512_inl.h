@@ -2,7 +2,8 @@
 
 // Shared implementation of kernels_avx512.cc and kernels_avx512_vnni.cc. Before including this
 // file, each defines MultiplyAdd(sum, a, b), which multiplies 16-bit lanes and adds adjacent
-// products to the 32-bit lanes of `sum`. The unnamed namespace gives each file its own copy.
+// products to the 32-bit lanes of `sum`. The unnamed namespace gives each file its own copy of the
+// functions below. See kernels.h for what they compute and for their parameters.
 
 namespace vectron::index {
 namespace {

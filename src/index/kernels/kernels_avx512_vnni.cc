@@ -1,5 +1,5 @@
 // Compiled with the flags of kernels_avx512.cc plus -mavx512vnni. Called only if the CPU supports
-// them.
+// all of those instruction sets.
 
 #include <immintrin.h>
 

@@ -7,11 +7,15 @@
 namespace vectron::index {
 namespace {
 
+// kernels_neon_inl.h, included below, uses these two helpers.
+
+// Adds the squares of the 16 bytes of `a` to the four lanes of `sum`.
 inline uint32x4_t AddSquares(uint32x4_t sum, uint8x16_t a) {
   sum = vpadalq_u16(sum, vmull_u8(vget_low_u8(a), vget_low_u8(a)));
   return vpadalq_u16(sum, vmull_high_u8(a, a));
 }
 
+// Adds the 16 bytes of `a` to the four lanes of `sum`.
 inline uint32x4_t AddSum(uint32x4_t sum, uint8x16_t a) { return vpadalq_u16(sum, vpaddlq_u8(a)); }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// Compiled with -march=armv8.2-a+dotprod. Called only if the CPU supports it.
+// Compiled with -march=armv8.2-a+dotprod. These kernels are called only if the CPU has the dot
+// product instructions.
 
 #include <arm_neon.h>
 
@@ -7,8 +8,10 @@
 namespace vectron::index {
 namespace {
 
+// Adds the squares of the 16 bytes of `a` to the four lanes of `sum`.
 inline uint32x4_t AddSquares(uint32x4_t sum, uint8x16_t a) { return vdotq_u32(sum, a, a); }
 
+// Adds the 16 bytes of `a` to the four lanes of `sum`.
 inline uint32x4_t AddSum(uint32x4_t sum, uint8x16_t a) { return vdotq_u32(sum, a, vdupq_n_u8(1)); }
 
 }  // namespace

@@ -1,8 +1,12 @@
 #pragma once
 
-// Shared implementation of kernels_neon.cc and kernels_neon_dotprod.cc. Before including this file,
-// each defines AddSquares(sum, a) and AddSum(sum, a), which add the squares or the values of 16
-// bytes to the four lanes of `sum`. The unnamed namespace gives each file its own copy.
+// Code shared by kernels_neon.cc and kernels_neon_dotprod.cc. The unnamed namespace gives each file
+// its own copy. Each file defines two functions before it includes this header:
+// - AddSum(sum, a) adds the 16 bytes of `a` to the four lanes of `sum`.
+// - AddSquares(sum, a) adds the squares of those bytes.
+//
+// A row is one stored vector, either floats or an 8-bit code. `padded` is the length of a code in
+// bytes, including zero padding. kernels.h specifies each kernel.
 
 namespace vectron::index {
 namespace {

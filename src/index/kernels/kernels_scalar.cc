@@ -1,4 +1,5 @@
-// The reference implementation of the kernels, which is also the portable fallback.
+// The reference implementation of the kernels, which is also the portable fallback. kernels.h
+// documents each kernel and its parameters.
 
 #include "index/kernels/kernels.h"
 
@@ -156,7 +157,7 @@ void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count,
     const auto* row = reinterpret_cast<const uint8_t*>(rows[i]);
     int32_t sum = 0;
     for (size_t j = 0; j < bytes; ++j) {
-      int16_t part = 0;  // Narrow lanes vectorize better.
+      int16_t part = 0;  // A 16-bit accumulator vectorizes better than a 32-bit one.
       for (int p = 0; p < 8 / kBits; ++p) {
         const int level = row[j] >> (p * kBits) & ((1 << kBits) - 1);
         part = static_cast<int16_t>(part + query[p * bytes + j] * level);

@@ -38,7 +38,8 @@ class KernelsTest : public ::testing::TestWithParam<Isa> {
 INSTANTIATE_TEST_SUITE_P(Kernels, KernelsTest, ::testing::ValuesIn(kIsas),
                          [](const auto& info) { return std::string(IsaName(info.param)); });
 
-// Generators for the components of a code row (0..255) and of a query (0..`limit`).
+// Generators for the components of a code row (a vector quantized to 0..255) and of a query
+// (0..`limit`).
 struct Pattern {
   const char* name;
   std::function<int(Random& random)> code;
@@ -94,8 +95,8 @@ struct Values {
   int operator[](size_t d) const { return memory[1 + d]; }
 };
 
-// Calls sums(count, out) for every batch size and compares the results with the sums of term(row,
-// d).
+// Calls sums(count, out) for every batch size. Expects out[row] to be the sum of term(row, d) over
+// all dimensions d.
 template <typename Sum>
 void ExpectSums(size_t dimension, const std::string& name,
                 const std::function<void(size_t count, Sum* out)>& sums,
@@ -128,9 +129,10 @@ void ForEachPattern(size_t dimension, int limit,
   }
 }
 
-// Returns two weight vectors that respect `sum_max` and `weight_max`: one random, and one with the
-// largest allowed weight in every dimension.
-std::vector<Values<int16_t>> WeightsOf(size_t dimension, size_t sum_max, int weight_max) {
+// Returns two weight vectors: one random, and one with the largest allowed weight in every
+// dimension. Each weight is at most `weight_max`, and each vector sums to at most `sum_max`. The
+// tests pass the limits that kernels.h documents, above which a kernel would overflow.
+std::vector<Values<int16_t>> MakeWeights(size_t dimension, size_t sum_max, int weight_max) {
   Random random(dimension);
   const int max_value =
       static_cast<int>(std::clamp<size_t>(sum_max / dimension, 1, static_cast<size_t>(weight_max)));
@@ -156,7 +158,7 @@ TEST_P(KernelsTest, L2OfCodesIsExact) {
 TEST_P(KernelsTest, WeightedL2OfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     ForEachPattern<int16_t>(dimension, 255, [&](const char* name, const auto& codes, auto& query) {
-      for (const auto& weights : WeightsOf(dimension, 66'051, 127)) {
+      for (const auto& weights : MakeWeights(dimension, 66'051, 127)) {
         ExpectSums<uint32_t>(
             dimension, name,
             [&](size_t count, uint32_t* out) {
@@ -185,7 +187,7 @@ TEST_P(KernelsTest, L1OfCodesIsExact) {
 TEST_P(KernelsTest, WeightedL1OfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     ForEachPattern<int16_t>(dimension, 255, [&](const char* name, const auto& codes, auto& query) {
-      for (const auto& weights : WeightsOf(dimension, 16'843'009, 32'767)) {
+      for (const auto& weights : MakeWeights(dimension, 16'843'009, 32'767)) {
         ExpectSums<uint32_t>(
             dimension, name,
             [&](size_t count, uint32_t* out) {
@@ -202,6 +204,7 @@ TEST_P(KernelsTest, WeightedL1OfCodesIsExact) {
 
 TEST_P(KernelsTest, DotProductOfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
+    // Keeps the dot product within int32_t: 8'421'504 is INT32_MAX / 255.
     const int limit = static_cast<int>(std::min<size_t>(32'767, 8'421'504 / dimension));
     for (const int sign : {1, -1, 0}) {
       ForEachPattern<int16_t>(dimension, limit,
@@ -310,7 +313,8 @@ TEST_P(KernelsTest, FloatKernelsAgreeWithDoubles) {
   }
 }
 
-// With a single float accumulator, the sum would grow so large that later terms lose precision.
+// A kernel that added all terms into a single float would fail this test, because the rounding
+// error of each addition grows with the sum.
 TEST_P(KernelsTest, LongSumsStayAccurate) {
   constexpr size_t kDimension = 65'535;
   constexpr double kErrorMax = 1e-4;
@@ -335,7 +339,7 @@ TEST_P(KernelsTest, FloatKernelsOverflowWhenExactSumExceedsFloatRange) {
   }
 }
 
-// Includes out-of-range inputs such as extreme floats and empty ranges.
+// The inputs include extreme floats, and dimensions whose quantization range has zero width.
 TEST_P(KernelsTest, EncodeMatchesScalarKernel) {
   constexpr float kLargest = 3.4e38f;
   Random random(5);
@@ -373,6 +377,7 @@ TEST_P(KernelsTest, EncodeMatchesScalarKernel) {
   }
 }
 
+// The scaled query is query[d] * step[d], where `step` is the scalar quantizer's step size.
 TEST_P(KernelsTest, ScaledQueryIsSummedAndQuantized) {
   Random random(7);
   for (const size_t dimension : kDimensions) {
@@ -452,7 +457,7 @@ TEST(ChooseKernels, FallsBackToBestIsa) {
   EXPECT_STREQ(warning, "is not a known instruction set");
   EXPECT_EQ(&ChooseKernels("", &warning), &best);
   EXPECT_STREQ(warning, "is not a known instruction set");
-  // The alternative spelling is recognized whether or not the CPU supports it.
+  // Dashes are ignored, so this name is recognized as "avx512vnni". The CPU may still lack it.
   ChooseKernels("avx512-vnni", &warning);
   if (warning != nullptr) {
     EXPECT_STRNE(warning, "is not a known instruction set");

@@ -13,10 +13,11 @@ size_t ThreadStartIndex() {
   return start;
 }
 
-// A full memory fence. Readers call it between publishing a guard and reading, and writers between
-// unlinking an object and checking for guards. So either the writer sees the guard or the reader
-// sees that the object is unlinked, even though the reader uses only acquire loads. TSan builds
-// omit the fence: TSan does not support fences, and the surrounding atomics satisfy its checks.
+// A full memory fence. A reader calls it after storing its epoch in an entry and before reading
+// shared objects. A writer calls it after unlinking an object and before scanning the entries. So
+// either the writer sees the reader's entry, or the reader sees that the object is unlinked, even
+// though the reader uses only acquire loads. TSan builds omit the fence: TSan does not support
+// fences, and the surrounding atomics satisfy its checks.
 void Fence() {
 #ifndef VECTRON_THREAD_SANITIZER
   std::atomic_thread_fence(std::memory_order_seq_cst);
@@ -42,8 +43,6 @@ EpochManager::Guard EpochManager::Enter() const {
       if (entry.load(std::memory_order_relaxed) != 0) continue;
       // A stale epoch is safe; it only delays reclamation.
       if (!entry.compare_exchange_strong(expected, epoch_.load())) continue;
-      // After the fence, either a writer calling Passed sees this entry, or this thread sees that
-      // the writer's object is already unlinked.
       Fence();
       return Guard(&entry);
     }
@@ -58,7 +57,7 @@ EpochManager::Guard EpochManager::Enter() const {
 
 uint64_t EpochManager::Advance() { return epoch_.fetch_add(1) + 1; }
 
-bool EpochManager::Passed(uint64_t epoch) const {
+bool EpochManager::CanReclaim(uint64_t epoch) const {
   Fence();
   for (const Block* block = &first_; block != nullptr; block = block->next.load()) {
     for (const Entry& entry : block->entries) {
@@ -78,7 +77,7 @@ void EpochManager::Retire(std::shared_ptr<void> object) {
 void EpochManager::Collect() {
   std::vector<std::shared_ptr<void>> dropped;  // Destroyed after the lock is released.
   MutexLock lock(mutex_);
-  while (!retired_.empty() && Passed(retired_.front().first)) {
+  while (!retired_.empty() && CanReclaim(retired_.front().first)) {
     dropped.push_back(std::move(retired_.front().second));
     retired_.pop_front();
   }

@@ -14,9 +14,12 @@ namespace vectron::index {
 // Epoch-based reclamation (Fraser, "Practical lock-freedom", 2004, section 5.2.3). Determines when
 // no reader can still access an object that was made unreachable.
 //
-// A reader holds a Guard while it follows links. A writer calls Advance() after unlinking an
-// object, and may reuse it once Passed() is true for the returned epoch, which means that all
-// earlier guards have been released. Thread-safe; Enter takes no lock and never blocks.
+// A reader calls Enter() and holds the Guard while it accesses shared objects. A writer makes an
+// object unreachable and then calls Advance(), which returns a new epoch. CanReclaim(epoch)
+// becomes true once all guards from earlier epochs have been released. The writer may then free or
+// reuse the object.
+//
+// Thread-safe. Enter takes no lock and never blocks.
 class EpochManager {
  public:
   class [[nodiscard]] Guard {
@@ -47,7 +50,7 @@ class EpochManager {
 
   Guard Enter() const;
   uint64_t Advance();
-  bool Passed(uint64_t epoch) const;
+  bool CanReclaim(uint64_t epoch) const;
 
   // Releases `object` in a later Collect(), after all current guards have been released.
   void Retire(std::shared_ptr<void> object);

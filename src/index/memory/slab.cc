@@ -24,16 +24,17 @@ uint64_t Discard(std::byte* start, size_t bytes) {
   return aligned_bytes;
 }
 
-// The alignment padding stays mapped and sizes are multiples of the huge page size, so the kernel
-// can merge adjacent slabs into one mapping. A process is limited to about 65,000 mappings, and
-// even a small index has 16 slabs.
+// Linux limits a process to about 65,000 memory mappings, and even a small index has 16 slabs. To
+// stay below that limit, slabs leave no gaps between them, so that the kernel can merge their
+// mappings: each mapping is a multiple of the huge page size, and the padding that aligns the slab
+// to a huge page is not unmapped.
 Slab::Slab(size_t bytes)
     : bytes_(RoundUp(bytes, kPageBytes)),
       mapped_bytes_(RoundUp(bytes_, kHugePageBytes) + kHugePageBytes) {
   void* mapped = mmap(nullptr, mapped_bytes_, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   if (mapped == MAP_FAILED) return;
-  // If huge pages are on by default, the first touch of each small array would cost 2 MB.
+  // Start without huge pages. With them, a slab that holds only a few bytes would use 2 MiB.
   madvise(mapped, mapped_bytes_, MADV_NOHUGEPAGE);
   mapped_ = static_cast<std::byte*>(mapped);
   const auto address = reinterpret_cast<uintptr_t>(mapped);

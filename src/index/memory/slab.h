@@ -5,8 +5,10 @@
 
 namespace vectron::index {
 
-// Arrays up to this size use normal pages. With huge pages they would waste much of the last page
-// and gain little, because the TLB can cover about this much memory in normal pages (2,048).
+// The index stores each of its arrays (SlabArray) in one or more large memory blocks, called slabs.
+
+// Arrays up to this size use 4 KiB pages instead of huge pages. Huge pages would waste much of the
+// last page and gain little, because a TLB with 2,048 entries already covers 8 MiB in 4 KiB pages.
 inline constexpr size_t kSmallArrayBytesMax = size_t{8} << 20;
 inline constexpr size_t kHugePageBytes = size_t{2} << 20;
 inline constexpr size_t kPageBytes = 4096;
@@ -19,8 +21,8 @@ constexpr size_t RoundUp(size_t value, size_t unit) { return (value + unit - 1) 
 
 // Returns log2 of the number of elements per slab.
 uint32_t SlabShift(size_t stride_bytes);
-// Returns the memory used by an array of `bytes`, rounded up to pages, plus one page for its
-// directory of slab pointers.
+// Returns the memory used by an array that holds `bytes` of data: that size rounded up to whole
+// pages, plus one page for the array's table of slab pointers.
 uint64_t FootprintBytes(uint64_t bytes);
 
 // Returns the whole pages within [start, start + bytes) to the OS. They read as zeros and use no

@@ -10,13 +10,14 @@
 
 namespace vectron::index {
 
-// An array of fixed-size elements that grows without moving them. It consists of slabs of about 16
-// MB, reached through a directory at a fixed address. New elements are zero. Beyond a few megabytes
-// it uses huge pages, which speeds up random access by 10 to 20%.
+// An array of fixed-size elements that grows without moving them. It consists of slabs of about
+// 16 MB and a directory, which is a table of pointers to the slabs. The directory never moves
+// either. New elements are zero. Once the array exceeds a few megabytes, it uses huge pages, which
+// speeds up random access by 10 to 20%.
 //
-// Thread safety: one thread at a time may call Reserve. Any thread may call At(i) if it obtained i
-// through an acquire load of a value stored after Reserve(i + 1). Callers must synchronize access
-// to the elements' contents.
+// Thread safety: one thread at a time may call Reserve. Any thread may call At(i), provided that
+// the Reserve call that added element i happens before it (for example, through a release store and
+// an acquire load). Callers must synchronize access to the elements' contents.
 class SlabArray {
  public:
   // A copy of the addressing parameters that a loop can keep in registers. Otherwise gcc reloads
@@ -53,9 +54,9 @@ class SlabArray {
   // of this value and n does not exceed it.
   uint64_t elements_per_slab() const { return mask_ + 1; }
 
-  // Returns the memory of the reserved elements [first, first + count) to the OS. They read as
-  // zeros until written again. Returns the number of bytes released. Any thread may call this while
-  // the elements are unused.
+  // Releases the memory of the reserved elements [first, first + count) to the OS, and returns the
+  // number of bytes released. The elements read as zeros until written again. Any thread may call
+  // this while the elements are unused.
   uint64_t Discard(uint64_t first, uint64_t count);
 
   // Returns the memory used by the reserved elements, rounded up to pages. Thread-safe.

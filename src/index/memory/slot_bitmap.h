@@ -9,12 +9,12 @@
 
 namespace vectron::index {
 
-// A bitmap with one bit per slot (position of a vector in the index). It grows in place. One thread
-// at a time may write or reserve, and any thread may read. A reader that sees a bit's new value
-// also sees all of the writer's earlier writes.
+// A bitmap with one bit per slot (position of a vector in the index). Growing it does not move the
+// existing bits. One thread at a time may call Set, Clear or Reserve, and any thread may read. A
+// reader that sees a bit's new value also sees all of the writer's earlier writes.
 class SlotBitmap {
  public:
-  [[nodiscard]] bool Reserve(uint64_t slots) { return words_.Reserve((slots + 63) / 64); }
+  [[nodiscard]] bool Reserve(uint64_t slot_count) { return words_.Reserve((slot_count + 63) / 64); }
 
   bool Test(uint64_t slot) const {
     return (words_[slot >> 6].load(std::memory_order_acquire) >> (slot & 63)) & 1;
@@ -30,20 +30,20 @@ class SlotBitmap {
   // Bits of slots [64 * i, 64 * i + 64), lowest first.
   uint64_t Word(uint64_t i) const { return words_[i].load(std::memory_order_acquire); }
 
-  std::vector<uint64_t> Copy(uint64_t slots) const {
-    std::vector<uint64_t> copy((slots + 63) / 64);
+  std::vector<uint64_t> Copy(uint64_t slot_count) const {
+    std::vector<uint64_t> copy((slot_count + 63) / 64);
     for (size_t i = 0; i < copy.size(); ++i) copy[i] = Word(i);
     return copy;
   }
 
-  // Calls visit(slot) for each set bit below `slots`, ascending, until it returns
-  // false.
+  // Calls visit(slot) for each slot in [0, slot_count) whose bit is set, in ascending order. Stops
+  // when `visit` returns false.
   template <typename Visit>
-  void ForEachSet(uint64_t slots, Visit&& visit) const {
-    for (uint64_t i = 0; i < (slots + 63) / 64; ++i) {
+  void ForEachSet(uint64_t slot_count, Visit&& visit) const {
+    for (uint64_t i = 0; i < (slot_count + 63) / 64; ++i) {
       for (uint64_t word = Word(i); word != 0; word &= word - 1) {
         const uint64_t slot = i * 64 + static_cast<uint64_t>(std::countr_zero(word));
-        if (slot >= slots || !visit(static_cast<uint32_t>(slot))) return;
+        if (slot >= slot_count || !visit(static_cast<uint32_t>(slot))) return;
       }
     }
   }

@@ -10,8 +10,9 @@
 #include <filesystem>
 #include <fstream>
 
-// The file consists of a Header followed by entries, each an Entry and its values. The final entry
-// has no values and stores the document count. All numbers are little-endian.
+// A multi-vector index stores several vectors per document. Its checkpoint file starts with a
+// Header. Then, for each document, it has an Entry followed by the floats of the document's
+// vectors. A final Entry without floats holds the document count. All numbers are little-endian.
 
 namespace vectron::index {
 namespace {
@@ -30,8 +31,8 @@ struct Header {
 static_assert(sizeof(Header) == 24);
 
 struct Entry {
-  uint64_t label;  // The document count in the final entry.
-  Slot slot;       // kNoSlot in the final entry.
+  uint64_t label;  // The document's external id. The final entry stores the document count here.
+  Slot slot;       // The document's internal id. The final entry stores kNoSlot here.
   uint32_t value_count;
   uint64_t values_hash;  // XXH3
   uint64_t hash;         // XXH3 of the preceding fields.

@@ -13,8 +13,9 @@
 
 namespace vectron::index {
 
-// Writes the checkpoint of a MultiIndex, with documents in slot order. Returns the same errors as
-// RateLimitedFile.
+// Writes the checkpoint of a MultiIndex, an index in which each document has several vectors (as in
+// ColBERT). Documents must be added in ascending order of their slot (internal id). The methods
+// return DISK_FULL or INTERNAL on failure.
 class MultiCheckpointWriter {
  public:
   MultiCheckpointWriter(const std::string& path, const Clock& clock, uint64_t bytes_per_second_max)
@@ -29,7 +30,7 @@ class MultiCheckpointWriter {
   uint64_t document_count_ = 0;
 };
 
-// Calls `add` for each document in the file and stops at its first error. The input is untrusted.
+// Calls `add` for each document in the file, and stops if `add` fails. The file is untrusted input.
 // Returns CORRUPTION, INCOMPATIBLE_FORMAT or INTERNAL on failure.
 using AddDocument = std::function<Status(Slot slot, uint64_t label, std::vector<float> values)>;
 Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const AddDocument& add);

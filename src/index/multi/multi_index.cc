@@ -16,8 +16,8 @@
 namespace vectron::index {
 namespace {
 
-// Returns the sum of term(a[i], b[i]). Uses several accumulators, which the compiler keeps in one
-// SIMD register.
+// Returns the sum of term(a[i], b[i]) over all i. Uses several accumulators, which the compiler
+// keeps in one SIMD register.
 template <typename Term>
 float SumOver(const float* a, const float* b, size_t size, Term term) {
   constexpr size_t kLanes = 8;
@@ -37,7 +37,8 @@ float DotProduct(const float* a, const float* b, size_t size) {
 }
 
 // Returns the distance between two vectors; smaller is nearer. For l2, returns the squared
-// distance. For cosine, the caller must divide by both norms.
+// distance. For cosine, returns the negated dot product, which the caller must divide by both
+// norms.
 float DistanceOfPair(Metric metric, const float* a, const float* b, size_t size) {
   switch (metric) {
     case Metric::kL2:
@@ -81,7 +82,8 @@ void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
   const auto bytes_of = [](const DocumentPtr& doc) {
     return doc == nullptr ? 0 : sizeof(Document) + doc->values.capacity() * sizeof(float);
   };
-  // After the swap below, `chunk` holds the old chunk, which is destroyed outside the lock.
+  // After the swap below, `chunk` holds the old chunk. It is declared before `lock` so that the old
+  // chunk is destroyed after the mutex is released.
   std::shared_ptr<const Chunk> chunk = std::move(new_chunk);
   MutexLock lock(mutex_);
   if (chunk_index >= chunks_.size()) chunks_.resize(chunk_index + 1);
@@ -144,12 +146,14 @@ Status MultiIndex::ForEach(const Chunks& chunks, Visit&& visit) {
   return OkStatus();
 }
 
+// Late interaction (MaxSim, as in ColBERT): matches each query vector with the nearest of a
+// document's `vectors`, and combines the distances of those pairs.
 float MultiIndex::Distance(std::span<const float> query, std::span<const float> vectors) const {
   const size_t size = options_.dimension;
   const bool is_cosine = options_.metric == Metric::kCosine;
   const auto norm_of = [&](const float* vector) {
     const float norm = is_cosine ? std::sqrt(DotProduct(vector, vector, size)) : 1;
-    return norm == 0 ? 1 : norm;  // A zero vector scores 0.
+    return norm == 0 ? 1 : norm;  // Gives a zero vector a cosine similarity of 0.
   };
   std::vector<float> norms;
   for (size_t j = 0; j < vectors.size(); j += size) norms.push_back(norm_of(vectors.data() + j));
@@ -161,7 +165,7 @@ float MultiIndex::Distance(std::span<const float> query, std::span<const float> 
     for (size_t j = 0; j < vectors.size(); j += size) {
       const float distance =
           DistanceOfPair(options_.metric, query.data() + i, vectors.data() + j, size);
-      // Divide twice, because the product of two small norms could underflow to 0.
+      // Divide by each norm separately, because the product of small norms could underflow to 0.
       nearest = std::min(nearest, distance / norm / norms[j / size]);
     }
     sum += nearest;

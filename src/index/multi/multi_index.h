@@ -21,19 +21,22 @@ struct MultiIndexOptions {
   uint32_t dimension = 0;
   Metric metric = Metric::kCosine;
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // For rate limiting. Must outlive the index.
+  const Clock* clock = &SystemClock();  // Throttles WriteCheckpoint. Must outlive the index.
 };
 
 // An index of multi-vector documents for late interaction. A document's score is the sum, over the
 // query vectors, of the similarity to the document's nearest vector (MaxSim: Khattab and Zaharia,
-// "ColBERT", SIGIR 2020). Distances are summed in the same way, except that l2 sums the squared
-// distances.
+// "ColBERT", SIGIR 2020). For a distance metric, the score is the sum of the distances to the
+// nearest vectors. For L2, it is the sum of the squared distances.
+//
+// A slot is the internal id of a document. A label is an id that the caller assigns, as in Faiss.
 //
 // A search scans every document that passes its filter, so this index is meant for reranking.
 //
-// Thread safety: Put and Delete must be called by one thread at a time (the apply thread). All
-// other methods may run concurrently on any number of threads. Readers hold a lock only to copy one
-// pointer per 1,024 documents.
+// Thread safety: Put and Delete must be called by one thread at a time: the apply thread, which
+// applies Raft log entries. Methods not marked "Apply thread only" may run concurrently with them
+// on any number of threads. Readers hold the lock only while they copy the list of chunk pointers
+// (one per 1,024 documents).
 class MultiIndex {
  public:
   explicit MultiIndex(const MultiIndexOptions& options) : options_(options) {}
@@ -63,8 +66,8 @@ class MultiIndex {
 
   // Returns a point-in-time view of the index. Apply thread only.
   std::unique_ptr<VectorIndex::Snapshot> TakeSnapshot() const;
-  // Creates and fsyncs a checkpoint of `snapshot` at `path`, without renaming it. Returns DISK_FULL
-  // or INTERNAL on failure.
+  // Writes `snapshot` directly to `path` and fsyncs the file. The write is not atomic. Returns
+  // DISK_FULL or INTERNAL on failure.
   Status WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 

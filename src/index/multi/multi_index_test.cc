@@ -10,6 +10,9 @@
 
 #include "base/thread.h"
 
+// A MultiIndex stores documents that each consist of one or more vectors, as in ColBERT. These
+// tests use dimension 2, so {1, 0, 0, 1} is a document or query with two vectors.
+
 namespace vectron::index {
 namespace {
 
@@ -62,7 +65,7 @@ TEST(MultiIndexTest, RespectsFiltersAndDeletions) {
   options.filter_slots = &allowed.roaring;
   EXPECT_EQ(LabelsOf(index.Search(query, options)), (std::vector<uint64_t>{7}));
   EXPECT_EQ(index.Stats().live_count, 2'999u);
-  // No reader references the deleted document, so its slot is reused.
+  // No search is running that could still see the deleted document, so its slot is reused.
   EXPECT_EQ(*index.Put(query, 9'000), slots[0]);
 }
 
@@ -104,8 +107,8 @@ TEST(MultiIndexTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
   EXPECT_EQ(ReasonOf(MultiIndex::Load(Options(Metric::kDot), path).status()), Reason::kCorruption);
 }
 
-// A replacement puts the new document before deleting the old one, so at least one is always
-// visible.
+// The test replaces a document by adding the new version and then deleting the old one, so a
+// concurrent search must always find one of them.
 TEST(MultiIndexTest, SearchNeverMissesReplacedDocument) {
   MultiIndex index(Options(Metric::kL2));
   const std::vector<float> vectors = {1, 1};

@@ -35,13 +35,15 @@ float SimilarityOf(Metric metric, float distance) {
 constexpr size_t kSeedsPerRound = 8;
 constexpr uint32_t kNeighborCountMin = 48;  // Minimum k of each neighbor search.
 constexpr int kRoundsMax = 64;
-// Bounds on the number of top candidates that are used as seeds, regardless of k.
+// Seeds are chosen among the best n candidates, where n is the query's k clamped to this range.
 constexpr size_t kSeedPoolMin = 24;
 constexpr size_t kSeedPoolMax = 256;
 // Random seeds are used because the best results may be far from all examples.
 constexpr int kRandomSeeds = 8;
-// SearchNearTarget looks for points that are closer to the positive than to the negative example of
-// every context pair. These are its maximum k and the factor by which it increases k per iteration.
+// A discovery query has a target vector and pairs of a positive and a negative example. Its best
+// results are near the target, and closer to the positive than to the negative example of each
+// pair. SearchNearTarget finds them by searching near the target with increasing k. These constants
+// are the maximum k and the factor by which k grows.
 constexpr uint32_t kTargetSearchKMax = 4'096;
 constexpr uint32_t kTargetSearchKGrowth = 4;
 
@@ -51,8 +53,8 @@ struct ScoredCandidate {
   float score = 0;
 };
 
-// Memory per candidate besides its distances: its Hit, its hash table entry and its
-// ScoredCandidate.
+// Memory for a candidate's Hit, hash table entry and ScoredCandidate. Its distances to the examples
+// are counted separately.
 constexpr size_t kCandidateBytes = 96;
 
 // Orders hits by descending score.
@@ -159,8 +161,8 @@ class ExampleSearch {
     return OkStatus();
   }
 
-  // Adds the unseen neighbors of `vector` to `candidates`. Returns the distance of the last hit, or
-  // infinity if there were fewer than `count`.
+  // Finds the `count` nearest neighbors of `vector`, and adds the unseen ones to `candidates`.
+  // Returns the distance of the farthest neighbor, or infinity if fewer than `count` were found.
   StatusOr<float> SearchNear(std::span<const float> vector, uint32_t count, Roaring* candidates) {
     SearchOptions nearby_options = options_;
     nearby_options.k = count;
@@ -206,11 +208,11 @@ class ExampleSearch {
   // Searches near the target with increasing k, until more distant points cannot be in the top k.
   Status SearchNearTarget() {
     const Metric metric = index_.options().metric;
-    for (uint32_t depth = NeighborCount() * kTargetSearchKGrowth; depth <= kTargetSearchKMax;
-         depth *= kTargetSearchKGrowth) {
+    for (uint32_t k = NeighborCount() * kTargetSearchKGrowth; k <= kTargetSearchKMax;
+         k *= kTargetSearchKGrowth) {
       Roaring candidates;
       VECTRON_ASSIGN_OR_RETURN(const float farthest,
-                               SearchNear(query_.vectors()[0], depth, &candidates));
+                               SearchNear(query_.vectors()[0], k, &candidates));
       VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
       const float score_bound = query_.ScoreUpperBound(metric, farthest);
       const auto count =
@@ -251,7 +253,7 @@ class ExampleSearch {
   const ScoredOrder order_{options_};
   std::vector<ScoredCandidate> scored_;
   absl::flat_hash_set<Slot> seen_;
-  MemoryCharge memory_;  // Covers scored_ and seen_ over the rounds of a graph search.
+  MemoryCharge memory_;  // Counts the memory of scored_ and seen_ against the memory limit.
 };
 
 }  // namespace
@@ -265,7 +267,7 @@ ExampleQuery::ExampleQuery(std::span<const float> target, const ExampleScoring& 
 
 std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) const {
   const size_t dimension = vectors_[0].size();
-  // Adds `scale` times the vector, which is normalized for cosine.
+  // Adds `scale` times `vector` to `sum`. For the cosine metric, normalizes the vector first.
   const auto add_vector = [&](const QueryVector& vector, float scale, std::vector<float>* sum) {
     double square = 0;
     for (const float value : vector.values) square += double{value} * value;
@@ -283,8 +285,8 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
   };
   std::vector<std::vector<float>> probes;
   if (scoring_.kind == ExampleScoring::Kind::kWeightedSum) {
-    // Probe the weighted centroid of the examples. For l2 with a positive total weight, the score
-    // decreases with the distance from it.
+    // Search near the weighted centroid of the examples. With the L2 metric and a positive total
+    // weight, the points nearest to the centroid have the highest scores.
     const std::vector<float>& weights = scoring_.weights;
     const float total = std::abs(std::accumulate(weights.begin(), weights.end(), 0.0f));
     probes.emplace_back(dimension);
@@ -297,7 +299,8 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
     add(scoring_.positives, 1, &probes.back());
     add(scoring_.negatives, -1, &probes.back());
   }
-  // Extrapolate increasingly far from the negative examples.
+  // Start at the target, or at the mean of the positive examples if there is no target. Move by
+  // increasing steps in the direction from the negative to the positive examples.
   for (const float step : {0.5f, 2.0f, 8.0f}) {
     std::vector<float>& probe = probes.emplace_back(dimension);
     if (has_target_) std::copy(vectors_[0].begin(), vectors_[0].end(), probe.begin());
@@ -326,7 +329,7 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
   const size_t first_positive = has_target_ ? 1 : 0;
   const size_t first_negative = first_positive + scoring_.positives.size();
   const size_t end = first_negative + scoring_.negatives.size();
-  // Returns the similarity difference for pair i.
+  // Returns the similarity to positive example i minus the similarity to negative example i.
   const auto difference = [&](size_t i) {
     return similarity(first_positive + i) - similarity(first_negative + i);
   };
@@ -334,11 +337,14 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
   float score = 0;
   switch (scoring_.kind) {
     case ExampleScoring::Kind::kBestScore: {
-      float best = -std::numeric_limits<float>::infinity();
-      for (size_t i = first_positive; i < first_negative; ++i) best = std::max(best, similarity(i));
-      float worst = -std::numeric_limits<float>::infinity();
-      for (size_t i = first_negative; i < end; ++i) worst = std::max(worst, similarity(i));
-      return best > worst ? FastSigmoid(best) : -FastSigmoid(worst);
+      const auto max_similarity = [&](size_t first, size_t last) {
+        float result = -std::numeric_limits<float>::infinity();
+        for (size_t i = first; i < last; ++i) result = std::max(result, similarity(i));
+        return result;
+      };
+      const float positive = max_similarity(first_positive, first_negative);
+      const float negative = max_similarity(first_negative, end);
+      return positive > negative ? FastSigmoid(positive) : -FastSigmoid(negative);
     }
     case ExampleScoring::Kind::kSumScores:
       for (size_t i = first_positive; i < first_negative; ++i) score += similarity(i);
@@ -376,8 +382,8 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
 
 namespace {
 
-// Scores the union of the results of one exact search per example. find(example, options) must
-// return the hits.
+// Runs one exact search per example, and scores every vector that any of the searches found.
+// find(i, options) must return the hits for example i.
 template <typename Find>
 StatusOr<std::vector<ScoredCandidate>> ScoreAllHits(uint64_t live_count, Metric metric,
                                                     const ExampleQuery& query,

@@ -11,15 +11,17 @@
 namespace vectron::index {
 
 // The example vectors of a recommendation or discovery query, and the function that combines their
-// similarities into a score. `target` may be empty.
+// similarities to a point into that point's score. A discovery query can also have a target: a
+// vector that the results should be close to.
 class ExampleQuery {
  public:
-  // Both arguments must outlive this object.
+  // `target` is empty if the query has none. Both arguments must outlive this object.
   ExampleQuery(std::span<const float> target, const ExampleScoring& scoring);
 
   // Returns the target (if any), then the positive examples, then the negative examples.
   const std::vector<std::span<const float>>& vectors() const { return vectors_; }
-  // Returns additional vectors near which high-scoring points are likely.
+  // Returns extra query vectors, computed from the examples, whose nearest neighbors are likely to
+  // score well.
   std::vector<std::vector<float>> MakeProbeVectors(Metric metric) const;
   // Whether the query has both a target and context pairs (one positive and one negative example
   // each). Points are then ranked first by the number of pairs whose positive example is closer
@@ -27,7 +29,8 @@ class ExampleQuery {
   bool HasTargetAndPairs() const { return has_target_ && !scoring_.positives.empty(); }
   // Returns the best possible score of a vector that is at least `distance` from the target.
   float ScoreUpperBound(Metric metric, float distance) const;
-  // Returns the score of a point, given its distance (as defined for Hit) to each of vectors().
+  // Returns the score of a point, given its distance to each of vectors(). As in Hit::distance,
+  // smaller means closer for every metric.
   float Score(Metric metric, std::span<const float> distances) const;
 
  private:

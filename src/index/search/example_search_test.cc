@@ -27,8 +27,10 @@ double SimilarityOf(Metric metric, const std::vector<float>& a, const std::vecto
 }
 double FastSigmoid(double x) { return 0.5 * (x / (1 + std::abs(x)) + 1); }
 
+// A recommendation or discovery query, which scores a vector by its similarity to positive and
+// negative example vectors.
 struct Examples {
-  std::vector<float> target;
+  std::vector<float> target;  // The query vector of a discovery query. Otherwise empty.
   ExampleScoring scoring;
 };
 
@@ -45,10 +47,12 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
   double score = 0;
   switch (examples.scoring.kind) {
     case Kind::kBestScore: {
-      const auto best = std::max_element(positives.begin(), positives.end());
-      const auto worst = std::max_element(negatives.begin(), negatives.end());
-      if (worst == negatives.end()) return FastSigmoid(*best);
-      return best != positives.end() && *best > *worst ? FastSigmoid(*best) : -FastSigmoid(*worst);
+      const auto max_positive = std::max_element(positives.begin(), positives.end());
+      const auto max_negative = std::max_element(negatives.begin(), negatives.end());
+      if (max_negative == negatives.end()) return FastSigmoid(*max_positive);
+      return max_positive != positives.end() && *max_positive > *max_negative
+                 ? FastSigmoid(*max_positive)
+                 : -FastSigmoid(*max_negative);
     }
     case Kind::kSumScores:
       for (const double similarity : positives) score += similarity;
@@ -72,7 +76,8 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
 
 class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kind>> {
  protected:
-  // A `scanned_components_max` of 0 forces graph search.
+  // Builds the index. `scanned_components_max` is the index size up to which searches use brute
+  // force, so 0 forces graph search.
   void Fill(uint64_t scanned_components_max) {
     IndexOptions options;
     options.dimension = kExampleDimension;
@@ -96,7 +101,8 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
     if (examples.scoring.kind == Kind::kDiscover) examples.target = random_vector();
     return examples;
   }
-  // Returns recall@k, compared by score because ties are common. Also checks the score of each hit.
+  // Returns recall@k. Ties are common, so a hit counts as correct if it scores at least as high as
+  // the true k-th best vector. Also checks the score of each hit.
   double Recall(const Examples& examples, const SearchOptions& options,
                 const std::function<bool(size_t)>& passes) const {
     const Metric metric = std::get<0>(GetParam());

@@ -15,11 +15,13 @@ namespace {
 // Number of candidates buffered before rescoring, so that the nearest can be rescored first.
 constexpr size_t kCandidateBufferMin = 256;
 constexpr size_t kCandidateBufferMax = 16'384;
-// The buffer is larger for low-bit (RaBitQ) codes, because the first rescored hits then prune fewer
-// candidates, and rescoring usually has to read the full vectors from disk.
+// Low-bit (RaBitQ) codes get a larger buffer, which reduces the number of rescored candidates.
+// Their distance bounds are loose and prune fewer candidates, and rescoring a candidate usually
+// requires reading its full vector from disk.
 constexpr size_t kLowBitCandidateBufferMin = 1024;
 constexpr size_t kRescoreBatch = 16;
-// Width of the confidence interval of a low-bit code, in standard deviations.
+// A candidate with a low-bit code is pruned if its estimated distance exceeds the k-th best
+// distance by more than this many standard deviations of the estimation error.
 constexpr double kScanZScoreMax = 3.1;
 
 }  // namespace
@@ -34,10 +36,12 @@ bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
   if (scorer.low_bit())
     accuracy_ = options_.rescore ? CodeAccuracy::kProbabilistic : CodeAccuracy::kEstimated;
   for (;;) {
-    if (scorer.exact()) accuracy_ = CodeAccuracy::kUnused;
+    if (scorer.uses_floats()) accuracy_ = CodeAccuracy::kUnused;
     if (!Scan(query, scorer)) return false;
     if (AccuracyStillHolds(scorer)) break;
-    // A concurrently added vector has a lossy or clipped code. Scan again with weaker assumptions.
+    // A vector was added during the scan, and its code is less accurate than the scan assumed. Scan
+    // again. If the scan treated code distances as exact, now treat them as bounds. If it already
+    // treated them as bounds, use the float vectors instead.
     if (accuracy_ == CodeAccuracy::kBounded) scorer = scorer.WithFloats();
     accuracy_ = CodeAccuracy::kBounded;
   }
@@ -72,7 +76,8 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
     if (candidates.size() == buffer_capacity)
       within_budget = within_budget && RescoreCandidates(scorer);
   };
-  // Vectors added during the scan appear in the unindexed queue after this position.
+  // New vectors are appended to the queue of vectors to be indexed. Remember its end, in order to
+  // find the vectors that are added during the scan.
   UnindexedQueue::Cursor cursor = core_.unindexed.End();
   SlotFilter::Iterator slot_iterator(filter_, core_.SlotCount());
   const auto next = [&](size_t count_max, Slot* slots) {
@@ -83,7 +88,7 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
     return false;
   }
   if (core_.unindexed.End().position == cursor.position) return true;
-  // Scan the vectors that were added during the first pass, except those that it already found.
+  // Scan the vectors that were added during the scan above, except those already in `best_`.
   absl::flat_hash_set<Slot> found;
   for (const Hit& hit : best_) found.insert(hit.slot);
   const auto next_added = [&](size_t count_max, Slot* slots) {

@@ -13,12 +13,13 @@ namespace vectron::index {
 struct SearchScratch {
   GraphSearchScratch graph_search;
   CandidatePool found;
-  PreparedQuery query;        // For the graph's scorer.
+  PreparedQuery query;        // For approximate distances, computed from quantized codes.
   PreparedQuery exact_query;  // For exact distances.
   std::vector<Candidate> candidates;
   std::vector<const std::byte*> rows;
   std::vector<float> distances;
-  std::vector<float> scaled_query;  // Scaled copy of a tiny query; see DotProductScale.
+  // A query with very small components, scaled up so that its dot products do not underflow.
+  std::vector<float> scaled_query;
 };
 
 // An exact, exhaustive search over all vectors that pass a filter. If the index has quantized
@@ -27,11 +28,13 @@ struct SearchScratch {
 // Study for Similarity-Search Methods in High-Dimensional Spaces", VLDB 1998, section 4). If the
 // bounds prune nothing, all vectors are read.
 //
-// The bounds of low-bit (RaBitQ) codes are probabilistic: each of the top k is missed with a
-// probability of at most about 0.1%. These codes are not used if SearchOptions::exact is set.
+// Low-bit (RaBitQ) codes are an exception to exactness. Their bounds are probabilistic, so each of
+// the true top k is missed with a probability of at most about 0.1%. These codes are not used if
+// SearchOptions::exact is set.
 //
-// Create one per search and use it under the search's epoch guard. A concurrently added vector may
-// or may not be found. For a concurrently replaced vector, at least one version is found.
+// Create one FullScan per search. The caller must hold an epoch guard, which keeps concurrent
+// writers from freeing index memory. A vector that is added during the scan may or may not be
+// found. If a vector is replaced during the scan, the scan sees at least one of its versions.
 class FullScan {
  public:
   // scratch->exact_query must be prepared.
@@ -44,12 +47,17 @@ class FullScan {
   bool Run(std::span<const float> query, std::vector<Hit>* hits);
 
  private:
-  // How code distances are interpreted: as exact, as strict bounds, as probabilistic bounds, as
-  // final estimates, or not used at all.
-  enum class CodeAccuracy { kLossless, kBounded, kProbabilistic, kEstimated, kUnused };
+  // How the scan uses code distances, which are the distances computed from quantized codes.
+  enum class CodeAccuracy {
+    kLossless,       // They equal the exact distances.
+    kBounded,        // They give guaranteed lower bounds on the exact distances.
+    kProbabilistic,  // They give lower bounds that hold with high probability.
+    kEstimated,      // They are approximate, and are returned without rescoring.
+    kUnused,         // The scan reads the full vectors instead of the codes.
+  };
 
   bool Scan(std::span<const float> query, const Scorer& scorer);
-  // Returns whether accuracy_ is still valid, given any vectors added during the scan.
+  // Returns false if a vector added during the scan has a less accurate code than accuracy_ allows.
   bool AccuracyStillHolds(const Scorer& scorer) const;
   // Returns false if the code of `candidate` shows that it is not in the top k.
   bool MayBeInTopK(const Scorer& scorer, Candidate candidate) const;

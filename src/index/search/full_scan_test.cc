@@ -73,7 +73,8 @@ TEST_P(SmallIndex, ReturnsExactResults) {
                                   .quantization = GetParam().quantization,
                                   .m = 4,
                                   .ef_construction = 8});
-  // Label order differs from slot order, and the last vectors are unindexed.
+  // The labels (external ids) are in a different order than the slots (positions in the index). The
+  // last vectors are not added to the graph.
   for (size_t i = 0; i < data.count(); ++i) {
     ASSERT_TRUE(index->Put(data.Row(i), i * 997 % 2000).ok());
     if (i == 1800) IndexAll(*index);
@@ -127,7 +128,8 @@ TEST_P(SmallIndex, PaginatesAfterLastHit) {
   EXPECT_EQ(all, ExpectedHits(*index, query, 500));
 }
 
-// Some vectors are far outside the trained ranges, so their codes are clipped.
+// Some vectors are far outside the value ranges that the scalar quantizer was trained on, so their
+// codes are clipped.
 TEST(FullScan, FindsVectorsWithClippedCodes) {
   for (const Metric metric : kMetrics) {
     Vectors vectors = testing::ClusteredVectors(1500, 24, 1);

@@ -5,8 +5,10 @@
 
 namespace vectron::index {
 
-// Orders hits by score, then label, then slot. It compares scores rather than distances because
-// callers see scores, so hits with equal scores must be ordered by label.
+// Orders hits by score, then by label (the caller's id), then by slot (the internal id).
+//
+// Two different distances can round to the same score. Callers see only scores and expect ties to
+// be ordered by label, so this class compares scores rather than distances.
 class HitOrder {
  public:
   // `options` must outlive this object. The hits' distances are scaled by `scale`.

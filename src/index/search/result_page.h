@@ -9,16 +9,18 @@
 namespace vectron::index {
 
 // The parameters of the search for the first page. With offset pagination each page is a separate
-// search. A later page uses a wider beam and may find hits that the first one missed, which would
-// push first-page hits onto the later page and show them twice. To prevent this, a later page
-// repeats the first search and uses its results as the start of the ranking.
+// search. The search for a later page uses a larger ef, so it may find better hits that the first
+// search missed. Those would push first-page hits onto the later page, and the client would see
+// them twice. To prevent this, the request for a later page also repeats the first search, and puts
+// those results at the start of the ranking.
 struct FirstPage {
   uint32_t k = 0;   // Number of hits on the first page.
-  uint32_t ef = 0;  // Beam width of its search.
+  uint32_t ef = 0;  // Beam width (efSearch) of the search for the first page.
 };
 
-// Returns the first options.k hits, starting with those of the first page. `find` takes
-// SearchOptions and returns a StatusOr of hits of any type, sorted by `comes_before`.
+// Returns up to options.k hits: those of the first page, followed by hits that rank after its last
+// hit. `find` runs one search. It takes SearchOptions and returns a StatusOr of a vector of hits,
+// sorted by `comes_before`.
 template <typename Find, typename Order>
 auto SearchAfterFirstPage(const FirstPage& page, const SearchOptions& options, Find&& find,
                           Order&& comes_before) -> decltype(find(options)) {

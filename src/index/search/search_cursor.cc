@@ -6,13 +6,13 @@ namespace vectron::index {
 namespace {
 
 constexpr size_t kInitialK = 16;
-constexpr size_t kCountMax = size_t{1} << 31;
+constexpr size_t kMaxK = size_t{1} << 31;
 
 }  // namespace
 
 StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
   while (pending_hits_.size() - next_ < count && !exhausted_) {
-    const size_t needed = returned_labels_.size() + std::min(count, size_t{kCountMax});
+    const size_t needed = returned_labels_.size() + std::min(count, size_t{kMaxK});
     VECTRON_RETURN_IF_ERROR(SearchWithK(std::max({needed, 2 * last_k_, kInitialK})));
   }
   std::vector<Hit> hits;
@@ -25,7 +25,7 @@ StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
 
 Status SearchCursor::SearchWithK(size_t k) {
   SearchOptions options = options_;
-  options.k = static_cast<uint32_t>(std::min<size_t>(k, kCountMax));
+  options.k = static_cast<uint32_t>(std::min<size_t>(k, kMaxK));
   // Keep ef well above k, so that recall is as good for the last hits as for the first.
   options.ef = std::max(options.ef, options.k / 2 * 3);
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, index_.Search(query_, options));

@@ -9,18 +9,22 @@
 
 namespace vectron::index {
 
-// Iterates over search results beyond k. It is used for pagination and by callers that discard hits
-// (grouping, post-filtering) and need more.
+// Iterates over the results of a search without a fixed k. It is used for pagination and by callers
+// that discard some hits (grouping, post-filtering) and then need more.
 //
 // The cursor repeats the search, doubling k each time, and skips hits that it has already returned.
 // Fetching n hits therefore costs about twice as much as one search with k = n. Between calls, the
 // cursor does not keep the index from reclaiming deleted vectors, and each new search sees
 // concurrent puts and deletions.
 //
-// Each call returns its hits nearest first. A later call may return a nearer hit than an earlier
-// one, if the hit is new or a narrower beam missed it. Each label is returned at most once, even if
-// its vector was replaced. If several vectors share a label, the nearest one found is returned. Not
-// thread-safe.
+// Each call to Next returns its hits nearest first, but the order is not guaranteed across calls. A
+// later call may find a nearer vector that was inserted in the meantime, or that the earlier search
+// missed because of its smaller ef.
+//
+// Each label (the caller's id for a vector) is returned at most once, even if its vector was
+// replaced. If several vectors share a label, the nearest one found is returned.
+//
+// Not thread-safe.
 class SearchCursor {
  public:
   // `index` and everything that `options` points to must outlive the cursor. options.k is ignored.

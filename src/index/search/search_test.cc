@@ -97,7 +97,9 @@ TEST_F(Search, RangeSearchRespectsLimitAndFilter) {
   EXPECT_EQ(count(kInfinity, options), kCount / 2);
 }
 
-// Uses a graph search with a beam narrow enough to miss some neighbors.
+// The first page uses an ef so small that it misses some neighbors. Later pages use a larger ef and
+// find them, which would push hits of the first page onto the second. `naive_repeat_count` counts
+// the hits that would be repeated without SearchAfterFirstPage.
 TEST(Pagination, OffsetPagesDoNotRepeatFirstPage) {
   constexpr uint32_t kPage = 10;
   constexpr uint32_t kPages = 6;
@@ -135,13 +137,13 @@ TEST(Pagination, OffsetPagesDoNotRepeatFirstPage) {
   EXPECT_GE(found * 100, queries.size() * kPage * kPages * 90);
 }
 
-// There are few distinct scores, and thousands of vectors share each one. If a page skipped one of
-// these tied hits, no later page would return it.
+// There are only two distinct scores, and thousands of vectors share each one. If a page skipped
+// one of these tied hits, no later page would return it.
 TEST(Pagination, CursorPagesReturnEveryHitOnceInOrder) {
   constexpr uint32_t kCount = 20'000;
   Vectors vectors = ClusteredVectors(kCount, 3, 1);
   for (uint32_t i = 0; i < kCount; ++i) vectors[i][0] = i % 2 == 0 ? 1.0f : 2.0f;
-  // Make every second higher-scoring vector identical.
+  // The vectors at odd positions have the higher score. Make half of them copies of one vector.
   for (uint32_t i = 1; i < kCount; i += 4) vectors[i] = vectors[1];
   const auto index =
       MakeIndex({.dimension = 3, .metric = Metric::kDot, .m = 4, .ef_construction = 16});
@@ -168,7 +170,8 @@ TEST(Pagination, CursorPagesReturnEveryHitOnceInOrder) {
   }
 }
 
-// The codes cannot distinguish the identical vectors from their many close neighbors.
+// A third of the vectors equal the query. Another third are so close to it that their quantized
+// codes cannot be told apart from those of the first third.
 TEST(Pagination, CursorPagesReturnAllIdenticalVectors) {
   constexpr uint32_t kCount = 12'000;
   constexpr uint32_t kPage = 50;
@@ -195,14 +198,14 @@ TEST(Pagination, CursorPagesReturnAllIdenticalVectors) {
   }
 }
 
-// Collecting this many results by insertion into a sorted array would copy gigabytes of memory.
-TEST(WideSearch, ReturnsWholeIndexInOrder) {
+// k is so large that this test becomes slow if the search takes quadratic time to sort its hits.
+TEST(LargeKSearch, ReturnsWholeIndexInOrder) {
   constexpr size_t kPoints = 60'000;
   IndexOptions index_options;
   index_options.dimension = 4;
   const auto index = MakeIndex(index_options);
   const Vectors points = ClusteredVectors(kPoints, 4, 5);
-  PutAll(*index, points);  // All vectors stay unindexed.
+  PutAll(*index, points);  // Without IndexAll, the vectors are not added to the graph.
   index->Delete(7);
   SearchOptions options;
   options.k = std::numeric_limits<uint32_t>::max();
@@ -224,7 +227,8 @@ TEST(WideSearch, ReturnsWholeIndexInOrder) {
   EXPECT_EQ(SearchOrDie(*index, points[0], options).size(), kPoints / 2 - 1);
 }
 
-// An exact search uses the codes if they are lossless. This must never change the results.
+// An exact search uses the 8-bit codes instead of the floats if quantization loses nothing, as for
+// vectors of integers from 0 to 255. This must never change the results.
 TEST(ExactSearch, LosslessCodesMatchFloats) {
   constexpr size_t kPoints = 1500;
   constexpr uint32_t kDimension = 600;
@@ -236,7 +240,8 @@ TEST(ExactSearch, LosslessCodesMatchFloats) {
   options.quantization = Quantization::kNone;
   const auto unquantized = MakeIndex(options);
   Vectors points = ByteVectors(kPoints, kDimension, 3);
-  // Maximally distant vectors give sums that a float cannot represent exactly.
+  // The squared distance between an all-0 and an all-255 vector exceeds 2^24, so a float cannot
+  // always represent such distances exactly.
   for (size_t i = 0; i < kPoints; i += 3) points[i].assign(kDimension, i % 2 == 0 ? 0.0f : 255.0f);
   for (size_t i = 0; i < kPoints; i += 3) points[i][i % kDimension] = 101;
   PutAll(*quantized, points);
@@ -293,7 +298,7 @@ TEST(SearchLimits, EveryTraversalCountsWorkAndStopsWhenWorkBudgetIsExhausted) {
     const BudgetScope scope(budget);
     return index->Search(query, search).status();
   };
-  // kAuto runs without a filter.
+  // In this test, kAuto stands for the unfiltered search.
   for (const auto plan : {FilterPlan::kAuto, FilterPlan::kTwoHop, FilterPlan::kInline}) {
     Budget unlimited({.work_max = UINT64_MAX});
     EXPECT_TRUE(search_with(&unlimited, plan).ok());
@@ -359,7 +364,8 @@ TEST_F(Search, BatchErrorIdentifiesTheInvalidQuery) {
   all[2 * kDimension + 5] = kInfinity;
   const Status status = index_->SearchBatch(all, {}).status();
   EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
-  EXPECT_THAT(std::string(status.message()), ::testing::HasSubstr("component 5 of the query 2"));
+  EXPECT_THAT(std::string(status.message()),
+              ::testing::HasSubstr("component 5 of the query at index 2"));
   all.pop_back();
   EXPECT_EQ(ReasonOf(index_->SearchBatch(all, {}).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(index_->SearchBatch({}, {}).status()), Reason::kInvalidArgument);
@@ -396,7 +402,7 @@ TEST_F(Search, CursorSeesDeletionsAndDoesNotBlockConsolidation) {
   for (Slot slot = 0; slot < kCount; ++slot) {
     if (!returned.contains(slot)) index_->Delete(slot);
   }
-  // Only hits buffered by the last search remain.
+  // All other vectors are deleted, so the cursor can return only hits that it had already buffered.
   EXPECT_LE(cursor.Next(kCount)->size(), 64u);
   testing::ConsolidateAll(*index_);
   EXPECT_EQ(index_->Stats().deleted_count, 0u);

@@ -19,7 +19,7 @@ StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> quer
   for (uint64_t next_k = kRangeSearchInitialK;; next_k *= kRangeSearchKGrowth) {
     wider_options.k =
         static_cast<uint32_t>(std::min<uint64_t>({options.k, next_k, kRangeSearchKMax}));
-    // Keep ef well above k, so that recall is as good near the radius as near the query.
+    // Keep ef well above k. Otherwise recall would be lower for the farthest of the k hits.
     wider_options.ef = std::max(options.ef, wider_options.k / 2 * 3);
     VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, Search(query, wider_options));
     const bool is_complete = hits.size() < wider_options.k || hits.back().distance > radius;

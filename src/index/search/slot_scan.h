@@ -10,15 +10,16 @@
 
 namespace vectron::index {
 
-// Computes the distances to a sequence of slots. next(count_max, slots) supplies the next batch and
-// returns its size, or 0 at the end. visit(distance, slot) is called for each slot. Returns false
-// if the request has exhausted its work budget, timed out or been cancelled (see base/budget.h).
+// Computes the distance from `query` to the vectors in a sequence of slots (positions in the
+// index). next(count_max, slots) supplies the next batch of slots and returns its size, or 0 at the
+// end. visit(distance, slot) is called for each slot. The scan stops and returns false if the
+// request has exhausted its work budget, timed out or been cancelled (see base/budget.h).
 //
 // The scan is double-buffered: it prefetches one batch while computing the distances of the other.
 template <typename Next, typename Visit>
 bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Visit&& visit) {
   constexpr size_t kBatch = 32;
-  // The work budget is charged after at most this many row bytes or this many batches.
+  // The work budget is charged and checked whenever the scan reaches either of these two limits.
   constexpr size_t kBytesPerCheck = size_t{2} << 20;
   constexpr size_t kBatchesPerCheckMax = 32;
   constexpr size_t kBytesPerWorkUnit = 32;
@@ -44,7 +45,7 @@ bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Vi
     scorer.WithRows([prefetched](const auto& rows) {
       const size_t count = prefetched->count;
       for (size_t i = 0; i < count; ++i) prefetched->rows[i] = rows.Row(prefetched->slots[i]);
-      // The hardware prefetcher is faster for contiguous rows.
+      // Leave contiguous rows to the hardware prefetcher, which is faster than explicit prefetches.
       if (count == 0 || prefetched->slots[count - 1] - prefetched->slots[0] == count - 1) return;
       for (size_t i = 0; i < count; ++i) rows.Prefetch(prefetched->rows[i]);
     });

@@ -22,8 +22,8 @@ class EpochAllocator {
 
   // Returns memory aligned for any scalar type.
   void* Allocate(size_t bytes);
-  // Frees `memory` after all current readers have finished. It must be unreachable for new readers.
-  // `bytes` is the allocated size.
+  // Frees `memory` after all current readers have finished. New readers must already be unable to
+  // reach `memory`. `bytes` is the allocated size.
   void Retire(void* memory, size_t bytes);
   // Frees `memory` immediately. No reader may be using it.
   void Free(void* memory, size_t bytes);
@@ -34,7 +34,7 @@ class EpochAllocator {
   uint64_t bytes() const { return bytes_.load(std::memory_order_relaxed); }
 
  private:
-  // Allocations are retired in batches, because tracking each one would cost more than freeing it.
+  // Retired allocations are passed to the EpochManager in batches, to amortize its per-call cost.
   static constexpr size_t kRetireBatch = 64;
   struct Batch {
     ~Batch();

@@ -9,8 +9,9 @@
 
 namespace vectron::index {
 
-// A forward-only iterator over the postings of a term. Like all readers of posting lists, it
-// requires an epoch guard.
+// A forward-only iterator over the postings of a term. Postings are sorted by slot (the internal id
+// of a vector) and stored in blocks. The caller must hold an epoch guard (epoch-based reclamation),
+// so that the blocks are not freed while the cursor reads them.
 class PostingCursor {
  public:
   // Greater than every slot.
@@ -24,7 +25,7 @@ class PostingCursor {
     float weight_min = 0;
     float weight_max = 0;
     uint32_t block_count = 0;     // Number of blocks that may overlap the range.
-    uint64_t valid_until = kEnd;  // The bounds are valid up to this slot.
+    uint64_t valid_until = kEnd;  // The bounds hold for postings before this slot.
   };
 
   // Advances to the first posting at or after `slot`. Cannot move backward.
@@ -36,6 +37,7 @@ class PostingCursor {
     if (block_index_ != before) ResetBlock();
   }
 
+  // Returns weight bounds for the postings from the current position up to slot `end`, exclusive.
   BlockBounds BoundsUpTo(uint64_t end) const {
     BlockBounds bounds;
     for (uint32_t i = block_index_; i < block_count_; ++i) {
@@ -73,7 +75,7 @@ class PostingCursor {
     return kEnd;
   }
 
-  // Returns the posting of `slot`, or null. Slots must be ascending across calls.
+  // Returns the posting of `slot`, or null. `slot` must not decrease from call to call.
   const Posting* Find(Slot slot) {
     if (block_count_ == 0) return nullptr;
     Seek(slot);

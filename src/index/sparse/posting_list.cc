@@ -151,7 +151,8 @@ void PostingWriter::AppendBlock(ListPtr* list_ptr, const Posting& posting) {
     list = larger;
   }
   ++list->posting_count_;
-  // Most terms are rare, but a term that has filled a block is likely to keep growing.
+  // Most terms occur in few vectors, so a list's first block starts with a capacity of one posting.
+  // Later blocks start larger, because a list that has filled a block is likely to keep growing.
   constexpr size_t kNewBlockCapacity = PostingBlock::kPostingsMax / 8;
   const size_t capacity = count == 0 ? 1 : kNewBlockCapacity;
   list->Append(posting.slot, PostingBlock::Create({&posting, 1}, capacity, memory_));
@@ -210,7 +211,7 @@ void PostingWriter::Remove(ListPtr* list_ptr, std::span<const Slot> slots) {
     BlockInfo& info = list->start()[block_index];
     PostingBlock* const block = info.block.load(std::memory_order_relaxed);
     remaining.clear();
-    const size_t left = slots.size();
+    const size_t slot_count_before = slots.size();
     for (const Posting& posting : block->postings()) {
       if (!slots.empty() && posting.slot == slots.front()) {
         slots = slots.subspan(1);
@@ -218,7 +219,7 @@ void PostingWriter::Remove(ListPtr* list_ptr, std::span<const Slot> slots) {
         remaining.push_back(posting);
       }
     }
-    VECTRON_CHECK(slots.size() < left);
+    VECTRON_CHECK(slots.size() < slot_count_before);
     info.SetBlock(PostingBlock::Create(remaining, remaining.size(), memory_));
     PostingBlock::Retire(block, memory_);
   }

@@ -8,14 +8,14 @@
 #include "index/sparse/epoch_allocator.h"
 #include "index/vector_index.h"
 
-// A posting list holds the slots and weights of the vectors that contain a term, sorted by slot. It
-// is divided into blocks with known minimum and maximum weights, so that a search can skip blocks
-// that cannot contain a hit (Ding and Suel, "Faster top-k document retrieval using block-max
-// indexes", SIGIR 2011).
+// A posting list holds the slots (internal ids) and weights of the sparse vectors that contain a
+// term, sorted by slot. The list is divided into blocks with known minimum and maximum weights, so
+// that a search can skip blocks that cannot contain a hit (Ding and Suel, "Faster top-k document
+// retrieval using block-max indexes", SIGIR 2011).
 //
 // One thread at a time may modify a list, while any thread reads it under an epoch guard. A reader
-// may miss postings added after it started and may see postings deleted earlier, so it must check
-// each slot's visibility. It sees every other posting exactly once.
+// may miss postings that were added after it started. It may also see postings of deleted vectors,
+// so it must check each slot's visibility. It sees all remaining postings exactly once.
 
 namespace vectron::index {
 
@@ -52,8 +52,8 @@ class PostingBlock {
   const uint32_t capacity_;
 };
 
-// A pointer to a block and its metadata. The weight bounds cover every posting that a reader can
-// see in the block, regardless of the order in which it loads the fields.
+// A block's metadata, and a pointer to the block. A reader may load these atomic fields in any
+// order: the weight bounds always cover every posting that the reader can see in the block.
 struct BlockInfo {
   explicit BlockInfo(Slot first_slot) : first(first_slot) {}
 
@@ -113,8 +113,8 @@ class PostingWriter {
 
   // The list must not already have a posting for the slot.
   void Add(ListPtr* list_ptr, const Posting& posting);
-  // Removes the postings of `slots`, which must be ascending, present, and no longer needed by any
-  // reader.
+  // Removes the postings of `slots`. The slots must be in ascending order, each must have a posting
+  // in the list, and no reader may still need those postings.
   void Remove(ListPtr* list_ptr, std::span<const Slot> slots);
   // Replaces the list with Empty().
   void RemoveAll(ListPtr* list_ptr);

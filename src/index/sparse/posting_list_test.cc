@@ -28,8 +28,8 @@ class PostingListTest : public ::testing::Test {
   }
   const PostingList& list() const { return *list_ptr_.load(); }
 
-  // Checks that the list has exactly the expected postings, in order, and that all block bounds
-  // hold.
+  // Checks that the list has exactly the expected postings, in order, and that every posting is
+  // within the slot and weight bounds recorded for its block.
   void ExpectPostingsMatch() const {
     std::map<Slot, float> found;
     PostingCursor cursor(&list());

@@ -17,7 +17,8 @@
 #include "index/sparse/sparse_vector.h"
 
 // The file consists of a header, kVectors blocks sorted by slot, kPostings blocks sorted by term
-// and slot, and a final kEnd block. All numbers are little-endian.
+// and slot, and a final kEnd block. All numbers are little-endian. A slot is a vector's position in
+// the index, and a term is one dimension of the sparse vectors.
 
 namespace vectron::index {
 namespace {
@@ -347,7 +348,8 @@ class CheckpointLoader {
     return OkStatus();
   }
 
-  // Uses galloping search, because slots ascend within a term and the next one is usually close.
+  // Returns the vector in `slot`, or null. Uses galloping search from the previous result, because
+  // a term's postings are sorted by slot and are usually close together.
   PendingVector* FindVector(Slot slot) {
     const auto is_before = [this, slot](size_t i) {
       return i < vectors_.size() && vectors_[i].entry.slot < slot;
@@ -392,7 +394,7 @@ class CheckpointLoader {
     for (; next < core_.slot_count.load(std::memory_order_relaxed); ++next) {
       free->push_back(static_cast<Slot>(next));
     }
-    // Reuse the lowest slots first.
+    // Free slots are taken from the back of the list, so this makes the index reuse low ones first.
     std::reverse(free->begin(), free->end());
     core_.live_count.store(vectors_.size(), std::memory_order_relaxed);
     core_.memory.Collect();

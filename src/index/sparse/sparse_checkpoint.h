@@ -11,15 +11,15 @@
 
 namespace vectron::index {
 
-// Writes and fsyncs the state of the index as of `version`. The caller must hold a SparseCore::View
-// of that version.
+// Writes the state of the index as of `version` to `file`, and fsyncs the file. The caller must
+// hold a SparseCore::View of that version.
 Status WriteSparseCheckpoint(const SparseCore& core, uint64_t version, uint64_t slot_count,
                              RateLimitedFile* file);
 
-// Loads a checkpoint into an empty index that is not in use yet, using its `writer`. Vectors keep
-// their original slots, and the empty slots are stored in `free`. The input is untrusted. Returns
-// CORRUPTION, INCOMPATIBLE_FORMAT, OVERLOADED or INTERNAL on failure, after which the index is
-// unusable.
+// Loads a checkpoint into `core`, an empty index that is not in use yet. `writer` must be that
+// index's PostingWriter. Each vector keeps its original slot (its position in the index), and the
+// unused slots are returned in `free`. The file's contents are untrusted. Returns CORRUPTION,
+// INCOMPATIBLE_FORMAT, OVERLOADED or INTERNAL on failure, after which the index is unusable.
 Status ReadSparseCheckpoint(const std::string& path, PostingWriter* writer, SparseCore* core,
                             std::vector<Slot>* free);
 

@@ -17,8 +17,8 @@ namespace vectron::index {
 //
 // The index uses multi-version concurrency control. Every change increments `version`. A reader
 // records the version when it starts and sees exactly the vectors that were live at that version,
-// in all posting lists, regardless of concurrent changes. A deleted vector's postings are removed
-// and its slot is reused only after all earlier readers have finished.
+// in all posting lists, regardless of concurrent changes. A deleted vector keeps its postings and
+// its slot (internal id) until all readers that started before the deletion have finished.
 struct SparseCore {
   static constexpr uint64_t kNever = ~uint64_t{0};
 
@@ -37,8 +37,8 @@ struct SparseCore {
     uint64_t version = 0;
   };
   View AcquireView() const {
-    // Enter the epoch before reading the version. If the writer then deletes a vector that is
-    // visible at this version, it sees this reader and does not reclaim the vector yet.
+    // Register as a reader (epoch-based reclamation) before reading the version. This ensures that
+    // the writer cannot free any vector that is visible at that version.
     EpochManager::Guard guard = epochs.Enter();
     return {std::move(guard), version.load(std::memory_order_acquire)};
   }
@@ -46,7 +46,8 @@ struct SparseCore {
   SlotState& State(Slot slot) const { return *slots.At<SlotState>(slot); }
   bool IsVisible(Slot slot, uint64_t read_version) const {
     const SlotState& state = State(slot);
-    // Load deleted_at first, because reusing a slot writes created_at before deleted_at.
+    // Reusing a slot writes created_at and then deleted_at. Load them in the opposite order, so
+    // that a new deleted_at is never combined with the previous vector's created_at.
     return state.deleted_at.load(std::memory_order_acquire) > read_version &&
            state.created_at.load(std::memory_order_relaxed) <= read_version;
   }

@@ -13,9 +13,10 @@
 namespace vectron::index {
 namespace {
 
+// Memory is reserved for this many slots at a time. A slot is a vector's position in the index.
 constexpr uint64_t kSlotBatch = 64;
-// Approximate number of postings removed per batch. Batching rewrites each affected block only
-// once.
+// Approximate number of postings that one call to ReclaimDeleted removes. Posting lists are stored
+// in blocks, and removing many postings together rewrites each affected block only once.
 constexpr size_t kRemovalBatch = 2048;
 
 }  // namespace
@@ -135,12 +136,13 @@ bool SparseIndex::Consolidate() {
 }
 
 bool SparseIndex::ReclaimDeleted() {
-  if (deleted_slots_.empty() || !core_.epochs.Passed(deleted_slots_.front().epoch)) return false;
+  if (deleted_slots_.empty() || !core_.epochs.CanReclaim(deleted_slots_.front().epoch))
+    return false;
   std::vector<std::pair<uint32_t, Slot>> postings;  // Sorted by term below.
   std::vector<Slot> freed;
   std::vector<uint32_t> terms;
   while (!deleted_slots_.empty() && postings.size() < kRemovalBatch &&
-         core_.epochs.Passed(deleted_slots_.front().epoch)) {
+         core_.epochs.CanReclaim(deleted_slots_.front().epoch)) {
     const Slot slot = deleted_slots_.front().slot;
     deleted_slots_.pop_front();
     SparseCore::SlotState& state = core_.State(slot);
@@ -161,7 +163,7 @@ bool SparseIndex::ReclaimDeleted() {
   }
   core_.memory.Collect();
   deleted_count_.fetch_sub(freed.size(), std::memory_order_relaxed);
-  // Reuse low slots first, so that an index that has shrunk occupies few pages.
+  // Reuse low slots first, so that an index that has shrunk occupies few memory pages.
   std::sort(freed.begin(), freed.end(), std::greater<>());
   free_slots_.Add(freed);
   return true;

@@ -20,12 +20,13 @@ namespace vectron::index {
 
 struct SparseIndexOptions {
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // For rate limiting. Must outlive the index.
+  const Clock* clock = &SystemClock();  // Paces checkpoint writes. Must outlive the index.
 };
 
 // An inverted index for exact maximum inner product search over sparse vectors. Only vectors that
-// share at least one term with the query are considered. Each posting takes 8 bytes, plus 1 to 5
-// bytes for its term in the vector's term list.
+// share at least one term (dimension) with the query are considered. Each component of a stored
+// vector takes 8 bytes in a posting list, plus 1 to 5 bytes in a per-vector list of terms. A stored
+// vector is identified by its slot, an integer id that is reused after the vector is deleted.
 //
 // Thread safety: Put and Delete must be called by one thread at a time (the apply thread, which
 // applies Raft log entries). All other methods may run concurrently on any number of threads.
@@ -41,7 +42,7 @@ class SparseIndex {
   SparseIndex& operator=(const SparseIndex&) = delete;
 
   // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
-  // INCOMPATIBLE_FORMAT if it has another version, and INTERNAL if it cannot be read.
+  // INCOMPATIBLE_FORMAT if its format version differs, and INTERNAL if it cannot be read.
   static StatusOr<std::unique_ptr<SparseIndex>> Load(const SparseIndexOptions& options,
                                                      const std::string& path);
 
@@ -69,18 +70,18 @@ class SparseIndex {
     std::vector<uint64_t> counts;  // Document frequency of each requested term.
     uint64_t live_count = 0;       // Total number of vectors counted.
   };
-  // Counts the live vectors that contain each term and pass the filter. Uses only the filter from
-  // `options`. Without a filter it reads no postings, and the counts may be mutually inconsistent
-  // under concurrent writes. Fails only if the request has exhausted its work budget, timed out or
-  // been cancelled.
+  // For each term, counts the live vectors that contain it and pass the filter in `options`. The
+  // other options are ignored. Without a filter, it reads per-term counters instead of postings, so
+  // the counts may be mutually inconsistent under concurrent writes. Fails only if the request has
+  // exhausted its work budget, timed out or been cancelled.
   StatusOr<TermCounts> CountTerms(std::span<const uint32_t> terms,
                                   const SearchOptions& options) const;
 
   // Returns a point-in-time view that can be checkpointed while updates continue. Vectors deleted
   // while it exists are not reclaimed. It must not outlive the index. Apply thread only.
   std::unique_ptr<VectorIndex::Snapshot> TakeSnapshot() const;
-  // Creates and fsyncs a checkpoint of `snapshot` at `path`, without renaming it. The write rate is
-  // limited to `bytes_per_second_max` unless it is 0. Returns DISK_FULL or INTERNAL on failure.
+  // Writes a checkpoint of `snapshot` directly to `path` (not atomically) and fsyncs it. A
+  // `bytes_per_second_max` of 0 means no rate limit. Returns DISK_FULL or INTERNAL on failure.
   Status WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 
@@ -92,7 +93,8 @@ class SparseIndex {
   class SnapshotImpl;
   struct DeletedSlot {
     Slot slot;
-    uint64_t epoch;  // No reader can see the slot once this epoch has passed.
+    // For epoch-based reclamation: no reader can see the slot once this epoch has passed.
+    uint64_t epoch;
   };
 
   StatusOr<Slot> AllocateSlot() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -103,7 +105,7 @@ class SparseIndex {
   const SparseIndexOptions options_;
   SparseCore core_;
 
-  // Held while modifying posting lists, by the apply thread or by Consolidate for one batch.
+  // Held while modifying posting lists. Consolidate holds it for only one batch of deleted vectors.
   Mutex mutex_;
   PostingWriter writer_ ABSL_GUARDED_BY(mutex_){&core_.memory};
   std::deque<DeletedSlot> deleted_slots_ ABSL_GUARDED_BY(mutex_);  // In deletion order.

@@ -21,7 +21,8 @@ using testing::SparseModel;
 using testing::SparseShape;
 using testing::SparseVector;
 
-// An index and its reference model.
+// An index and a brute-force reference implementation (the model) that hold the same vectors. A
+// slot is the id that the index assigns to a vector, and a label is the id that the caller assigns.
 struct IndexAndModel {
   SparseIndex index{SparseIndexOptions{}};
   SparseModel model;
@@ -129,14 +130,14 @@ TEST_P(SparseSearch, MatchesModelAfterUpdates) {
   IndexAndModel fixture;
   for (int round = 0; round < 8; ++round) {
     fixture.Fill(round % 2 == 0 ? 1500 : 300, GetParam().shape, &random);
-    const size_t left = round == 5 ? 0 : fixture.slots.size() / 3;
-    while (fixture.slots.size() > left) fixture.DeleteRandom(&random);
+    const size_t keep_count = round == 5 ? 0 : fixture.slots.size() / 3;
+    while (fixture.slots.size() > keep_count) fixture.DeleteRandom(&random);
     ExpectMatchesModel(fixture.index, fixture.model);
     for (int i = 0; i < 10; ++i) {
       fixture.ExpectSearchMatchesModel(RandomSparse(GetParam().shape, &random), SearchOptions{});
     }
   }
-  // Slots are reused.
+  // 7,200 vectors were inserted, so this holds only if slots are reused.
   EXPECT_LE(fixture.index.Stats().slot_count, 5000);
 }
 
@@ -144,7 +145,8 @@ TEST_P(SparseSearch, MatchesModelAfterUpdates) {
 TEST(SparseIndexTest, ScoresAreIndependentOfSummationOrder) {
   Random random(5);
   IndexAndModel fixture;
-  // These sums lie on or very close to the rounding boundary between two floats.
+  // The weights of each vector sum to about 1 or 1 + 2^-24. The second value is halfway between two
+  // adjacent floats, so a very small error in the sum changes how it is rounded.
   const float tiny = std::ldexp(1.0f, -24);
   for (int i = 0; i < 5000; ++i) {
     SparseVector vector = {{1, 1}};
@@ -197,7 +199,7 @@ TEST(SparseIndexTest, CountTermsRespectsFilter) {
 TEST(SparseIndexTest, OnlyVectorsThatShareATermAreHits) {
   IndexAndModel fixture;
   fixture.Put({}, 1);
-  fixture.Put({{7, 0}}, 2);  // The term counts as present despite its zero weight.
+  fixture.Put({{7, 0}}, 2);  // A term with weight 0 still matches.
   fixture.Put({{8, 1}}, 3);
   fixture.Put({{7, -4}}, 4);
   const auto hits = fixture.index.Search(SparseVector{{7, 1}, {9, 1}}, SearchOptions{});
@@ -263,8 +265,8 @@ TEST(SparseIndexTest, MemoryOfDeletedVectorsIsFreed) {
   uint64_t postings = 0;
   for (const auto& [slot, entry] : fixture.model.entries()) postings += entry.vector.size();
   const uint64_t full = fixture.index.Stats().memory_bytes;
-  // About half of the 18 bytes per posting is per-term overhead, because there are about 20,000
-  // terms with only 20 postings each.
+  // Allow 18 bytes per posting. About half of that is per-term overhead, because there are about
+  // 20,000 terms with only 20 postings each.
   EXPECT_LT(full, postings * 18);
   while (!fixture.slots.empty()) fixture.DeleteRandom(&random);
   EXPECT_EQ(fixture.index.Stats().deleted_count, kCount);

@@ -11,12 +11,15 @@
 #include "base/charged_sort.h"
 #include "index/search_trace.h"
 
+// Block-max MaxScore. A slot is a vector's number in the index, like a document id, and a window is
+// a range of consecutive slots. See sparse_searcher.h for essential and non-essential terms.
+
 namespace vectron::index {
 namespace {
 
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
-// If the filter allows at most this many slots of a window per posting block, looking up each slot
-// is cheaper than iterating over the posting lists.
+// Iterating over one block of a posting list costs about as much as this many slot lookups. If the
+// filter allows few enough slots in a window, the search looks them up instead of iterating.
 constexpr uint64_t kLookupsPerBlock = 16;
 
 }  // namespace
@@ -76,8 +79,8 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     }
   }
   if (non_essential_count < terms_.size()) {
-    // The next window can start at the next essential posting, but not after `valid_until`, where
-    // the bounds change and a non-essential term may become essential.
+    // Skip ahead to the next posting of an essential term. Do not skip past `valid_until`, because
+    // the score bounds change there and a non-essential term may become essential.
     const uint64_t next_essential = Accumulate(first, non_essential_count);
     next = non_essential_count == 0 ? next_essential : std::min(next_essential, valid_until);
   }
@@ -102,9 +105,10 @@ uint64_t SparseSearcher::UpdateBounds(uint64_t first) {
     term.max_score = std::max({a, b, 0.0});
     magnitude_sum += std::max(std::abs(a), std::abs(b));
   }
-  // Four times the error bound of n additions (Higham, "Accuracy and Stability of Numerical
-  // Algorithms", section 4.2). The factor covers the difference between two summation orders, and
-  // the rounding error of score bounds that are added and later subtracted.
+  // error_ is four times the bound on the rounding error of summing the terms' scores (Higham,
+  // "Accuracy and Stability of Numerical Algorithms", section 4.2). The factor of four allows for
+  // two sums in different orders, and for the rounding errors in `remaining_bound`, to which score
+  // bounds are added and from which they are later subtracted.
   error_ = 2 * magnitude_sum * static_cast<double>(terms_.size() + 1) *
            std::numeric_limits<double>::epsilon();
   UpdateThreshold();

@@ -14,8 +14,9 @@
 namespace vectron::index {
 
 // Executes one search of a sparse index using block-max MaxScore (Turtle and Flood, "Query
-// evaluation: strategies and optimizations", Information Processing & Management 1995), one window
-// of slots at a time.
+// evaluation: strategies and optimizations", Information Processing & Management 1995). A slot is
+// a vector's number in the index, like a document id. The search processes one window of
+// consecutive slots at a time.
 //
 // In each window, the score bounds split the terms into essential and non-essential ones. The
 // non-essential terms together cannot score high enough for the top k, so every hit contains an
@@ -39,12 +40,12 @@ class SparseSearcher {
     // The remaining fields describe the current window.
     // Upper bound on the term's contribution. At least 0, because a vector may lack the term.
     double max_score = 0;
-    uint32_t block_count = 0;
+    uint32_t block_count = 0;  // Blocks of the posting list that overlap the window.
   };
   struct Candidate {
     Slot slot = 0;
     bool has_term = false;  // Whether the vector contains at least one query term.
-    double sum = 0;
+    double sum = 0;         // The score from the terms processed so far.
   };
 
   // Searches [first, first + kWindowSlots) and returns the start of the next window.
@@ -55,11 +56,12 @@ class SparseSearcher {
   // Fills allowed_ with the window's slots that are in the filter bitmap, starting at
   // next_allowed_. Returns how many slots it set.
   uint64_t FillAllowedSlots(uint64_t first);
-  // Returns the length of the longest prefix of terms_, which is sorted by max_score, that cannot
-  // produce a hit on its own.
+  // Returns the largest n such that terms [0, n) together cannot score high enough for the top k.
+  // terms_ must be in ascending order of max_score once best_ holds k hits.
   size_t CountNonEssential() const;
-  // Accumulates the scores of terms [from, ...) and collects the vectors that can still become hits
-  // as candidates. Returns a lower bound on the slot of these terms' next posting after the window.
+  // Sums the scores of the essential terms, [from, terms_.size()), and fills candidates_ with the
+  // vectors that can still reach the top k. Returns a slot such that these terms have no postings
+  // between the end of the window and that slot.
   uint64_t Accumulate(uint64_t first, size_t from);
   // Adds the contributions of terms [0, count) to the candidates and drops those that cannot be
   // hits.
@@ -70,8 +72,8 @@ class SparseSearcher {
   void UpdateThreshold();
   // Adds `candidate` to best_ if it is visible, passes the filter and is in the top k so far.
   void MaybeAddHit(const Candidate& candidate);
-  // Returns the score summed in term order, independent of the order in which the search processed
-  // the terms.
+  // Recomputes the slot's score by adding the terms in query order. The floating-point rounding
+  // then does not depend on the order in which the search processed the terms.
   double SumInOrder(Slot slot) const;
 
   const SparseCore& core_;

@@ -26,7 +26,9 @@ using testing::TempFile;
 constexpr size_t kPoints = 3000;
 constexpr uint32_t kCommonTerm = 0;
 
-// Each version of a point has a distinct score for the common term. Its other terms are random.
+// Returns the vector for one version of a point. The weight of kCommonTerm equals
+// LabelFor(point, version), so a search for that term returns the label as the score. The other
+// terms are random.
 SparseVector MakeVersionedVector(uint64_t point, uint64_t version, Random* random) {
   SparseVector vector = {{kCommonTerm, static_cast<float>(point * 1000 + version % 1000 + 1)}};
   for (const TermWeight& entry : RandomSparse({.vocabulary = 500, .terms_max = 12}, random)) {

@@ -10,7 +10,8 @@
 
 namespace vectron::index {
 
-// A stored component of a sparse vector. The weight may be an explicit zero.
+// One component of a sparse vector: `term` is the index of the dimension, and `weight` is its
+// value, which may be zero.
 struct TermWeight {
   uint32_t term = 0;
   float weight = 0;
@@ -21,16 +22,17 @@ struct TermWeight {
 // A sparse vector. Its terms are strictly ascending and its weights are finite.
 using SparseView = std::span<const TermWeight>;
 
-// Returns INVALID_ARGUMENT if `vector` is not a valid SparseView. `what` names it in the message.
+// Returns INVALID_ARGUMENT if `vector` is not a valid SparseView. The error message refers to the
+// vector as `what`.
 Status ValidateSparse(SparseView vector, const char* what);
 
 // Converts a sum of products to a score, clamped to the finite range of floats.
 float SparseScore(double sum);
-// Returns the inner product, or nullopt if the vectors share no term. It is summed in doubles in
-// term order, so the result is reproducible.
+// Returns the inner product, or nullopt if the vectors share no term. The products are summed in
+// double precision and in term order, so the result is reproducible.
 std::optional<float> SparseProduct(SparseView a, SparseView b);
 
-// Encodes ascending terms as deltas in LEB128 varints.
+// Ascending terms are delta-encoded as LEB128 varints. EncodedTermsBytes returns the encoded size.
 size_t EncodedTermsBytes(std::span<const uint32_t> terms);
 void EncodeTerms(std::span<const uint32_t> terms, uint8_t* to);
 // Decodes into `terms` and returns the number of bytes read.

@@ -9,8 +9,9 @@
 
 namespace vectron::index {
 
-// Implements SparseIndex::CountTerms with a filter, as of `version`. The caller must hold a
-// SparseCore::View of that version.
+// Implements the filtered case of SparseIndex::CountTerms. For each term, counts the vectors that
+// contain the term, pass the filter in `options` and are visible at the MVCC version `version`. The
+// caller must hold a SparseCore::View of that version.
 StatusOr<SparseIndex::TermCounts> CountTermsWithFilter(const SparseCore& core, uint64_t version,
                                                        std::span<const uint32_t> terms,
                                                        const SearchOptions& options);

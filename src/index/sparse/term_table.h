@@ -13,9 +13,10 @@ namespace vectron::index {
 // The term dictionary: a hash table with linear probing that maps each term to its posting list and
 // document frequency.
 //
-// One thread at a time may modify it, while any thread reads it under an epoch guard. A reader may
-// still use a table that a rehash replaced after the reader started. Every posting that is visible
-// to that reader can still be reached through the old table.
+// One thread at a time may modify it. Any thread may read it concurrently while holding an epoch
+// guard (epoch-based reclamation). After a rehash, a reader that started earlier may keep using the
+// old table. This is correct because a reader ignores postings added after it started, and the old
+// table still leads to all earlier postings.
 class TermTable {
  public:
   struct Entry {
@@ -37,7 +38,7 @@ class TermTable {
   // Returns the postings of `term`, or PostingList::Empty().
   const PostingList* PostingsOf(uint32_t term) const;
 
-  // Only the writer thread may call these. The entry is valid until the next call to FindOrAdd.
+  // Only the writer may call these two. The returned entry is valid until the next FindOrAdd.
   Entry* FindOrAdd(uint32_t term);
   Entry* Find(uint32_t term) { return const_cast<Entry*>(std::as_const(*this).Find(term)); }
 

@@ -64,7 +64,7 @@ StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max) {
 }
 
 std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options) {
-  options.scanned_components_max = 0;
+  options.scanned_components_max = 0;  // Disables the brute-force search of small indexes.
   return CreateOrDie(options);
 }
 
@@ -114,6 +114,7 @@ size_t CountUnreachable(const VectorIndex& index) {
     for (const Slot to : out_edges[slot]) in_edges[to].push_back(slot);
   }
   if (indexed_count == 0) return 0;
+  // Run a breadth-first search from the entry point twice: along the edges, and against them.
   size_t reached_min = indexed_count;
   for (const auto* links : {&out_edges, &in_edges}) {
     std::vector<bool> seen(slots);
@@ -155,24 +156,24 @@ double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef)
 }
 
 double TrueDistance(Metric metric, const std::vector<float>& a, const std::vector<float>& b) {
-  double squares = 0;
-  double differences = 0;
-  double product = 0;
-  double a_square = 0;
-  double b_square = 0;
+  double squared_l2 = 0;
+  double l1 = 0;
+  double dot = 0;
+  double a_squared_norm = 0;
+  double b_squared_norm = 0;
   for (size_t d = 0; d < a.size(); ++d) {
     const double x = a[d];
     const double y = b[d];
-    squares += (x - y) * (x - y);
-    differences += std::abs(x - y);
-    product += x * y;
-    a_square += x * x;
-    b_square += y * y;
+    squared_l2 += (x - y) * (x - y);
+    l1 += std::abs(x - y);
+    dot += x * y;
+    a_squared_norm += x * x;
+    b_squared_norm += y * y;
   }
-  if (metric == Metric::kL2) return std::sqrt(squares);
-  if (metric == Metric::kManhattan) return differences;
-  if (metric == Metric::kDot) return -product;
-  return 1 - product / std::sqrt(a_square) / std::sqrt(b_square);
+  if (metric == Metric::kL2) return std::sqrt(squared_l2);
+  if (metric == Metric::kManhattan) return l1;
+  if (metric == Metric::kDot) return -dot;
+  return 1 - dot / std::sqrt(a_squared_norm) / std::sqrt(b_squared_norm);
 }
 
 std::string ReadFile(const std::string& path) {

@@ -26,18 +26,21 @@ Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed);
 std::string DataPath(const std::string& name);
 StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max);
 
-// Creates an index that uses graph search even when small, which is what most tests exercise.
+// Creates an index that uses graph search even when it is small enough for a brute-force scan,
+// because most tests are meant to exercise the graph.
 std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options);
 // Creates an index with exactly the given options.
 std::unique_ptr<VectorIndex> CreateOrDie(const IndexOptions& options);
-// PutAll gives vector i the label LabelOf(i). In a new index, it also gets slot i.
 inline uint64_t LabelOf(uint64_t i) { return i * 1'000'003 + 17; }
+// Adds vectors[i] with the label LabelOf(i), and returns the vectors' slots (their positions in the
+// index). If the index is new, vectors[i] gets slot i.
 std::vector<Slot> PutAll(VectorIndex& index, const Vectors& vectors);
 // Replaces the vector in `*slot` with `vector` and updates `*slot` to the new slot.
 void Replace(VectorIndex& index, Slot* slot, const std::vector<float>& vector, uint64_t label);
 // Inserts all unindexed vectors into the graph.
 void IndexAll(VectorIndex& index);
-// Calls Consolidate until there is no work left, at most `steps_max` times.
+// Removes deleted vectors from the graph: calls Consolidate until there is no work left, but at
+// most `steps_max` times.
 void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);
 
 // Returns the number of layer 0 nodes that cannot be reached from the entry point or cannot reach

@@ -81,10 +81,10 @@ SyntheticDataset ExactDuplicates(size_t count, size_t query_count, Random& rando
   constexpr size_t kDimension = 64;
   constexpr uint32_t kGroupSize = 70;
   const size_t groups = (count + kGroupSize - 1) / kGroupSize;
-  const Rows members = NormalRows(groups, kDimension, 1, random);
+  const Rows originals = NormalRows(groups, kDimension, 1, random);
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension, .k = kGroupSize};
   const auto add = [&](size_t group, Rows* rows) {
-    const auto first = members.begin() + static_cast<ptrdiff_t>(group * kDimension);
+    const auto first = originals.begin() + static_cast<ptrdiff_t>(group * kDimension);
     rows->insert(rows->end(), first, first + kDimension);
   };
   for (size_t i = 0; i < count; ++i) add(i % groups, &data.base);
@@ -196,7 +196,8 @@ SyntheticDataset TinyComponents(size_t count, size_t query_count, Random& random
   return data;
 }
 
-// Most points in a town share the same 8-bit code.
+// Latitudes and longitudes of points in a few towns. The towns are so small, compared with the
+// distances between them, that 8-bit scalar quantization gives most points of a town the same code.
 SyntheticDataset GeoCoordinates(size_t count, size_t query_count, Random& random) {
   constexpr size_t kTowns = 12;
   Rows towns;
@@ -213,10 +214,10 @@ SyntheticDataset GeoCoordinates(size_t count, size_t query_count, Random& random
 SyntheticDataset NearDuplicates(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 16;
   constexpr size_t kGroupSize = 750;
-  const Rows first = NormalRows((count + kGroupSize - 1) / kGroupSize, kDimension, 1, random);
+  const Rows centers = NormalRows((count + kGroupSize - 1) / kGroupSize, kDimension, 1, random);
   SyntheticDataset data{.dimension = kDimension};
-  data.base = SampleAround(first, kDimension, 0.001, count, random);
-  data.queries = SampleAround(first, kDimension, 0.001, query_count, random);
+  data.base = SampleAround(centers, kDimension, 0.001, count, random);
+  data.queries = SampleAround(centers, kDimension, 0.001, query_count, random);
   return data;
 }
 
@@ -235,7 +236,7 @@ constexpr DatasetGenerator kGenerators[] = {
      FewLargeNorms},
     {"lognormal", "norms span orders of magnitude, inner product", LogNormal},
     {"clusters", "300 Gaussian clusters", Clusters},
-    {"tiny", "like clusters, with components of about 1e-25", TinyComponents},
+    {"tiny", "300 Gaussian clusters, with components of about 1e-25", TinyComponents},
     {"places", "latitude and longitude in 12 towns", GeoCoordinates},
     {"versions", "750 near-duplicates of each vector, differing in the third decimal",
      NearDuplicates},

@@ -39,7 +39,7 @@ class DatetimeParser {
     }
     const absl::CivilDay date(sign < 0 ? -year : year, month, day);
     time_us_ = (absl::CivilSecond(date) - absl::CivilSecond(1970)) * kSecondUs;
-    // CivilDay normalizes February 30 to a day in March.
+    // Reject dates that do not exist. CivilDay normalizes them: February 30 becomes a day in March.
     return date.month() == month && date.day() == day;
   }
 
@@ -68,7 +68,7 @@ class DatetimeParser {
   bool ParseZone() {
     if (Consume("z") || Consume("utc")) return true;
     const int sign = ConsumeSign();
-    int offset = 0;  // in hours, then minutes, then seconds
+    int offset = 0;  // starts in hours; the loop below converts it to seconds
     if (sign == 0 || !ConsumeDigits(2, 2, &offset) || offset >= 24) return false;
     for (int i = 0; i < 2; ++i) {
       int part = 0;

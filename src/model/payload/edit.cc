@@ -112,7 +112,8 @@ class EditRangeFinder {
 };
 
 // Builds the value for a path that does not exist yet: `innermost` nested in one object per key
-// step. The first array step ends the nesting with an empty array.
+// step. If there is an array step, an empty array replaces that step and everything below it.
+// For example, "a.b" gives {"a":{"b":<innermost>}}, and "a[0].b" gives {"a":[]}.
 std::string MakeValue(std::span<const Step> steps, std::string_view innermost) {
   std::string text;
   size_t objects = 0;
@@ -190,8 +191,8 @@ class PayloadMerger {
     return OkStatus();
   }
 
-  // Also bounds patched_bytes_, because a patch that removes members takes work but produces no
-  // output.
+  // Fails if `out` or patched_bytes_ exceeds the limit. Checking `out` alone would not bound the
+  // CPU time, because a patch that only removes members adds nothing to the output.
   Status CheckSize(const std::string& out) const {
     if (std::max(out.size(), patched_bytes_) <= bytes_max_) return OkStatus();
     return MakeError(Reason::kLimitExceeded,
@@ -229,7 +230,7 @@ class PayloadPruner {
   }
 
  private:
-  // A node in a trie of all paths. Each member of a large payload may have to be looked up among
+  // A node in a trie of all paths. The trie avoids comparing each member of a large payload with
   // thousands of paths. A node takes far more memory than a path step, so children are created
   // lazily, when the scan of the payload reaches their parent.
   struct TrieNode {
@@ -327,7 +328,8 @@ class PayloadPruner {
         const auto next = node->elements.find(i);
         if (next == node->elements.end()) continue;
         const bool is_end = Follow(next->second.get(), &children);
-        // A path that ends in an array index never removes the element.
+        // A path that ends in an array index can select an element, but cannot remove one: the
+        // later elements would shift, so a retry would remove another element.
         is_listed |= is_end && keep_ == Keep::kListed;
       }
       VECTRON_RETURN_IF_ERROR(CopyOrSkipChild(children, is_listed, nullptr));

@@ -12,24 +12,25 @@
 namespace vectron {
 
 // Merges `patch` into the object at `path` in `payload`, as MergeJsonObjects does. An empty path
-// refers to the payload itself, and "[]" applies the patch to every array element. Missing objects
-// along the path are created and values of another type are replaced, but arrays are never
-// extended: an index past the end changes nothing.
+// refers to the payload itself, and "[]" in a path applies the patch to every array element. Along
+// the path, missing objects are created, and a value is replaced if it lacks the type that the path
+// requires. Arrays are never extended: an index past the end changes nothing.
 //
-// Both texts must be valid objects; an empty `payload` counts as {}. Because "[]" can apply the
-// patch many times, this fails with LIMIT_EXCEEDED as soon as the result exceeds `bytes_max`.
+// `payload` and `patch` must be valid JSON objects; an empty `payload` counts as {}. With "[]", the
+// result can be much larger than the inputs. Fails with LIMIT_EXCEEDED as soon as the result
+// exceeds `bytes_max`.
 StatusOr<std::string> MergeIntoPayload(std::string_view payload, const PayloadPath& path,
                                        std::string_view patch, NullMember null_member,
                                        size_t bytes_max);
 
 // Returns `payload` without the values at `paths`. An empty `payload` counts as {}. A path that
-// ends in an array index removes nothing, because that would not be idempotent. A path that ends in
-// "[]" empties the array.
+// ends in "[]" empties the array. A path that ends in an array index is ignored: removing an
+// element would shift the later ones, so a retry would remove another element.
 StatusOr<std::string> RemoveFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths);
 
-// Returns only the values at `paths`, with their enclosing objects and arrays. A scalar that is
-// reached before the end of a path is included.
+// Returns only the values at `paths`, with their enclosing objects and arrays. If a path reaches a
+// scalar early, the scalar is included: "a.b" selects "a" from {"a": 1}.
 StatusOr<std::string> SelectFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths);
 

@@ -131,7 +131,7 @@ TEST(PayloadEditTest, SelectsValuesAtPaths) {
             R"({"a":[{"b":1},{"b":3,"d":4},{}]})");
 }
 
-// This must be fast, because it blocks the shard's apply thread.
+// Payload edits must be fast, because they run on the thread that applies a shard's Raft log.
 TEST(PayloadEditTest, HandlesManyPathsInLargePayloadQuickly) {
   std::vector<std::string> paths;
   for (int i = 0; i < 10'000; ++i) paths.push_back(fmt::format("x{}.y", i));

@@ -19,8 +19,8 @@
 namespace vectron {
 namespace {
 
-// Validates a filter message and builds the form in which it is evaluated. The caller has checked
-// the message's size, which bounds the recursion.
+// Validates a protobuf filter and converts it to a Filter, which can be evaluated. The caller has
+// checked the nesting depth, so the recursion is bounded.
 class FilterCompiler {
  public:
   explicit FilterCompiler(const FilterSource& source) : source_(source) {}
@@ -174,13 +174,13 @@ class FilterCompiler {
                        "each in its own object with a 'key'");
     }
     if (kind_count == 0) {
-      // The "condition" detail marks this as a semantic error rather than a syntax error.
+      // The REST API reports an error that has details as a validation error (HTTP 422).
       return MakeError(
           Reason::kInvalidArgument,
           fmt::format("{}: At least one field condition must be specified", Format(at)),
           {{"condition", Format(at)}});
     }
-    // JSON can express one match, one range and three geo predicates.
+    // A condition in JSON has at most five predicates: one match, one range and three geo shapes.
     if (in.predicates_size() > 5) return InvalidAt(at, "too many predicates");
     out->path = *std::move(path);
     out->version = source_.version;
@@ -264,8 +264,8 @@ class FilterCompiler {
     };
     const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
     if (is_phrase) match->phrase = tokens_as(Role::kPhrase);
-    // The multilingual tokenizer splits a phrase into single characters, which are not indexed, so
-    // `tokens` needs a separate tokenization.
+    // `tokens` must hold tokens that occur in the index. For a phrase, the multilingual tokenizer
+    // can produce single characters, which are not indexed, so tokenize the text again as a query.
     const bool is_multilingual = analyzer.analysis().tokenizer == Tokenizer::kMultilingual;
     match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kQuery);
   }
@@ -296,7 +296,7 @@ class FilterCompiler {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
                                                            Format(at), kFilterTokensMax));
     }
-    // FilterVersion::kV1 stores a phrase in `tokens`, so their order must be preserved.
+    // FilterVersion::kV1 stores a phrase in `tokens`, so return before the tokens are sorted.
     if (source_.version == FilterVersion::kV1) return OkStatus();
     value_count_ += std::max(match->tokens.size(), match->phrase.size());
     if (value_count_ > kFilterValuesMax) {

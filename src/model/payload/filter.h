@@ -16,21 +16,22 @@
 #include "model/point.h"
 #include "model/text/text_version.h"
 
-// The compiled form of filters. A filter is sent as a message (filter_ref.h), and is compiled where
-// it is evaluated.
+// The compiled form of filters. A filter is sent as a protobuf message (filter_ref.h), and is
+// compiled on the node that evaluates it.
 
 namespace vectron {
 
 class TextAnalyzer;
 
-// The semantics of a filter. Conditional writes are evaluated when their Raft log entry is applied,
-// so any change to what matches needs a new version and a new shard command format (ADR 52).
+// The version of the matching rules. The filter of a conditional write is evaluated when its Raft
+// log entry is applied, and every replica must get the same result. Any change to the rules thus
+// needs a new FilterVersion and a new format version for the shards' Raft commands (ADR 52).
 // Versions before kV4 can be evaluated only by Matches(), not by the payload indexes.
 enum class FilterVersion : uint8_t {
   kV1 = 1,  // see filter_v1.h
-  kV2 = 2,  // uses TextVersion::kV2 and accepts a negative geo radius
-  kV3 = 3,  // matches locations with out-of-range coordinates
-  kV4 = 4,
+  kV2 = 2,  // tokenizes text with TextVersion::kV2
+  kV3 = 3,  // uses the current tokenizer, and rejects a negative geo radius
+  kV4 = 4,  // no longer matches locations with out-of-range coordinates
   kCurrent = kV4,
 };
 
@@ -52,9 +53,9 @@ struct Bounds {
 struct MatchValues {
   enum class Kind : uint8_t { kAny, kExcept };
   Kind kind = Kind::kAny;
-  std::vector<std::string> strings;  // `strings` and `integers` are sorted.
-  std::vector<ExactNumber> integers;
-  std::optional<bool> boolean;  // kAny only.
+  std::vector<std::string> strings;   // Sorted.
+  std::vector<ExactNumber> integers;  // Sorted.
+  std::optional<bool> boolean;        // kAny only.
   // True if the field has a uuid index. All spellings of a UUID then compare equal, and `strings`
   // holds the canonical forms.
   bool compares_uuids = false;
@@ -116,9 +117,10 @@ struct GeoPolygon {  // rings are closed
 using ValuePredicate =
     std::variant<MatchValues, MatchText, NumberRange, TimeRange, GeoBox, GeoCircle, GeoPolygon>;
 
-// Matches if any value at `path` satisfies any of the predicates. Arrays are replaced by their
-// elements. Instead of predicates, a condition may set one of `count`, `is_empty` and `is_null`,
-// which examine an array as a whole. A missing field has no values, is empty, and is not null.
+// Matches if any value at `path` satisfies any of the predicates. Each element of an array is
+// tested separately. Instead of predicates, a condition may set one of `count`, `is_empty` and
+// `is_null`, which examine an array as a whole. A missing field has a count of 0, is empty, and is
+// not null.
 struct FieldCondition {
   PayloadPath path;
   std::vector<ValuePredicate> predicates;
@@ -183,15 +185,16 @@ Status CheckFilterShape(const FilterRef::Shape& shape);
 struct FilterSource {
   FilterVersion version = FilterVersion::kCurrent;
   bool work_already_charged = false;  // Whether parsing already counted toward the work budget.
-  // Locations of the clauses that the JSON gave as a single condition instead of an array. Error
-  // messages omit "[0]" for them.
+  // The JSON paths of the clauses (such as "must") that held a single condition instead of an
+  // array. Error messages omit the array index "[0]" after these paths.
   std::vector<std::string> single_conditions = {};
 };
 
 // Validates an untrusted filter and prepares it for evaluation. Fails with LIMIT_EXCEEDED, or with
 // INVALID_ARGUMENT and the location of the error. Compiling counts toward the current request's
-// work budget (base/budget.h). A replicated write fails if it exceeds that budget, and all replicas
-// must reach the same result, so changing the amount counted requires a new shard command format.
+// work budget, a limit on its CPU use (base/budget.h). A replicated write fails if it exceeds that
+// budget, and all replicas must reach the same result. Changing how much work is counted therefore
+// requires a new format version for the shards' Raft commands.
 StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source = {});
 
 // Parses the path of a nested condition. "a" means "a[]".

@@ -13,7 +13,7 @@
 namespace vectron {
 namespace {
 
-// Returns null if `path` has no index of this type. "a" and "a[]" name the same values.
+// Returns null if `path` has no index of this type. The paths "a" and "a[]" are equivalent.
 const PayloadIndex* FindIndex(const PayloadSchema& schema, const std::string& path,
                               PayloadType type) {
   const std::string alias = path.ends_with("[]") ? path.substr(0, path.size() - 2) : path + "[]";
@@ -28,8 +28,8 @@ struct NeededOptions {
   std::set<std::string> uuid_fields;
 };
 
-// Adds the index options that the conditions of `filter` need to `options`. `outer` is the path of
-// the enclosing nested conditions. Skips invalid paths.
+// Records in `options` which fields of `filter` need the settings of a text index or a uuid index.
+// `outer` is the path prefix from the enclosing nested conditions. Skips invalid paths.
 void CollectOptions(const PayloadSchema& schema, const model::Filter& filter,
                     const std::string& outer, NeededOptions* options) {
   for (const auto* clause :
@@ -91,6 +91,7 @@ FilterRef FilterOnAllIndexedFields(const PayloadSchema& schema) {
   for (const auto& [path, index] : schema) {
     model::FieldCondition* const field = message.add_must()->mutable_field();
     field->set_path(path);
+    // The conditions are arbitrary. Their only purpose is to require each field's index.
     if (index.type == PayloadType::kText) {
       field->add_predicates()->mutable_text()->set_text("a");
     } else {

@@ -6,19 +6,19 @@
 
 namespace vectron {
 
-// Text and uuid indexes affect what a condition matches. Shards do not store a collection's index
-// definitions, so the gateway attaches their options to the filter.
+// Copies the options of the text and UUID indexes that `filter` uses from `schema` into `filter`.
+// Returns true if `filter` changed. A filter that already has index options is left unchanged.
 //
-// Adds the options that the conditions of `filter` need, and returns whether it changed `filter`.
-// A filter that already has options is left unchanged.
+// These options, such as the tokenizer, affect what a condition matches. Shards do not store index
+// definitions, so the gateway (the server that routes the request) sends the options in the filter.
 bool AddIndexOptions(const PayloadSchema& schema, FilterRef* filter);
 
 // Whether the strings at `path` are compared as UUIDs.
 bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path);
 
-// Returns a filter that reads every field in `schema`, using a token match for text fields.
-// Evaluating it builds the payload indexes that other filters on those fields use. The filter is
-// empty if the schema is empty.
+// Returns a dummy filter with one condition for each field in `schema`. A shard builds the payload
+// indexes that a given filter needs, so this filter makes it build every index in `schema`. The
+// filter is empty if the schema is empty.
 FilterRef FilterOnAllIndexedFields(const PayloadSchema& schema);
 
 }  // namespace vectron

@@ -17,7 +17,8 @@ PayloadIndex TextIndex(TextAnalysis text = {}) {
   return {.type = PayloadType::kText, .text = std::move(text)};
 }
 
-// Evaluates the filter as a shard does, from its message alone.
+// Copies the index options from `schema` into the filter, as the gateway does. Then evaluates the
+// filter without the schema, as a shard does.
 bool FilterMatches(const PayloadSchema& schema, const std::string& json, std::string_view payload) {
   FilterRef filter = JsonFilter(json);
   AddIndexOptions(schema, &filter);
@@ -45,7 +46,7 @@ TEST(FilterAnalysisTest, TextIndexOptionsDetermineTokenization) {
   EXPECT_FALSE(TitleMatches({}, R"("text":"ROBO")", "Little Lost Robot"));
 }
 
-TEST(FilterAnalysisTest, MultilingualFindsWordsMissingFromTheDictionary) {
+TEST(FilterAnalysisTest, MultilingualTokenizerFindsChineseWordsNotInIcuDictionary) {
   for (const uint32_t min_len : {1, 2}) {
     const TextAnalysis analysis{
         .tokenizer = Tokenizer::kMultilingual, .min_token_len = min_len, .phrase_matching = true};
@@ -105,7 +106,7 @@ TEST(FilterAnalysisTest, AddsOptionsOnlyWhenNeeded) {
     AddIndexOptions(schema, &changed);
     EXPECT_EQ(changed, JsonFilter(filter));
   }
-  // A retried request already has the options.
+  // Adding the options a second time, as happens when a request is retried, changes nothing.
   FilterRef filter = JsonFilter(R"({"must":[{"key":"title","match":{"text":"a"}}]})");
   AddIndexOptions(schema, &filter);
   ASSERT_EQ(filter.message().options().text_fields_size(), 1);

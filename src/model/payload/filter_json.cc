@@ -20,10 +20,13 @@
 namespace vectron {
 namespace {
 
-// Converts JSON to a filter message. It checks the syntax and bounds the size of the result, and
-// leaves the remaining validation to CompileFilter.
+// Converts JSON to the protobuf message model::Filter. Checks the syntax and limits the size of the
+// result, and leaves the remaining validation to CompileFilter. The `where` and `at` parameters are
+// locations for error messages, such as "filter.must[0]".
 class FilterJsonReader {
  public:
+  // Whether the JSON comes from a client request or from a Raft log entry. Only a log entry may
+  // contain the internal members "text_analysis" and "uuid_fields".
   enum class Origin : uint8_t { kClient, kLog };
 
   FilterJsonReader(Origin origin, FilterVersion version)
@@ -32,7 +35,8 @@ class FilterJsonReader {
   StatusOr<FilterRef> Read(std::string_view json, FilterSyntax syntax) {
     if (json.empty()) return FilterRef();
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(json.size() * work::kParsedByte));
-    // Use the payload parser, because a range bound may be an integer wider than 64 bits.
+    // A range bound may be an integer wider than 64 bits. PayloadParser accepts such integers,
+    // whereas simdjson's own parser rejects them.
     PayloadParser parser;
     const StatusOr<Value> root = parser.Parse(json);
     if (!root.ok()) return InvalidArgument("filter: invalid JSON, or nested too deeply");
@@ -328,7 +332,7 @@ class FilterJsonReader {
     return OkStatus();
   }
 
-  // Leaves a bound of any other type without a value, which CompileFilter rejects.
+  // If `value` is neither a number nor a string, leaves `out` empty, so CompileFilter rejects it.
   static Status ReadBound(Value value, model::Range::Bound* out) {
     if (uint64_t non_negative = 0; value.get(non_negative) == simdjson::SUCCESS) {
       out->set_unsigned_integer(non_negative);

@@ -21,11 +21,12 @@ enum class FilterSyntax : uint8_t {
 StatusOr<FilterRef> ParseFilterJson(std::string_view json,
                                     FilterSyntax syntax = FilterSyntax::kFilter);
 
-// Compiles the JSON filter of a conditional write in a Raft log entry from before shard command
-// format 11. The filter may include index options:
+// Compiles the JSON filter of a conditional write in an old Raft log entry (command format version
+// 10 or earlier). The filter may include the settings of the payload indexes that it uses:
 //   {"text_analysis":{"title":{"tokenizer":"word"}},"uuid_fields":["owner"],"must":[...]}
-// The amount that this counts toward the work budget (base/budget.h) must never change. A write
-// fails if it exceeds the budget, and replaying the entry must give the original result.
+// This function counts toward the write's work budget, a limit on its CPU use (base/budget.h). The
+// amount counted must never change, because a write fails if it exceeds the budget, and replaying
+// the entry must give the original result.
 StatusOr<Filter> CompileJsonFromLogEntry(std::string_view json, FilterVersion version);
 
 }  // namespace vectron

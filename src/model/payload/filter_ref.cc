@@ -79,8 +79,9 @@ FilterRef CombineFilters(BooleanOp op, const std::vector<FilterRef>& filters) {
   const bool is_all = op == BooleanOp::kAll;
   model::Filter combined;
   for (const FilterRef& filter : distinct) {
-    // An operand at the depth limit cannot be nested further, so merge its clauses instead. The
-    // conditions of earlier operands are still evaluated first, which TenantScope relies on.
+    // Nesting a filter that is already at the depth limit would exceed the limit, so append its
+    // conditions to the clauses of `combined` instead. Appending keeps the order of evaluation,
+    // which matters because auth::TenantScope needs its tenant condition to be evaluated first.
     if (is_all && filter.shape().depth == kFilterDepthMax &&
         CanMergeClauses(combined, filter.message())) {
       combined.MergeFrom(filter.message());
@@ -91,7 +92,7 @@ FilterRef CombineFilters(BooleanOp op, const std::vector<FilterRef>& filters) {
   return FilterRef::Of(std::move(combined));
 }
 
-FilterRef IdCondition(AddToClause add, const std::vector<PointId>& ids) {
+FilterRef IdListFilter(AddToClause add, const std::vector<PointId>& ids) {
   return SingleCondition(add, [&](model::Condition* condition) {
     model::IdList* const list = condition->mutable_has_id();
     for (const PointId& id : ids) {
@@ -100,8 +101,8 @@ FilterRef IdCondition(AddToClause add, const std::vector<PointId>& ids) {
   });
 }
 
-FilterRef ValueCondition(model::ValueList* (model::Predicate::*list_of)(), const std::string& path,
-                         const std::vector<FilterValue>& values) {
+FilterRef ValueListFilter(model::ValueList* (model::Predicate::*list_of)(), const std::string& path,
+                          const std::vector<FilterValue>& values) {
   return SingleCondition(&model::Filter::add_must, [&](model::Condition* condition) {
     condition->mutable_field()->set_path(path);
     model::ValueList* const list = (condition->mutable_field()->add_predicates()->*list_of)();
@@ -165,11 +166,11 @@ FilterRef MatchAll() {
 }
 
 FilterRef WithIds(const std::vector<PointId>& ids) {
-  return IdCondition(&model::Filter::add_must, ids);
+  return IdListFilter(&model::Filter::add_must, ids);
 }
 
 FilterRef WithoutIds(const std::vector<PointId>& ids) {
-  return IdCondition(&model::Filter::add_must_not, ids);
+  return IdListFilter(&model::Filter::add_must_not, ids);
 }
 
 FilterRef WithVector(const std::string& name) {
@@ -185,11 +186,11 @@ FilterRef WithField(const std::string& path) {
 }
 
 FilterRef WithValueIn(const std::string& path, const std::vector<FilterValue>& values) {
-  return ValueCondition(&model::Predicate::mutable_any_of, path, values);
+  return ValueListFilter(&model::Predicate::mutable_any_of, path, values);
 }
 
 FilterRef WithValueNotIn(const std::string& path, const std::vector<FilterValue>& values) {
-  return ValueCondition(&model::Predicate::mutable_none_of, path, values);
+  return ValueListFilter(&model::Predicate::mutable_none_of, path, values);
 }
 
 }  // namespace vectron

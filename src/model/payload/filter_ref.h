@@ -48,8 +48,9 @@ class FilterRef {
   std::shared_ptr<const Body> body_;
 };
 
-// Conjunction and disjunction. Both drop duplicates, and return a sole operand as it is. Otherwise
-// they add one level of nesting. Combine filters before AddIndexOptions, not after it.
+// AllOf combines filters with AND, and AnyOf with OR. Both drop duplicate operands. If only one
+// operand remains, it is returned unchanged. Otherwise the result has one more level of nesting.
+// Call AddIndexOptions (filter_analysis.h) only on the combined filter, not on the operands.
 FilterRef AllOf(FilterRef a, FilterRef b);
 FilterRef AllOf(const std::vector<FilterRef>& filters);
 // Returns an empty filter if there are no operands.
@@ -61,13 +62,14 @@ FilterRef MatchAll();
 FilterRef WithIds(const std::vector<PointId>& ids);
 FilterRef WithoutIds(const std::vector<PointId>& ids);
 FilterRef WithVector(const std::string& name);
-// Matches points whose field at `path` is not missing, null or an empty array.
+// Matches points whose field at `path` exists and is neither null nor an empty array.
 FilterRef WithField(const std::string& path);
 
-// Match points with a value at `path` that is, or is not, among `values`. A boolean is valid only
-// as the sole value of WithValueIn.
 using FilterValue = std::variant<std::string, int64_t, bool, uint64_t>;
+// Matches points that have one of `values` at `path`. A boolean must be the only element of
+// `values`.
 FilterRef WithValueIn(const std::string& path, const std::vector<FilterValue>& values);
+// Matches points that have a value at `path` that is not in `values`. Booleans are not allowed.
 FilterRef WithValueNotIn(const std::string& path, const std::vector<FilterValue>& values);
 
 }  // namespace vectron

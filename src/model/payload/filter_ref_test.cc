@@ -55,8 +55,9 @@ TEST(FilterRefTest, CompilingRejectsMalformedMessagesFromPeers) {
   }
 }
 
-TEST(FilterRefTest, AllOfDoesNotNestOperandsAtTheDepthLimit) {
-  // Matches the points that have `field`. An even number of negations cancels out.
+TEST(FilterRefTest, AllOfMergesTheClausesOfOperandsThatAreTooDeepToNest) {
+  // Returns a filter of the maximum depth that matches the points that have `field`. This holds for
+  // the clause "must_not" too, because kFilterDepthMax is even and the added negations cancel out.
   const auto deepest = [](const std::string& clause, const std::string& field) {
     std::string json = R"({"must_not":{"is_empty":{"key":")" + field + R"("}}})";
     for (size_t i = 0; i < kFilterDepthMax; ++i) json = "{\"" + clause + "\":[" + json + "]}";
@@ -75,7 +76,8 @@ TEST(FilterRefTest, AllOfDoesNotNestOperandsAtTheDepthLimit) {
     payload[payload.find(field)] = 'x';
     EXPECT_FALSE(*Matches(*filter, {.payload = payload})) << field;
   }
-  // Two "should" clauses cannot be merged, because that would turn AND into OR.
+  // Merging two "should" clauses would turn AND into OR. AllOf must nest one of these operands
+  // instead, which exceeds the depth limit.
   EXPECT_EQ(ReasonOf(CompileFilter(AllOf(deepest("should", "a"), deepest("should", "b"))).status()),
             Reason::kLimitExceeded);
 }

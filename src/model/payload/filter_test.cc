@@ -66,6 +66,8 @@ TEST(FilterTest, HugeIntegersAreNumbers) {
       FilterMatches(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
 }
 
+// Filters in Raft log entries are evaluated with the matching rules (FilterVersion) that they were
+// written with, so the results of old versions must never change.
 TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
   const struct {
     const char* predicate;
@@ -125,7 +127,7 @@ TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
   EXPECT_EQ(ReasonOf(ParseFilterJson(negative).status()), Reason::kInvalidArgument);
 }
 
-TEST(FilterTest, UnindexedTextMatchesByTokens) {
+TEST(FilterTest, TextMatchesByTokensWithoutATextIndex) {
   EXPECT_TRUE(FieldMatches("tags", R"("match":{"text":"island, OLD"})"));
   EXPECT_FALSE(FieldMatches("tags", R"("match":{"text":"um Is"})"));
   EXPECT_TRUE(FieldMatches("tags", R"("match":{"substring":"um Is"})"));
@@ -153,7 +155,7 @@ TEST(FilterTest, MatchesGeoConditions) {
       FieldMatches("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
   EXPECT_FALSE(
       FieldMatches("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
-  // The box spans almost all longitudes.
+  // This box extends east from longitude 170, across the antimeridian, to longitude 14.
   EXPECT_TRUE(FieldMatches("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
                              "bottom_right":{"lat":50,"lon":14}})"));
   EXPECT_FALSE(FieldMatches("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":14},
@@ -168,7 +170,7 @@ TEST(FilterTest, MatchesGeoConditions) {
                                       {"lat":53,"lon":13.4},{"lat":52,"lon":13}]})")));
 }
 
-TEST(FilterTest, OnlyOldLogEntriesMatchOutOfRangeLocations) {
+TEST(FilterTest, OutOfRangeCoordinatesMatchOnlyBeforeVersionFour) {
   const std::string filter =
       R"({"must":{"key":"a","geo_radius":{"center":{"lat":10,"lon":10},"radius":1000}}})";
   for (const char* const payload :
@@ -210,8 +212,8 @@ TEST(FilterTest, NestedConditionsMustMatchSameObject) {
   EXPECT_FALSE(FieldMatches("parts.people", R"("range":{"gt":0})"));
 }
 
-// A nested object has no id and no vectors, so in "must_not" these conditions would match
-// everything.
+// The conditions below test a point's id or vectors. A nested object has neither, so they would
+// always be false, and a "must_not" around them would match everything.
 TEST(FilterTest, RejectsPointConditionsInsideNested) {
   for (const std::string condition :
        {R"({"has_id":[7]})", R"({"has_vector":"image"})", R"({"slice":{"total":1,"index":0}})",
@@ -246,6 +248,7 @@ TEST(FilterTest, ClausesCombine) {
   EXPECT_TRUE(ConditionMatches(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", non_matching)));
 }
 
+// A "slice" condition splits the points by id into `total` parts and matches part number `index`.
 TEST(FilterTest, SlicesAreDisjoint) {
   int count = 0;
   for (int index = 0; index < 5; ++index) {
@@ -297,8 +300,8 @@ TEST(FilterTest, ErrorsIncludeLocation) {
   }
   EXPECT_THAT(message(R"({"should":{"must":[{},{"key":"a","range":{"lt":"soon"}}]}})"),
               HasSubstr("filter.should.must[1].range.lt: expected a number, or a date"));
-  // Clients must not send index options, which could change the meaning of the conditions that the
-  // gateway adds.
+  // "uuid_fields" is internal: it changes how the listed fields are compared. If clients could set
+  // it, they could alter conditions that the server adds to the filter, such as a tenant check.
   EXPECT_THAT(message(R"({"uuid_fields":["a"]})"), HasSubstr("'uuid_fields' is not supported"));
   EXPECT_THAT(message("[]"), HasSubstr("expected an object"));
   EXPECT_THAT(message("{"), HasSubstr("filter"));

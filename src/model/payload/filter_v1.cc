@@ -8,13 +8,15 @@
 
 #include "model/text/text_analyzer.h"
 
+// Version 1 of the filter semantics, kept unchanged in order to replay old Raft log entries.
+
 namespace vectron::filter_v1 {
 namespace {
 
 using Kind = MatchText::Kind;
 using Role = TextAnalyzer::Role;
 
-bool HasText(const MatchText& match, std::string_view text) {
+bool MatchesText(const MatchText& match, std::string_view text) {
   const std::vector<std::string>& query_tokens = match.tokens;
   if (match.analyzer == nullptr) {
     const auto is_in_text = [text](std::string_view part) {
@@ -38,7 +40,7 @@ bool HasText(const MatchText& match, std::string_view text) {
              : std::all_of(query_tokens.begin(), query_tokens.end(), is_present);
 }
 
-Bounds<double> Rounded(const NumberRange& range) {
+Bounds<double> BoundsAsDoubles(const NumberRange& range) {
   return {range.gt, range.gte, range.lt, range.lte};
 }
 
@@ -73,7 +75,7 @@ bool ValueMatches(const ValuePredicate& predicate, PayloadValue value) {
   const bool is_text = value.get(text) == simdjson::SUCCESS;
   if (const auto* match = std::get_if<MatchText>(&predicate);
       match != nullptr && match->uses_tokens()) {
-    return is_text && HasText(*match, text);
+    return is_text && MatchesText(*match, text);
   }
   if (const auto* range = std::get_if<TimeRange>(&predicate)) {
     const std::optional<int64_t> time = is_text ? ParseTimeUs(text) : std::nullopt;
@@ -81,7 +83,7 @@ bool ValueMatches(const ValuePredicate& predicate, PayloadValue value) {
   }
   if (const auto* range = std::get_if<NumberRange>(&predicate)) {
     double number = 0;
-    return value.get(number) == simdjson::SUCCESS && Rounded(*range).Contains(number);
+    return value.get(number) == simdjson::SUCCESS && BoundsAsDoubles(*range).Contains(number);
   }
   const auto* match = std::get_if<MatchValues>(&predicate);
   if (match != nullptr && value.type() == simdjson::dom::element_type::DOUBLE) {

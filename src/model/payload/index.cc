@@ -215,8 +215,8 @@ Status PutPayloadIndex(const std::string& field, PayloadIndex index, PayloadSche
   }
   if (bytes > kPayloadSchemaBytesMax) {
     return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the fields and stop words of a collection's payload indexes "
-                                 "would have {} bytes together, the limit is {}",
+                     fmt::format("the field names and stop words of the collection's payload "
+                                 "indexes would total {} bytes; the limit is {}",
                                  bytes, kPayloadSchemaBytesMax));
   }
   (*schema)[field] = std::move(index);

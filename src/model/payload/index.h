@@ -27,6 +27,7 @@ enum class PayloadType : uint8_t {
   kUuid = 8,
 };
 enum class Tokenizer : uint8_t { kWord = 1, kWhitespace = 2, kPrefix = 3, kMultilingual = 4 };
+// Qdrant's setting for how much of an index is kept in memory.
 enum class MemoryPlacement : uint8_t { kCold = 1, kCached = 2, kPinned = 3 };
 
 // Options that control how text is tokenized.
@@ -52,8 +53,9 @@ struct PayloadIndex {
   std::optional<bool> lookup;  // kInteger only. Supports equality matches. Defaults to true.
   std::optional<bool> range;   // kInteger only. Supports range conditions. Defaults to true.
   TextAnalysis text;           // kText only.
-  // The remaining options are hints that never affect results. `is_tenant` indicates that most
-  // requests filter on one value of this field, and `is_principal` that most filter on a range.
+  // The remaining options are Qdrant's tuning hints. They are stored and returned to clients, but
+  // have no effect. `is_tenant` says that most requests filter on one value of this field.
+  // `is_principal` says that most requests filter on a range of its values.
   std::optional<bool> is_tenant;     // kKeyword and kUuid only.
   std::optional<bool> is_principal;  // kInteger, kFloat and kDatetime only.
   std::optional<bool> enable_hnsw;
@@ -66,8 +68,8 @@ struct PayloadIndex {
 // The payload indexes of a collection, keyed by PayloadPath::ToString of the field.
 using PayloadSchema = std::map<std::string, PayloadIndex, std::less<>>;
 
-// Per-collection limits. The byte limit covers paths and stop words, which every gateway keeps in
-// memory.
+// Per-collection limits. The byte limit applies to the total size of the field paths and stop
+// words, because every gateway keeps them in memory.
 inline constexpr size_t kPayloadIndexesMax = 256;
 inline constexpr size_t kPayloadSchemaBytesMax = 64 << 10;
 
@@ -79,9 +81,9 @@ StatusOr<PayloadType> PayloadTypeFromName(std::string_view name);
 StatusOr<Tokenizer> TokenizerFromName(std::string_view name);
 StatusOr<MemoryPlacement> MemoryPlacementFromName(std::string_view name);
 
-// Sorts lists and replaces language codes with names ("en" becomes "english"), so that equivalent
-// definitions compare equal. Returns INVALID_ARGUMENT for an option that the index type does not
-// support, or for an invalid value.
+// Sorts the stop word lists and replaces language codes with names ("en" becomes "english"), so
+// that equivalent definitions compare equal. Returns INVALID_ARGUMENT for an option that the index
+// type does not support, or for an invalid value.
 Status NormalizePayloadIndex(PayloadIndex* index);
 
 // Adds or replaces the index on `field`. Returns LIMIT_EXCEEDED and leaves `schema` unchanged if it

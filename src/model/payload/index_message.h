@@ -15,7 +15,8 @@ namespace payload_index_internal {
 template <typename Enum, typename Number>
 Enum ToEnum(Number number) {
   const auto wide = static_cast<int64_t>(number);
-  // 0 is invalid in all of these enums.
+  // An out-of-range number becomes 0, which is invalid in every target enum, so that validation
+  // rejects it later.
   return static_cast<Enum>(wide > 0 && wide <= UINT8_MAX ? wide : 0);
 }
 

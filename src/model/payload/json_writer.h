@@ -64,8 +64,8 @@ class JsonWriter {
   }
 
  private:
-  // Appends a comma if a value precedes. The last character is enough to decide this, because no
-  // value ends with '{', '[', ':' or ','.
+  // Appends a comma if the output ends with a complete value. The last character is enough to
+  // decide this, because no value ends with '{', '[', ':' or ','.
   void MaybeAppendComma() {
     if (out_->empty()) return;
     const char last = out_->back();

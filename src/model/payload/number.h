@@ -11,15 +11,15 @@ namespace vectron {
 using ExactNumber = long double;
 static_assert(std::numeric_limits<ExactNumber>::digits >= 64);
 
-// Whether `number` equals a 64-bit integer, as 2.0 does. Returns false for -2^63, because integer
-// literals just below the int64_t range are also parsed as that double.
+// Whether `number` is an integer (such as 2.0) that fits in int64_t or uint64_t. Returns false for
+// -2^63, because that double may be the rounded value of an integer that is too small for int64_t.
 inline bool IsIntegral(double number) {
   return number > -0x1p63 && number < 0x1p64 && std::trunc(number) == number;
 }
 
-// Converts to T, clamping to its range. No value of type T lies strictly between `number` and the
-// result, so the result is a valid starting point for an ascending or descending scan of sorted
-// values.
+// Converts `number` to T, clamping it to the range of T. No value of type T lies strictly between
+// `number` and the result. So a scan of sorted T values that should start at `number` can start at
+// the result instead, in either direction, without missing a value.
 template <typename T>
 T SaturatingCast(ExactNumber number) {
   using Range = std::numeric_limits<T>;

@@ -11,7 +11,7 @@ inline ExactNumber ToExactNumber(const OrderValue& value) {
   return std::visit([](auto number) { return static_cast<ExactNumber>(number); }, value);
 }
 
-// Compares by numeric value, whatever the types are.
+// Returns whether `a` is numerically less than `b`, even if they hold different numeric types.
 inline bool IsOrderedBefore(const OrderValue& a, const OrderValue& b) {
   return ToExactNumber(a) < ToExactNumber(b);
 }

@@ -6,7 +6,8 @@
 
 namespace vectron {
 
-// Like Matches, but takes an already parsed payload.
+// Returns whether a point matches `filter`. Unlike Matches() in filter.h, this uses the already
+// parsed `payload` instead of parsing the JSON in `input`.
 StatusOr<bool> MatchesParsed(const Filter& filter, const FilterInput& input, PayloadValue payload);
 
 }  // namespace vectron

@@ -32,8 +32,8 @@ class PathParser {
         VECTRON_RETURN_IF_ERROR(TakeElement(&path));
       } else {
         return SyntaxError(
-            "'.', '[' or the end (characters other than letters, digits, '_' and '-' need double "
-            "quotes around the key)");
+            "'.', '[' or the end of the path (if a key has characters other than letters, digits, "
+            "'_' and '-', put double quotes around the key)");
       }
     }
     return path;
@@ -67,7 +67,7 @@ class PathParser {
     return OkStatus();
   }
 
-  // Parses an array step, starting after the opening bracket.
+  // Parses an array subscript, either "[N]" or "[]". The opening bracket is already consumed.
   Status TakeElement(PayloadPath* path) {
     Step& step = path->steps.emplace_back();
     step.kind = Step::Kind::kEveryElement;

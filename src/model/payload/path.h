@@ -13,8 +13,8 @@ inline constexpr size_t kPayloadPathBytesMax = 1'024;
 
 // A path to values in a payload, such as `country.cities[].population`. Keys are separated by '.',
 // `[3]` selects one array element, and `[]` selects all elements. A key with characters other than
-// letters, digits, '_' and '-' must be double-quoted (`"first name".text`), and cannot contain '"'
-// or '\'.
+// letters, digits, '_' and '-' must be double-quoted (`"first name".text`). Even a quoted key
+// cannot contain '"' or '\'.
 struct PayloadPath {
   struct Step {
     enum class Kind : uint8_t { kKey, kElement, kEveryElement };
@@ -26,7 +26,8 @@ struct PayloadPath {
   };
   std::vector<Step> steps;  // Not empty. The first step is a key.
 
-  // Fails with LIMIT_EXCEEDED, or with INVALID_ARGUMENT and the byte offset of the error.
+  // Fails with LIMIT_EXCEEDED if `text` is longer than kPayloadPathBytesMax. Fails with
+  // INVALID_ARGUMENT on a syntax error, and gives the error's byte offset in the message.
   static StatusOr<PayloadPath> Parse(std::string_view text);
   // Returns the canonical form, which is the same for equivalent paths.
   std::string ToString() const;

@@ -70,7 +70,7 @@ bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
 // (or, for kAny, at least one).
 bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values) {
   const std::vector<std::string>& query_tokens = predicate.tokens;
-  if (query_tokens.empty()) return false;  // for example, only stop words
+  if (query_tokens.empty()) return false;  // For example, the query has only stop words.
   const size_t required_count = predicate.kind == MatchText::Kind::kAny ? 1 : query_tokens.size();
   std::vector<bool> found(query_tokens.size());
   size_t found_count = 0;
@@ -102,7 +102,7 @@ bool ValueMatches(const MatchValues& match, PayloadValue value) {
 }
 bool ValueMatches(const MatchText& match, PayloadValue value) {
   std::string_view text;
-  return value.get(text) == simdjson::SUCCESS && HasSequence(match, text) &&
+  return value.get(text) == simdjson::SUCCESS && MatchesPrefixSubstringOrPhrase(match, text) &&
          (!match.uses_tokens() || HasTokens(match, {&value, 1}));
 }
 bool ValueMatches(const NumberRange& range, PayloadValue value) {
@@ -213,7 +213,7 @@ bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadVal
   });
 }
 
-bool HasSequence(const MatchText& predicate, std::string_view text) {
+bool MatchesPrefixSubstringOrPhrase(const MatchText& predicate, std::string_view text) {
   if (predicate.kind == MatchText::Kind::kPrefix) return text.starts_with(predicate.text);
   if (predicate.kind == MatchText::Kind::kSubstring) {
     if (!ChargeWork(text.size() * work::kParsedByte)) return false;

@@ -32,8 +32,8 @@ class PayloadParser {
   simdjson::dom::parser parser_;
 };
 
-// Sets `*values` to the values at `path`. A step yields nothing if its key or element is missing,
-// or if the value has the wrong type.
+// Sets `*values` to the values at `path`. A step of the path (an object key or an array subscript)
+// yields nothing if the key or element is missing, or if the step is applied to the wrong type.
 void CollectValues(PayloadValue payload, const PayloadPath& path,
                    std::vector<PayloadValue>* values);
 
@@ -41,13 +41,13 @@ void CollectValues(PayloadValue payload, const PayloadPath& path,
 void FlattenArrays(std::vector<PayloadValue>* values);
 
 // Returns whether a field with these flattened values satisfies the predicate. At least one value
-// must satisfy it on its own, except that the tokens of MatchText::Kind::kAll may be spread over
-// several values.
+// must satisfy it on its own. The exception is a text match that requires all of its tokens
+// (MatchText::Kind::kAll): the tokens may occur in different values.
 bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadValue> values,
                      FilterVersion version);
 // Returns whether `text` contains the prefix, substring or phrase of `predicate`, whose kind must
 // be kPrefix, kSubstring or kPhrase.
-bool HasSequence(const MatchText& predicate, std::string_view text);
+bool MatchesPrefixSubstringOrPhrase(const MatchText& predicate, std::string_view text);
 
 // The value of a JSON number; nullopt for other types.
 std::optional<ExactNumber> NumberOf(PayloadValue value);

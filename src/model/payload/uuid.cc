@@ -32,7 +32,8 @@ std::optional<std::string> CanonicalUuid(std::string_view text) {
 }
 
 std::optional<std::string> CanonicalUuidValue(std::string_view text) {
-  constexpr size_t kUrnBytes = 45;
+  // Unlike CanonicalUuid, accept the "urn:uuid:" prefix in uppercase too.
+  constexpr size_t kUrnBytes = 45;  // The prefix plus a hyphenated UUID.
   if (text.size() != kUrnBytes) return CanonicalUuid(text);
   return CanonicalUuid(absl::AsciiStrToLower(std::string(text)));
 }

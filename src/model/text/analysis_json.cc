@@ -21,7 +21,7 @@ Status InvalidOption(std::string_view key, std::string_view expected) {
   return InvalidArgument(fmt::format("'{}': expected {}", key, expected));
 }
 
-Status ReadText(std::string_view key, Value value, std::string* text) {
+Status ReadStringOption(std::string_view key, Value value, std::string* text) {
   std::string_view found;
   if (value.get(found) != simdjson::SUCCESS) return InvalidOption(key, "a string");
   text->assign(found);
@@ -44,13 +44,13 @@ Status ReadBool(std::string_view key, Value value, std::optional<bool>* option) 
   return OkStatus();
 }
 
-Status ReadTexts(std::string_view key, Value value, std::vector<std::string>* texts) {
+Status ReadStringList(std::string_view key, Value value, std::vector<std::string>* texts) {
   texts->clear();
   if (value.is_null()) return OkStatus();
   simdjson::dom::array array;
   if (value.get(array) != simdjson::SUCCESS) return InvalidOption(key, "an array of strings");
   for (const Value element : array) {
-    VECTRON_RETURN_IF_ERROR(ReadText(key, element, &texts->emplace_back()));
+    VECTRON_RETURN_IF_ERROR(ReadStringOption(key, element, &texts->emplace_back()));
   }
   return OkStatus();
 }
@@ -60,7 +60,7 @@ Status ReadStopwords(Value value, TextAnalysis* text) {
   text->stopword_languages.clear();
   text->stopwords.clear();
   if (value.is_string())
-    return ReadText("stopwords", value, &text->stopword_languages.emplace_back());
+    return ReadStringOption("stopwords", value, &text->stopword_languages.emplace_back());
   simdjson::dom::object object;
   if (value.get(object) != simdjson::SUCCESS) {
     return InvalidOption("stopwords", "a language, or an object with 'languages' and 'custom'");
@@ -70,7 +70,7 @@ Status ReadStopwords(Value value, TextAnalysis* text) {
       return InvalidArgument(fmt::format("'stopwords' has no member '{}'", member.key));
     }
     auto* const list = member.key == "custom" ? &text->stopwords : &text->stopword_languages;
-    VECTRON_RETURN_IF_ERROR(ReadTexts(member.key, member.value, list));
+    VECTRON_RETURN_IF_ERROR(ReadStringList(member.key, member.value, list));
   }
   return OkStatus();
 }
@@ -88,7 +88,7 @@ Status ReadStemmer(Value value, TextAnalysis* text) {
       return InvalidArgument(fmt::format("'stemmer' has no member '{}'", member.key));
     }
     VECTRON_RETURN_IF_ERROR(
-        ReadText(member.key, member.value, member.key == "type" ? &type : &language));
+        ReadStringOption(member.key, member.value, member.key == "type" ? &type : &language));
   }
   if (type != "snowball" && type != "none") {
     return InvalidArgument("the 'type' of a stemmer must be snowball or none");
@@ -101,7 +101,8 @@ Status ReadStemmer(Value value, TextAnalysis* text) {
   return OkStatus();
 }
 
-void AppendTexts(std::string_view key, const std::vector<std::string>& texts, std::string* json) {
+void AppendStringList(std::string_view key, const std::vector<std::string>& texts,
+                      std::string* json) {
   if (texts.empty()) return;
   if (json->back() != '{') json->push_back(',');
   json->append(fmt::format(R"("{}":)", key));
@@ -125,7 +126,7 @@ Status SetTextOption(std::string_view key, Value value, TextAnalysis* text) {
   if (value.is_null()) return OkStatus();
   if (key == "tokenizer") {
     std::string name;
-    VECTRON_RETURN_IF_ERROR(ReadText(key, value, &name));
+    VECTRON_RETURN_IF_ERROR(ReadStringOption(key, value, &name));
     VECTRON_ASSIGN_OR_RETURN(text->tokenizer, TokenizerFromName(name));
     return OkStatus();
   }
@@ -170,8 +171,8 @@ void AppendTextOptions(const TextAnalysis& text, std::string* json) {
     json->append(fmt::format(R"(,"stopwords":"{}")", text.stopword_languages[0]));
   } else if (!text.stopword_languages.empty() || !text.stopwords.empty()) {
     json->append(R"(,"stopwords":{)");
-    AppendTexts("languages", text.stopword_languages, json);
-    AppendTexts("custom", text.stopwords, json);
+    AppendStringList("languages", text.stopword_languages, json);
+    AppendStringList("custom", text.stopwords, json);
     json->push_back('}');
   }
   if (!text.stemmer.has_value()) return;

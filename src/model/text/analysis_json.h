@@ -13,13 +13,14 @@
 
 namespace vectron {
 
-// Sets the option `key`. A null value leaves it unchanged. Returns INVALID_ARGUMENT for an unknown
-// option or an invalid value.
+// Sets the option named `key` in `text`. A JSON null leaves the option unchanged. Returns
+// INVALID_ARGUMENT for an unknown option or an invalid value.
 Status SetTextOption(std::string_view key, simdjson::dom::element value, TextAnalysis* text);
 // Like the above, but takes the value as JSON text.
 Status SetTextOption(std::string_view key, std::string_view value, TextAnalysis* text);
 
-// Normalizes and validates the options in the same way as NormalizePayloadIndex.
+// Sorts lists and replaces language codes with names ("en" becomes "english"), so that equivalent
+// options compare equal. Returns INVALID_ARGUMENT for an invalid value.
 Status NormalizeTextAnalysis(TextAnalysis* text);
 
 // Appends the options as JSON members that SetTextOption accepts, without enclosing braces.

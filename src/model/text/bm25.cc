@@ -42,7 +42,8 @@ uint32_t SparseIndexOfToken(std::string_view token) {
   return hash >> 31 != 0 ? 0 - hash : hash;
 }
 
-// No text repeats a term this often, so a larger `k` is meaningless.
+// Upper limit for the option `k` (BM25's k1), which sets the term frequency at which a term's
+// weight saturates. No text repeats a term this often, so a larger `k` is meaningless.
 constexpr double kTermFrequencyMax = 1e9;
 
 Status Validate(const Bm25Options& options) {
@@ -60,8 +61,8 @@ Status Validate(const Bm25Options& options) {
   return OkStatus();
 }
 
-// Sets the stop words and stemmer of `language`, unless they were given explicitly. Some languages
-// have only one of the two.
+// Sets the stop words and the stemmer in `text` to the defaults for `language`, except where the
+// user specified them. Some languages have only stop words or only a stemmer.
 Status ApplyLanguageDefaults(const std::string& language, bool has_stopwords, bool has_stemmer,
                              TextAnalysis* text) {
   TextAnalysis stopwords{.stopword_languages = {language}};
@@ -178,10 +179,10 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   };
   VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV1));
   for (const auto& [index, count] : counts) document_length += count;
-  // The multilingual tokenizer splits words that are not in its dictionary into short fragments,
-  // which a min_token_len above 1 drops. With those options, count again with kV2, which adds
-  // n-grams. The document length stays as counted with kV1, which keeps the weights comparable with
-  // those of stored vectors.
+  // Version 1 of the multilingual tokenizer splits words that are not in its dictionary into short
+  // fragments. If min_token_len is above 1, these fragments are dropped and the words are lost. In
+  // that case, count again with version 2, which also emits n-grams. `document_length` keeps its
+  // version 1 value, so that the weights stay comparable with those of vectors already stored.
   if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
     VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV2));
   }

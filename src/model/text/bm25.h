@@ -21,9 +21,9 @@ struct Bm25Options {
   TextAnalysis text = {.stopword_languages = {"english"}, .stemmer = "english"};
 };
 
-// Parses options from a JSON object. Its members are the fields above, the fields of `text`, and
-// "language", which provides the default stop words and stemmer. "" and "null" yield the defaults.
-// Fails with INVALID_ARGUMENT.
+// Parses options from a flat JSON object. Its keys are "k", "b", "avg_len", the TextAnalysis
+// options, and "language", which selects the default stop words and stemmer. Returns the default
+// options if `json` is empty or "null", and INVALID_ARGUMENT if it is invalid.
 StatusOr<Bm25Options> ParseBm25Options(std::string_view json);
 
 // A sparse vector. Both arrays have the same size, and the indices are ascending.

@@ -24,7 +24,9 @@ uint32_t IndexOf(std::string_view word) {
   return Embed(word, PlainOptions(), Bm25Role::kQuery).indices.at(0);
 }
 
-// Uses published MurmurHash3 values. Clients negate hashes of 2^31 and above.
+// A token's index in the sparse vector must be the same as in FastEmbed, Qdrant's embedding
+// library: the absolute value of the token's MurmurHash3, read as a signed 32-bit integer. The
+// hashes below are published MurmurHash3 test values.
 TEST(Bm25Test, IndicesMatchFastembed) {
   EXPECT_EQ(IndexOf("hello"), 0x248bfa47u);
   EXPECT_EQ(IndexOf("test"), 0u - 0xba6bd213u);
@@ -35,7 +37,8 @@ TEST(Bm25Test, IndicesMatchFastembed) {
 }
 
 TEST(Bm25Test, DocumentWeightsSaturateAndDependOnLength) {
-  // "the" occurs twice in a text of average length, so its weight is 2 * 2.2 / (1.2 + 2).
+  // In a text of average length, a term's weight is tf * (k1 + 1) / (k1 + tf). For "the", the term
+  // frequency tf is 2, and k1 has its default value of 1.2.
   const Bm25Embedding embedding = Embed("the cat sat on the", PlainOptions(), Bm25Role::kDocument);
   ASSERT_EQ(embedding.indices.size(), 4u);
   EXPECT_TRUE(std::is_sorted(embedding.indices.begin(), embedding.indices.end()));

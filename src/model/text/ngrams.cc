@@ -12,7 +12,7 @@
 namespace vectron {
 namespace {
 
-bool IsFunctionWord(std::string_view word) {
+bool IsStopWord(std::string_view word) {
   static const StringSet kWords = [] {
     StringSet words;
     for (const char* language : {"chinese", "japanese"}) {
@@ -34,7 +34,7 @@ void ForEachRun(TextSegments segments, const IsMember& is_member, const Visit& v
   }
 }
 
-// Returns false if the text is shorter than `n` characters.
+// Visits every substring of `n` characters. Returns false if the text is too short to have one.
 bool ForEachNgram(std::string_view text, size_t n, VisitNgram visit) {
   const size_t length = CountCharacters(text);
   for (size_t end = n; end <= length; ++end) {
@@ -44,6 +44,8 @@ bool ForEachNgram(std::string_view text, size_t n, VisitNgram visit) {
   return length >= n;
 }
 
+// A segment is one piece of the word segmenter's output. A fragment is a segment of fewer than `n`
+// characters. The segmenter usually splits a word that is not in its dictionary into fragments.
 bool IsFragment(std::string_view segment, size_t n) {
   return CountCharacters(FirstCharacters(segment, n)) < n;
 }
@@ -68,7 +70,7 @@ void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit) {
 }
 
 void ForEachCompoundPart(TextSegments segments, VisitNgram visit) {
-  // In a phonetic script, shorter substrings are rarely real words.
+  // In a phonetic script such as katakana, substrings shorter than this are rarely real words.
   constexpr size_t kPartLenMin = 3;
   // Bounds the total size of the parts, which is quadratic in the word's length.
   constexpr size_t kCompoundLenMax = 24;
@@ -76,6 +78,7 @@ void ForEachCompoundPart(TextSegments segments, VisitNgram visit) {
     const size_t length = CountCharacters(word);
     if (length < kPartLenMin || length > kCompoundLenMax) continue;
     if (IsIdeographic(word)) {
+      // Visit only the last character, which is often a suffix.
       visit(word.substr(FirstCharacters(word, length - 1).size()));
       continue;
     }
@@ -89,14 +92,14 @@ void ForEachCompoundPart(TextSegments segments, VisitNgram visit) {
 
 void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit) {
   const auto is_fragment = [n](std::string_view segment) { return IsFragment(segment, n); };
-  const auto is_content = [](std::string_view segment) { return !IsFunctionWord(segment); };
+  const auto is_not_stop_word = [](std::string_view word) { return !IsStopWord(word); };
   ForEachRun(segments, is_fragment, [&](TextSegments run) {
     bool has_ngrams = false;
-    ForEachRun(run, is_content, [&](TextSegments part) {
+    ForEachRun(run, is_not_stop_word, [&](TextSegments part) {
       has_ngrams |= ForEachNgram(JoinSegments(part), n, visit);
     });
-    // If skipping function words left the whole query without n-grams, assume that they are part of
-    // the unknown word and include them.
+    // If skipping stop words left the whole query without n-grams, assume that the query is a
+    // single word that is not in the dictionary, and visit its n-grams including the stop words.
     if (!has_ngrams && run.size() == segments.size()) ForEachNgram(JoinSegments(run), n, visit);
   });
 }

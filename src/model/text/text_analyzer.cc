@@ -16,7 +16,7 @@
 namespace vectron {
 namespace {
 
-// Bounds the factor by which n-grams enlarge a text.
+// The maximum n-gram length. The n-grams of a text are in total up to n times as long as the text.
 constexpr size_t kNgramLenMax = 8;
 
 // Calls visit(part) for each maximal run of characters that satisfy `is_part`.
@@ -124,9 +124,12 @@ class TextAnalyzer::Tokenization {
   }
 
  private:
-  // Korean attaches particles to foreign words and numbers too, as in "API를". Such a word is
-  // stored both whole and split by script. Queries keep it whole, so that a query with a particle
-  // matches only texts that have the same particle.
+  // Analyzes a word of a script that separates words with spaces.
+  //
+  // Korean attaches grammatical particles to words, even to foreign words and numbers, as in
+  // "API를". For a stored text, such a mixed word yields both the whole word and its parts ("API"
+  // and "를"). For a query, it yields only the whole word, so that the query matches only texts
+  // that have the same particle. For phrase matching, it yields only the parts.
   void AnalyzeSpacedWord(std::string_view word) {
     const size_t hangul_count = version_ >= TextVersion::kV3 ? CountHangul(word) : 0;
     if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {
@@ -152,6 +155,7 @@ class TextAnalyzer::Tokenization {
     AnalyzeSegments(segments);
   }
 
+  // `segments` are consecutive words that ICU found in a script without spaces, such as Chinese.
   void AnalyzeSegments(TextSegments segments) {
     const auto emit = [this](std::string_view word) { EmitWord(word); };
     const auto is_stopword = [this](std::string_view word) {
@@ -171,7 +175,7 @@ class TextAnalyzer::Tokenization {
       return ForEachStoredNgram(segments, n, emit);
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
-    // Treat a query of exactly n characters as one word, whether or not it is in the dictionary.
+    // Treat a query of exactly n characters as one word, even if ICU split it into several.
     const std::string_view joined = JoinSegments(segments);
     if (CountCharacters(joined) == n && n <= analyzer_.len_max_) return emit(joined);
     std::for_each(segments.begin(), segments.end(), emit);
@@ -182,7 +186,7 @@ class TextAnalyzer::Tokenization {
     token_.assign(word);
     analyzer_.NormalizeWord(&token_);
     const bool is_prefix = analyzer_.analysis_.tokenizer == Tokenizer::kPrefix;
-    // Prefix queries keep stop words, because "the" may be the start of "theory".
+    // Queries on a prefix index keep stop words, because "the" may be the start of "theory".
     if (!(is_prefix && role_ == Role::kQuery) && analyzer_.stopwords_.contains(token_)) return;
     std::string_view token = token_;
     if (stemmer_ != nullptr) {

@@ -17,12 +17,13 @@ namespace vectron {
 
 // Splits UTF-8 text into tokens according to the options of a text index. Each word goes through
 // ASCII folding, lowercasing, stop word removal and stemming, in this order and if enabled. The
-// length limits apply to the result.
+// minimum and maximum token lengths are applied after these steps.
 //
-// A word is a run of letters and digits or, for kWhitespace, a run of non-whitespace characters.
-// kMultilingual also uses ICU's dictionaries to segment scripts that are written without spaces,
-// such as Chinese, Japanese and Thai. ICU has no Korean dictionary, so a Korean word keeps its
-// particles.
+// The options also select the tokenizer. For the kWhitespace tokenizer, a word is a run of
+// non-whitespace characters. For the others, it is a run of letters and digits. The kMultilingual
+// tokenizer also uses ICU's dictionaries to segment scripts that are written without spaces, such
+// as Chinese, Japanese and Thai. ICU has no Korean dictionary, so grammatical suffixes (particles)
+// are not split off Korean words.
 //
 // Thread-safe.
 class TextAnalyzer {
@@ -58,7 +59,7 @@ class TextAnalyzer {
  private:
   class Tokenization;  // The state for tokenizing one text.
 
-  // Applies ASCII folding and lowercasing, as needed for the stop word lookup.
+  // Applies ASCII folding and lowercasing, if enabled. Stop words are compared in this form.
   void NormalizeWord(std::string* word) const;
 
   const TextAnalysis analysis_;

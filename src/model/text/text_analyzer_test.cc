@@ -38,7 +38,7 @@ TEST(TextAnalyzerTest, NormalizesAndFoldsAccents) {
   EXPECT_EQ(StoredTokens({}, "Cafe\u0301"), StoredTokens({}, "caf\u00e9"));
   EXPECT_THAT(StoredTokens({.ascii_folding = true}, "ação Café Über Łódź Ærø Straße"),
               ElementsAre("acao", "cafe", "uber", "lodz", "aero", "strasse"));
-  // Only Latin letters are folded, because й and и are different letters.
+  // Only Latin letters are folded. Cyrillic й is a letter of its own, not an accented и.
   EXPECT_THAT(StoredTokens({.ascii_folding = true}, "Йод"), ElementsAre("йод"));
 }
 
@@ -98,13 +98,13 @@ TEST(TextAnalyzerTest, LengthLimitsCountCharactersAfterStemming) {
               ElementsAre("cat", "run"));
 }
 
-TEST(TextAnalyzerTest, PrefixTokenizerStoresAllPrefixesAndQueriesOne) {
+TEST(TextAnalyzerTest, PrefixTokenizerStoresAllPrefixesButQueriesOnlyTheLongest) {
   const TextAnalysis analysis{
       .tokenizer = Tokenizer::kPrefix, .min_token_len = 2, .max_token_len = 4};
   EXPECT_THAT(StoredTokens(analysis, "Hello, мир! a"),
               ElementsAre("he", "hel", "hell", "ми", "мир"));
   EXPECT_THAT(QueryTokens(analysis, "Hello, мир! a"), ElementsAre("hell", "мир"));
-  // "the" may be the start of "theory".
+  // A query keeps stop words, because "the" may be the start of "theory".
   const TextAnalysis english{.tokenizer = Tokenizer::kPrefix, .stopword_languages = {"english"}};
   EXPECT_THAT(StoredTokens(english, "the"), IsEmpty());
   EXPECT_THAT(QueryTokens(english, "the"), ElementsAre("the"));
@@ -120,7 +120,7 @@ TEST(TextAnalyzerTest, SegmentsScriptsWithoutSpaces) {
   EXPECT_THAT(QueryTokens(analysis, "สวัสดีครับ"), ElementsAre("สวัสดี", "ครับ"));
   EXPECT_THAT(StoredTokens(analysis, "L'avion, 한국어 텍스트"),
               ElementsAre("l", "avion", "한국어", "텍스트"));
-  // Stored text also yields the bigrams around single characters.
+  // In stored text, a one-character word (的) also forms a bigram with each adjacent character.
   EXPECT_THAT(StoredTokens(analysis, "北京大学的学生"),
               ElementsAre("北京", "大学", "的", "学生", "学的", "的学"));
   // The default tokenizer treats the text as one word.

@@ -182,7 +182,7 @@ void FoldToAscii(std::string* text) {
     const std::string_view before = rest;
     const UChar32 character = TakeCharacter(&rest);
     const std::string_view bytes = before.substr(0, before.size() - rest.size());
-    // Drop combining accents that have no precomposed form.
+    // Drop combining accents (U+0300 to U+036F).
     if (character >= 0x300 && character < 0x370) continue;
     const std::string_view ascii = character < 0x80 ? std::string_view() : AsciiSpelling(character);
     if (!ascii.empty()) {

@@ -5,7 +5,7 @@
 #include <string_view>
 
 // Unicode helpers based on ICU. All text is UTF-8. Invalid bytes are left unchanged and are never
-// part of a word. All functions are thread-safe.
+// part of a word. A "character" is a code point. All functions are thread-safe.
 
 namespace vectron {
 
@@ -16,8 +16,8 @@ size_t CountCharacters(std::string_view text);
 // Returns the first `count` characters, or all of `text` if it is shorter.
 std::string_view FirstCharacters(std::string_view text, size_t count);
 
-// Returns true for letters, numbers and combining marks. Without the marks, Hindi and Thai words
-// would be split.
+// Returns true for letters, numbers and combining marks. Combining marks are included because Hindi
+// and Thai write vowels with them, so their words would otherwise be split at those vowels.
 bool IsWordCharacter(int32_t character);
 bool IsWhiteSpace(int32_t character);
 // Returns true for the Chinese, Japanese, Thai, Lao, Khmer and Burmese scripts, which are written

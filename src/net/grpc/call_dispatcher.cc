@@ -35,7 +35,7 @@ void CallDispatcher::Schedule() {
 }
 
 void CallDispatcher::DeliverEvents() {
-  // Events that the handlers generate are dispatched too, up to the limit.
+  // Handlers may add events while this loop runs. The loop delivers those too, up to the limit.
   for (int delivered = 0; delivered < kEventsPerTaskMax && !events_.empty(); ++delivered) {
     const CallEvent event = events_.front();
     events_.pop_front();
@@ -49,7 +49,7 @@ void CallDispatcher::DeliverEvents() {
 void CallDispatcher::DeliverEvent(const CallEvent& event) {
   switch (event.kind) {
     case CallEvent::Kind::kAccepted:
-      return Serve(event.call);
+      return StartHandler(event.call);
     case CallEvent::Kind::kRead:
       return messages_.push_back({event.call, true});
     case CallEvent::Kind::kReadFailed:
@@ -65,7 +65,7 @@ void CallDispatcher::DeliverEvent(const CallEvent& event) {
   }
 }
 
-void CallDispatcher::Serve(ServerCall* call) {
+void CallDispatcher::StartHandler(ServerCall* call) {
   const auto method = methods_.find(std::string_view(call->method()));
   if (method == methods_.end()) return call->Serve(std::make_shared<UnknownMethod>());
   call->Serve((*method->second)());
@@ -84,8 +84,8 @@ void CallDispatcher::DeliverMessages() {
     if (i + 1 < messages_.size()) {
       message.call->DeliverRead(message.ok, /*may_run_inline=*/false);
     } else {
-      // No other message is waiting, so this handler may do its work on the loop thread. Post it,
-      // so that the socket writes that are already scheduled do not wait for that work.
+      // No other message is waiting, so this handler may do its work on the loop thread. Run it as
+      // a new task, so that the socket writes that are already scheduled go first.
       loop_.Post([message] { message.call->DeliverRead(message.ok, /*may_run_inline=*/true); });
     }
   }

@@ -11,15 +11,16 @@
 
 namespace vectron::net {
 
-// Delivers call events to their handlers on one of the server's event loops. Events are queued
-// first, so a handler is never called from within the operation that caused the event. The queue
-// also shows whether other calls are waiting, which decides the `may_run_inline` argument of
-// CallHandler::OnRead. Loop thread only.
+// Delivers the events of gRPC calls to their handlers on one of the server's event loops. Events
+// are queued first, so a handler is never called from within the operation that caused the event.
+// A handler may do its work on the loop thread (`may_run_inline` in CallHandler::OnRead) only if no
+// other received message is waiting. Use this class only on the loop thread.
 class CallDispatcher {
  public:
   using Methods = StringMap<const Service::MakeHandler*>;
 
-  // The arguments must outlive the dispatcher. `decode_pool` handles large requests.
+  // The arguments must outlive the dispatcher. `decode_pool` decodes and handles large or
+  // compressed requests.
   CallDispatcher(EventLoop* loop, const Methods* methods, ThreadPool* decode_pool)
       : loop_(*loop), methods_(*methods), decode_pool_(*decode_pool) {}
 
@@ -28,9 +29,10 @@ class CallDispatcher {
   EventLoop& loop() const { return loop_; }
 
  private:
+  // A finished read that has not been delivered to the call's handler yet.
   struct Message {
     ServerCall* call = nullptr;
-    bool ok = false;
+    bool ok = false;  // False if the read produced no message.
   };
 
   void Schedule();
@@ -38,7 +40,7 @@ class CallDispatcher {
   // others.
   void DeliverEvents();
   void DeliverEvent(const CallEvent& event);
-  void Serve(ServerCall* call);
+  void StartHandler(ServerCall* call);
   void DeliverMessages();
 
   EventLoop& loop_;

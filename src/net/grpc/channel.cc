@@ -36,7 +36,8 @@ void SetUpGrpc() {
   });
 }
 
-// Adds the `api-key` metadata to every call. gRPC's call credentials would not work without TLS.
+// Adds the `api-key` metadata to every call. An interceptor is used instead of gRPC's call
+// credentials, because those require TLS.
 class ApiKeyInterceptorFactory final
     : public grpc::experimental::ClientInterceptorFactoryInterface {
  public:
@@ -82,7 +83,7 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
                    static_cast<int>(options.keepalive_timeout.count()));
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 50);
   // Despite its name, this is the timeout of one connection attempt, including the handshake. It
-  // must be generous on a loaded machine.
+  // is long because handshakes are slow on a busy machine.
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 5'000);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                    static_cast<int>(options.reconnect_backoff_max.count()));

@@ -15,7 +15,8 @@ struct ChannelOptions {
   std::chrono::milliseconds keepalive_interval{10'000};
   std::chrono::milliseconds keepalive_timeout{5'000};
   std::chrono::milliseconds reconnect_backoff_max{1'000};
-  // Use a dedicated connection instead of the one shared by all channels to the address.
+  // If true, the channel opens its own connection. By default, channels to the same address share
+  // one connection.
   bool dedicated_connection = false;
   // Root CA certificates, in PEM, for verifying the server's certificate. If empty, the channel
   // uses plaintext.

@@ -66,7 +66,7 @@ grpc::Status Check(const std::shared_ptr<grpc::Channel>& channel) {
   return status;
 }
 
-TEST(GrpcServerTest, CallsBeyondConnectionLimitFailWithReason) {
+TEST(GrpcServerTest, CallsOnExcessConnectionsFailWithTooManyConnections) {
   std::atomic<int> refused = 0;
   auto server = GrpcServer::Start(
       {.listen = "127.0.0.1:0", .connections_max = 2, .on_connection_refused = [&] { ++refused; }},
@@ -149,6 +149,7 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   EXPECT_TRUE(peer.goaway_received());
   EXPECT_TRUE(Check(MakeChannel(server->address(), {.dedicated_connection = true})).ok());
   const std::vector<ServerCall*> calls = service.TakeCalls();
+  // The server limits a connection's unfinished calls to twice `streams_per_connection_max`.
   EXPECT_EQ(calls.size(), 16u);
   for (ServerCall* call : calls) call->Finish(grpc::Status::OK);
 }

@@ -18,10 +18,11 @@ namespace {
 
 // How long an idle client has to close its connection during shutdown.
 constexpr std::chrono::seconds kClientCloseTimeout{1};
+// How many connections over the connection limit are kept open in order to send them an error.
 constexpr size_t kRefusedConnectionsMax = 256;
 
 // By default protobuf logs parse errors, such as invalid UTF-8, to stderr. Clients could use that
-// to flood the log.
+// to flood the log, so this handler logs them at debug level instead.
 void LogForProtobuf(google::protobuf::LogLevel /*level*/, const char* /*file*/, int /*line*/,
                     const std::string& message) {
   VECTRON_LOG_DEBUG("protobuf: {}", message);
@@ -59,7 +60,8 @@ GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Servi
   for (const Service* service : services) AddMethods(*service, &methods_);
   AddMethods(health_, &methods_);
   AddMethods(reflection_, &methods_);
-  for (const Service* service : options.urgent_services) AddMethods(*service, &urgent_methods_);
+  for (const Service* service : options.high_priority_services)
+    AddMethods(*service, &high_priority_methods_);
 }
 
 void GrpcServer::AddMethods(const Service& service, Methods* methods) {
@@ -71,12 +73,12 @@ Status GrpcServer::StartLoopsAndListen(const GrpcServerOptions& options) {
   for (int i = 0; i < thread_count; ++i) {
     VECTRON_RETURN_IF_ERROR(AddLoop(fmt::format("grpc-{}", i), ThreadPriority::kNormal, &methods_));
   }
-  if (!urgent_methods_.empty()) {
+  if (!high_priority_methods_.empty()) {
     VECTRON_RETURN_IF_ERROR(
-        AddLoop("grpc-urgent", ThreadPriority::kLatencyCritical, &urgent_methods_));
+        AddLoop("grpc-priority", ThreadPriority::kLatencyCritical, &high_priority_methods_));
   }
-  const auto pick_dispatcher = [this, thread_count](bool is_urgent) {
-    if (is_urgent && !urgent_methods_.empty()) return dispatchers_.back().get();
+  const auto pick_dispatcher = [this, thread_count](bool is_high_priority) {
+    if (is_high_priority && !high_priority_methods_.empty()) return dispatchers_.back().get();
     return dispatchers_[next_loop_++ % static_cast<size_t>(thread_count)].get();
   };
   connection_options_ = std::make_unique<Http2ConnectionOptions>(
@@ -123,8 +125,8 @@ GrpcServer::~GrpcServer() { Shutdown(std::chrono::milliseconds(0)); }
 void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   if (listener_ == nullptr) return;
   listener_->Stop();
-  // Connections on the accept loop have no calls yet. Once they are closed, no new connection can
-  // move to the other loops.
+  // A connection starts on the accept loop and moves to one of `loops_` before it serves calls.
+  // Close those that have not moved yet, so that `loops_` receive no more connections.
   accept_loop_->ForEachConnection([](Connection& connection) { connection.Close(); });
   health_.Shutdown();
   for (const auto& loop : loops_) {
@@ -140,10 +142,10 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
     call_state_.in_flight.WaitUntilDrained();
   }
   const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
-  for (const auto& loop : loops_) loop->WaitForConnections(deadline);
+  for (const auto& loop : loops_) loop->WaitForConnectionsToClose(deadline);
   for (const auto& loop : loops_) loop->Stop();
-  // Streams are created on the accept loop and then move to the other loops, so the accept loop
-  // must stop last. See Stream::MoveTo.
+  // The accept loop must stop last, because the loop that ran a connection's TLS handshake must
+  // keep running until that connection has closed. See Stream::MoveTo.
   accept_loop_->Stop();
   decode_pool_.Stop();
 }

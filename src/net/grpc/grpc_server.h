@@ -26,16 +26,16 @@ struct GrpcServerOptions {
   std::string listen;  // HOST:PORT. Port 0 picks a free port.
   // Number of event loop threads. 0 means one per four cores.
   int thread_count = 0;
-  // A subset of the services. Clients that set ClientConnectionOptions::is_urgent are served by a
-  // dedicated high-priority thread that offers only these services. Requests to these services must
-  // be cheap to handle. Used for Raft messages.
-  std::vector<const Service*> urgent_services = {};
+  // A subset of the services passed to GrpcServer::Start, used for Raft messages. Clients that set
+  // ClientConnectionOptions::is_high_priority are served by a dedicated high-priority thread that
+  // offers only these services. Requests to these services must be cheap to handle.
+  std::vector<const Service*> high_priority_services = {};
   // Connections beyond this limit receive an error and are closed.
   size_t connections_max = 4'096;
   std::function<void()> on_connection_refused = [] {};
   size_t message_bytes_max = 64 << 20;
-  // Limit on buffered request data, either incomplete or not yet read by a handler. Above it, a
-  // call that receives more data fails with OVERLOADED.
+  // Limit on the total size of request messages that are still arriving or that a handler has not
+  // read yet. Above the limit, a call that receives more data fails with OVERLOADED.
   size_t received_bytes_max = 1 << 30;
   // Limit on response data that clients have not read yet. Above it, calls fail with OVERLOADED.
   size_t total_response_bytes_max = 512 << 20;
@@ -95,7 +95,7 @@ class GrpcServer {
   HealthService health_;
   ReflectionService reflection_;
   Methods methods_;
-  Methods urgent_methods_;
+  Methods high_priority_methods_;
   ServerCall::SharedState call_state_;
   // Decodes and handles large requests so that they do not delay small ones.
   ThreadPool decode_pool_;
@@ -103,7 +103,7 @@ class GrpcServer {
   std::unique_ptr<Http2ConnectionOptions> connection_options_;
   // Accepts connections and runs their handshakes.
   std::unique_ptr<EventLoop> accept_loop_;
-  // The last loop serves urgent clients if there are urgent services.
+  // The last loop serves high-priority clients if there are high-priority services.
   std::vector<std::unique_ptr<EventLoop>> loops_;
   std::vector<std::unique_ptr<CallDispatcher>> dispatchers_;  // One per loop.
   std::unique_ptr<Listener> listener_;

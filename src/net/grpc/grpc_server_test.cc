@@ -40,7 +40,8 @@ bool Next(grpc::CompletionQueue* queue) {
   return ok;
 }
 
-// Echoes the request's service name. A request for "held" does not finish until Release is called.
+// Echoes a string. It reuses HealthCheckRequest as its request and response type, with the string
+// in the `service` field. If the string is "held", the call does not finish until Release().
 class EchoService final : public Service {
  public:
   using Call = UnaryCall<HealthCheckRequest, HealthCheckRequest>;
@@ -195,7 +196,7 @@ TEST_F(EchoServerTest, UnauthenticatedMethodsAcceptOnlySmallMessages) {
 }
 
 TEST_F(EchoServerTest, BoundsUnreadResponseBytes) {
-  const std::string large(1'040'000, 'x');  // Just below the limit.
+  const std::string large(1'040'000, 'x');  // Just below total_response_bytes_max.
   HealthCheckRequest request;
   request.set_service(large);
   // Keep the flow-control window at its initial size.
@@ -214,7 +215,8 @@ TEST_F(EchoServerTest, BoundsUnreadResponseBytes) {
   unread_call->WriteLast(request, {}, nullptr);
   ASSERT_TRUE(next());
 
-  // The response to that call now fills the window and stays buffered.
+  // The response to `unread_call` fills the flow-control window, so most of it stays buffered on
+  // the server. The server must then refuse other large responses, but not small ones.
   std::string reply;
   grpc::Status refused;
   for (int i = 0; i < 1000 && refused.ok(); ++i) refused = Echo(large, &reply);
@@ -237,7 +239,7 @@ TEST_F(EchoServerTest, BoundsUnreadResponseBytes) {
   EXPECT_TRUE(status.ok()) << status.error_message();
 }
 
-TEST(GrpcServerTest, CancelsCallAfterRequestTimeout) {
+TEST(GrpcServerTest, CancelsCallWhoseRequestDoesNotArriveInTime) {
   EchoService echo;
   const auto server =
       GrpcServer::Start({.listen = "127.0.0.1:0", .request_timeout = milliseconds(200)}, {&echo});

@@ -8,7 +8,8 @@
 namespace vectron::net {
 namespace {
 
-// The declared length is untrusted, so memory beyond this is allocated only as data arrives.
+// The most memory that is reserved in advance for an incoming message. The length in the message's
+// prefix is untrusted, so a longer message's buffer grows only as the data arrives.
 constexpr size_t kReservedBytesMax = 64 << 10;
 constexpr size_t kTimeoutDigitsMax = 8;
 constexpr Duration kTimeoutMax = std::chrono::hours(24 * 365);
@@ -64,7 +65,7 @@ std::string FormatGrpcTimeout(Duration timeout) {
   return "99999999S";
 }
 
-std::string EncodeGrpcMessage(std::string_view text) {
+std::string EncodeStatusMessage(std::string_view text) {
   constexpr char kHex[] = "0123456789ABCDEF";
   std::string out;
   out.reserve(text.size());
@@ -81,7 +82,7 @@ std::string EncodeGrpcMessage(std::string_view text) {
   return out;
 }
 
-std::string DecodeGrpcMessage(std::string_view header) {
+std::string DecodeStatusMessage(std::string_view header) {
   const auto digit = [](char c) {
     if (c >= '0' && c <= '9') return c - '0';
     if (c >= 'A' && c <= 'F') return c - 'A' + 10;
@@ -123,7 +124,8 @@ void OutgoingMessage::Set(std::string message) {
 
 size_t OutgoingMessage::Take(char* out, size_t bytes_max) {
   size_t consumed = 0;
-  // The peer's flow-control window may be as small as one byte.
+  // Even the prefix may have to be sent in pieces, because `bytes_max` depends on the peer's
+  // flow-control window, which may be as small as one byte.
   while (consumed < bytes_max && unsent_bytes_ > 0) {
     std::string_view left = message_;
     if (unsent_bytes_ > left.size()) {

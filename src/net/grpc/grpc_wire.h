@@ -27,9 +27,9 @@ std::optional<Duration> ParseGrpcTimeout(std::string_view text);
 std::string FormatGrpcTimeout(Duration timeout);
 
 // Percent-encodes '%' and all bytes outside printable ASCII for the grpc-message header.
-std::string EncodeGrpcMessage(std::string_view text);
-// The inverse of EncodeGrpcMessage. Invalid escapes are left unchanged.
-std::string DecodeGrpcMessage(std::string_view header);
+std::string EncodeStatusMessage(std::string_view text);
+// The inverse of EncodeStatusMessage. Invalid escapes are left unchanged.
+std::string DecodeStatusMessage(std::string_view header);
 
 // Encodes the value of a "-bin" header as base64 without padding.
 std::string EncodeBinaryHeader(std::string_view bytes);
@@ -75,7 +75,7 @@ class MessageAssembler {
   // Returns true if no byte of the next message has arrived.
   bool is_empty() const { return state_ == State::kIncomplete && prefix_bytes_ == 0; }
   // Bytes of the current message received so far.
-  size_t bytes() const { return message_.size(); }
+  size_t received_bytes() const { return message_.size(); }
   // The message size declared in the prefix.
   size_t message_bytes() const { return message_bytes_; }
   // Whether the prefix marks the message as compressed. Requires state kComplete.

@@ -41,14 +41,14 @@ TEST(GrpcTimeoutTest, RoundTrips) {
 }
 
 TEST(GrpcMessageTest, EscapesOnlyPercentAndNonPrintableBytes) {
-  EXPECT_EQ(EncodeGrpcMessage("plain ~ text"), "plain ~ text");
-  EXPECT_EQ(EncodeGrpcMessage("100%\n\xc3\xa9"), "100%25%0A%C3%A9");
-  EXPECT_EQ(EncodeGrpcMessage(""), "");
+  EXPECT_EQ(EncodeStatusMessage("plain ~ text"), "plain ~ text");
+  EXPECT_EQ(EncodeStatusMessage("100%\n\xc3\xa9"), "100%25%0A%C3%A9");
+  EXPECT_EQ(EncodeStatusMessage(""), "");
 }
 
 TEST(GrpcMessageTest, DecodesEscapesAndKeepsInvalidOnes) {
-  EXPECT_EQ(DecodeGrpcMessage(EncodeGrpcMessage("100%\n\xc3\xa9")), "100%\n\xc3\xa9");
-  EXPECT_EQ(DecodeGrpcMessage("50% of %4 and %zz%c3%A9"), "50% of %4 and %zz\xc3\xa9");
+  EXPECT_EQ(DecodeStatusMessage(EncodeStatusMessage("100%\n\xc3\xa9")), "100%\n\xc3\xa9");
+  EXPECT_EQ(DecodeStatusMessage("50% of %4 and %zz%c3%A9"), "50% of %4 and %zz\xc3\xa9");
 }
 
 TEST(BinaryHeaderTest, HasNoPadding) {
@@ -109,10 +109,10 @@ TEST(MessageAssemblerTest, StopsAtEndOfMessage) {
 
 TEST(MessageAssemblerTest, StopsAtOversizedOrCompressedMessage) {
   MessageAssembler small(10);
-  EXPECT_EQ(small.Feed(WithGrpcPrefix("eleven bytes")), kMessagePrefixBytes);
+  EXPECT_EQ(small.Feed(WithGrpcPrefix("twelve bytes")), kMessagePrefixBytes);
   EXPECT_EQ(small.state(), State::kTooLarge);
   EXPECT_EQ(small.message_bytes(), 12u);
-  EXPECT_EQ(small.bytes(), 0u);
+  EXPECT_EQ(small.received_bytes(), 0u);
   MessageAssembler other(10);
   EXPECT_EQ(other.Feed(std::string("\1\0\0\0\1x", 6)), kMessagePrefixBytes);
   EXPECT_EQ(other.state(), State::kCompressed);

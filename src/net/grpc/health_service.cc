@@ -16,6 +16,7 @@ HealthResponse::ServingStatus StatusOf(bool serving) {
   return serving ? HealthResponse::SERVING : HealthResponse::NOT_SERVING;
 }
 
+// In the gRPC health protocol, the empty service name stands for the whole server.
 StringSet AddEmptyServiceName(const std::vector<std::string>& services) {
   StringSet names(services.begin(), services.end());
   names.insert("");
@@ -39,7 +40,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     {
       MutexLock lock(mutex_);
       is_known_service_ = service_.HasService(request_.service());
-      ready_ = true;
+      has_request_ = true;
     }
     service_.Add(shared_from_this());
     Update();
@@ -49,7 +50,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     {
       MutexLock lock(mutex_);
       writing_ = false;
-      if (!ok) ended_ = true;
+      if (!ok) should_finish_ = true;
     }
     Update();
   }
@@ -59,7 +60,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
   void End() {
     {
       MutexLock lock(mutex_);
-      ended_ = true;
+      should_finish_ = true;
     }
     Update();
   }
@@ -71,10 +72,10 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     bool finish = false;
     {
       MutexLock lock(mutex_);
-      if (!ready_ || finished_ || writing_) return;
+      if (!has_request_ || finished_ || writing_) return;
       const auto serving_status =
           is_known_service_ ? StatusOf(serving) : HealthResponse::SERVICE_UNKNOWN;
-      finish = ended_;
+      finish = should_finish_;
       if (finish) {
         finished_ = true;
       } else if (serving_status == last_sent_status_) {
@@ -95,10 +96,10 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
   HealthRequest request_;
   Mutex mutex_;
   bool is_known_service_ ABSL_GUARDED_BY(mutex_) = false;
-  bool ready_ ABSL_GUARDED_BY(mutex_) = false;  // The request has been read.
+  bool has_request_ ABSL_GUARDED_BY(mutex_) = false;  // The request has been read.
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
-  bool ended_ ABSL_GUARDED_BY(mutex_) = false;     // Finish once no write is pending.
-  bool finished_ ABSL_GUARDED_BY(mutex_) = false;  // Finish has been called.
+  bool should_finish_ ABSL_GUARDED_BY(mutex_) = false;  // Call Finish once no write is pending.
+  bool finished_ ABSL_GUARDED_BY(mutex_) = false;       // Finish has been called.
   HealthResponse::ServingStatus last_sent_status_ ABSL_GUARDED_BY(mutex_) = HealthResponse::UNKNOWN;
 };
 
@@ -118,7 +119,7 @@ HealthService::HealthService(const std::vector<std::string>& services)
 
 bool HealthService::IsServing() const {
   MutexLock lock(mutex_);
-  return serving_ && !ended_;
+  return serving_ && !is_shut_down_;
 }
 
 void HealthService::SetServing(bool serving) {
@@ -132,7 +133,7 @@ void HealthService::SetServing(bool serving) {
 void HealthService::Shutdown() {
   {
     MutexLock lock(mutex_);
-    ended_ = true;
+    is_shut_down_ = true;
   }
   for (const auto& watcher : Watchers()) watcher->End();
 }
@@ -143,17 +144,17 @@ std::set<std::shared_ptr<HealthService::Watcher>> HealthService::Watchers() cons
 }
 
 void HealthService::Add(const std::shared_ptr<Watcher>& watcher) {
-  bool ended = false;
+  bool is_shut_down = false;
   {
     MutexLock lock(mutex_);
     watchers_.insert(watcher);
-    ended = ended_;
+    is_shut_down = is_shut_down_;
   }
-  if (ended) watcher->End();
+  if (is_shut_down) watcher->End();
 }
 
 void HealthService::Remove(Watcher* watcher) {
-  std::shared_ptr<Watcher> removed;
+  std::shared_ptr<Watcher> removed;  // Keeps the watcher alive until the mutex is released.
   MutexLock lock(mutex_);
   const auto it = watchers_.find(watcher->shared_from_this());
   if (it == watchers_.end()) return;

@@ -15,9 +15,10 @@ namespace vectron::net {
 // Request header that carries the cluster id of the calling node.
 inline constexpr std::string_view kClusterHeader = "vectron-cluster";
 
-// An experimental HTTP/2 setting, which other servers ignore. A client includes it in its first
-// SETTINGS frame if its requests are cheap and must not queue behind those of other clients.
-inline constexpr int32_t kUrgentSetting = 0xf056;
+// The id of a Vectron-specific HTTP/2 setting, which other servers ignore. A client includes it in
+// its first SETTINGS frame if its requests are cheap and must not queue behind those of other
+// clients.
+inline constexpr int32_t kHighPrioritySetting = 0xf056;
 
 inline constexpr uint32_t kFrameBytesMax = 64 << 10;
 inline constexpr uint32_t kHeaderListBytesMax = 16 << 10;
@@ -31,8 +32,8 @@ inline std::string_view ToView(const uint8_t* bytes, size_t size) {
   return {reinterpret_cast<const char*>(bytes), size};
 }
 
-// `flags` (NGHTTP2_NV_FLAG_*) can mark the name or value as long-lived. Otherwise nghttp2 copies
-// it.
+// nghttp2 copies the name and the value, unless `flags` has NGHTTP2_NV_FLAG_NO_COPY_NAME or
+// NGHTTP2_NV_FLAG_NO_COPY_VALUE.
 inline nghttp2_nv Header(std::string_view name, std::string_view value,
                          uint8_t flags = NGHTTP2_NV_FLAG_NONE) {
   // nghttp2 does not modify the strings.

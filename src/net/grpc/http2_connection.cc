@@ -10,11 +10,13 @@ namespace vectron::net {
 namespace {
 
 constexpr std::chrono::seconds kLingerTimeout{1};
-// How long a refused connection waits for a request so that it can respond with the error.
+// How long a connection that the server has refused stays open. The server needs a request from the
+// client in order to send the reason for the refusal as a response.
 constexpr std::chrono::seconds kRefusedConnectionTimeout{2};
 
 // The response to a client that does not use HTTP/2. The client can parse it only if the server has
-// not sent any HTTP/2 frames yet, which holds until the first OnTick.
+// not sent any HTTP/2 frames yet. The server sends none to such a client before the first OnTick,
+// which allows the server preface to be sent.
 constexpr std::string_view kHttp1ErrorResponse =
     "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 57\r\n"
     "Connection: close\r\n\r\n"
@@ -39,6 +41,7 @@ void Http2Connection::Start(const Status& admission) {
                  options_.handshake_timeout, options_.idle_timeout, options_.request_timeout}));
   stream().Handshake(options_.tls.get(), kAlpnProtocol, /*server_name=*/"",
                      [self = SharedFromThis(this)](const Status& status) {
+                       // A client that sends plaintext to a TLS port gets a plaintext error.
                        const bool is_plaintext = ReasonOf(status) == Reason::kInvalidArgument;
                        if (is_plaintext) self->Refuse(status);
                        self->OnHandshake(is_plaintext ? OkStatus() : status);
@@ -67,14 +70,16 @@ Http2Stream* Http2Connection::Accept(int32_t id, CallHead head) {
 void Http2Connection::OnReceived(std::string_view bytes) {
   if (linger_until_.has_value()) return;
   if (dispatcher_ != nullptr || is_refused_) return Receive(bytes);
-  // Stop exactly at the end of the SETTINGS frame, so that no call starts on the accept loop.
+  // The connection is still on the event loop that accepts connections, and calls must not start
+  // there. Process the input only up to the end of the client's SETTINGS frame. OnMoved processes
+  // the rest on the dispatcher's event loop.
   while (!bytes.empty() && !session_.settings_received() && !session_.IsFinished()) {
     Receive(bytes.substr(0, 1));
     bytes.remove_prefix(1);
   }
   if (!session_.settings_received()) return;
   early_input_ = bytes;
-  dispatcher_ = options_.pick_dispatcher(session_.is_urgent());
+  dispatcher_ = options_.pick_dispatcher(session_.is_high_priority());
   MoveTo(&dispatcher_->loop());
 }
 
@@ -101,8 +106,8 @@ void Http2Connection::TakeOutput(size_t bytes_max, std::string* out) {
 void Http2Connection::OnFlushed(bool is_idle) {
   DispatchEvents();
   if (!is_idle || !session_.IsFinished() || linger_until_.has_value()) return;
-  // Wait briefly for the client to close, because closing a socket with unread data would discard
-  // what was already sent.
+  // Wait briefly for the client to close first. Closing a socket that has unread input sends a TCP
+  // reset, which can make the client lose the server's last response.
   linger_until_ = SystemClock().Now() + kLingerTimeout;
   stream().ShutdownSend();
 }

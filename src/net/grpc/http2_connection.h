@@ -25,32 +25,36 @@ struct Http2ConnectionOptions {
   std::chrono::milliseconds request_timeout{0};
   std::shared_ptr<TlsContext> tls;
   ServerCall::SharedState* call_state = nullptr;
-  // Picks the dispatcher, and thus the loop, for a connection that has finished its handshake.
-  std::function<CallDispatcher*(bool is_urgent)> pick_dispatcher;
+  // Picks the dispatcher, and thus the event loop, for a connection after its handshake.
+  std::function<CallDispatcher*(bool is_high_priority)> pick_dispatcher;
 };
 
 // The server side of one client connection.
 //
-// It starts on the accept loop, which runs the TLS handshake and receives the client's SETTINGS. It
-// then moves to the loop that serves its calls. Handshakes therefore never delay calls, and a busy
-// loop cannot delay the handshake of an urgent client (one that asks for the server's high-priority
-// thread). Loop thread only, except where noted.
+// A connection starts on the accept loop (the event loop that accepts connections), which runs the
+// TLS handshake and receives the client's SETTINGS frame. The connection then moves to the event
+// loop that serves its calls. Handshakes therefore never delay calls, and calls never delay
+// handshakes. In its SETTINGS frame, a client may ask to be served by the high-priority event loop.
+//
+// Methods must be called on the thread of the connection's current event loop, except where noted.
 class Http2Connection final : public Http2Transport {
  public:
   // `options` and `loop` must outlive the connection.
   Http2Connection(const Http2ConnectionOptions& options, EventLoop* loop,
                   std::unique_ptr<Stream> stream);
 
-  // If `admission` is an error, the connection stays on the accept loop, fails its first calls with
-  // that error, and closes.
+  // `admission` is OK if the server accepts the connection. If it is an error, the connection stays
+  // on the accept loop, responds to the client's calls with that error, and closes soon afterwards.
   void Start(const Status& admission);
   void Drain() override;
   void AbortCalls(const grpc::Status& status);
 
   // Used by ServerCall -----------------------------------------------------
 
-  using Http2Transport::loop;  // Thread-safe once there are calls.
-  // Runs `action` on the session, and then schedules the resulting events and output.
+  // Thread-safe after the first call has started, because the event loop no longer changes.
+  using Http2Transport::loop;
+  // Runs `action` on the session. Then passes the session's new events to the dispatcher, and
+  // schedules a write of its pending frames.
   template <typename Action>
   void WithSession(Action&& action) {
     action(session_);
@@ -64,7 +68,7 @@ class Http2Connection final : public Http2Transport {
   void OnReceived(std::string_view bytes) override;
   void TakeOutput(size_t bytes_max, std::string* out) override;
   void OnFlushed(bool is_idle) override;
-  bool IsCongested() const override { return session_.IsCongested(); }
+  bool IsOutputQueueFull() const override { return session_.IsOutputQueueFull(); }
   void OnTick(TimePoint now) override;
   void OnMoved() override;
   void OnClosed(std::string_view cause) override;
@@ -88,7 +92,7 @@ class Http2Connection final : public Http2Transport {
   std::string early_input_;               // Bytes read on the accept loop after the SETTINGS frame.
   bool is_refused_ = false;
   bool http1_error_pending_ = false;
-  TimePoint last_received_at_;  // Time of the last tick that saw new data.
+  TimePoint last_received_at_;  // Time of the last OnTick that found newly received data.
   TimePoint pinged_at_;
   bool ping_outstanding_ = false;  // A ping was sent after data last arrived.
   TimePoint idle_since_;

@@ -16,13 +16,14 @@ namespace {
 // Flow-control windows, which bound how much a client may send before a handler reads it.
 constexpr int32_t kStreamWindowBytes = 1 << 20;
 constexpr int32_t kConnectionWindowBytes = 16 << 20;
-// Rate limit for RST_STREAM frames: a burst, then a rate per second. A client that exceeds it is
-// disconnected.
+// Token bucket for incoming RST_STREAM frames: its size, and its refill rate per second. A client
+// that exceeds this rate limit is disconnected.
 constexpr uint64_t kResetBurst = 10'000;
 constexpr uint64_t kResetRate = 1'000;
 // Maximum number of outbound frames queued for a client that does not read.
 constexpr size_t kOutboundFramesMax = 4'096;
-// Requests up to this size are exempt from `received_bytes_max`.
+// Requests up to this size are accepted even if the buffered requests of all connections together
+// exceed Options::received_bytes_max.
 constexpr size_t kSmallRequestBytes = 64 << 10;
 // Size limits for the status headers. nghttp2 cannot send a 64 KiB header block, and clients accept
 // only 8 KiB.
@@ -154,7 +155,8 @@ bool Http2Session::Receive(std::string_view bytes) {
 }
 
 void Http2Session::Send(size_t bytes_max, std::string* out) {
-  // Hold back the server preface so that a non-HTTP/2 client receives only the HTTP/1.1 error.
+  // Send nothing until the client preface has arrived. A client that does not speak HTTP/2 gets an
+  // HTTP/1.1 error response from the caller, and no HTTP/2 frames should precede that response.
   if (http_ == nullptr || (preface_bytes_ < NGHTTP2_CLIENT_MAGIC_LEN && !may_send_preface_)) return;
   if (!TakeFrames(http_.get(), bytes_max, out)) is_failed_ = true;
 }
@@ -163,7 +165,7 @@ bool Http2Session::IsFinished() const {
   return http_ == nullptr || is_failed_ || HasEnded(http_.get());
 }
 
-bool Http2Session::IsCongested() const {
+bool Http2Session::IsOutputQueueFull() const {
   return http_ != nullptr &&
          nghttp2_session_get_outbound_queue_size(http_.get()) > kOutboundFramesMax;
 }
@@ -173,7 +175,7 @@ bool Http2Session::IsCongested() const {
 void Http2Session::OnSettings(const nghttp2_settings& settings) {
   settings_received_ = true;
   for (size_t i = 0; i < settings.niv; ++i) {
-    if (settings.iv[i].settings_id == kUrgentSetting) is_urgent_ = true;
+    if (settings.iv[i].settings_id == kHighPrioritySetting) is_high_priority_ = true;
   }
 }
 
@@ -196,7 +198,7 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
   } else if (name == "grpc-timeout") {
     headers_.timeout = value;
   } else if (name == "grpc-encoding") {
-    headers_.has_known_encoding = value == "gzip" || value == "deflate";
+    headers_.has_supported_compression = value == "gzip" || value == "deflate";
   }
 }
 
@@ -232,7 +234,7 @@ void Http2Session::OnRequestHeaders(int32_t id) {
                    std::move(headers_.api_key), std::move(headers_.authorization)});
   if (stream == nullptr) return RefuseStream(id);
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
-  if (headers_.has_known_encoding) stream->assembler_.AllowCompression();
+  if (headers_.has_supported_compression) stream->assembler_.AllowCompression();
   streams_.insert(stream);
   VECTRON_CHECK(nghttp2_session_set_stream_user_data(http_.get(), id, stream) == 0);
   Emit(CallEvent::Kind::kAccepted, stream);
@@ -295,7 +297,7 @@ void Http2Session::FeedPending(Http2Stream* stream) {
 }
 
 void Http2Session::UpdateBufferedBytes(Http2Stream* stream) {
-  const size_t bytes = stream->assembler_.bytes() + stream->pending().size();
+  const size_t bytes = stream->assembler_.received_bytes() + stream->pending().size();
   received_bytes_.fetch_add(bytes - stream->counted_bytes_, std::memory_order_relaxed);
   stream->counted_bytes_ = bytes;
 }
@@ -316,7 +318,7 @@ void Http2Session::ProcessInput(Http2Stream* stream) {
                                         assembler.message_bytes(), options_.message_bytes_max)));
     case State::kCompressed:
       return Fail(stream, MakeError(Reason::kUnsupported,
-                                    "compressed messages need the grpc-encoding gzip or deflate"));
+                                    "compressed messages need grpc-encoding: gzip or deflate"));
     case State::kComplete:
       stream->first_message_received_ = true;
       stream->incomplete_since_ = Http2Stream::kNever;
@@ -337,8 +339,8 @@ void Http2Session::ProcessInput(Http2Stream* stream) {
   }
 }
 
-// Input stays buffered until the handler reads it, except for the first message, which every
-// handler reads.
+// Received bytes are assembled into a message only when the handler asks for one. The first message
+// is assembled right away, because every handler reads it.
 bool Http2Session::ShouldAssembleInput(const Http2Stream& stream) {
   return stream.read_target_ != nullptr || !stream.first_message_received_;
 }
@@ -416,8 +418,8 @@ void Http2Session::Finish(Http2Stream* stream, grpc::Status status) {
 
 void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer) {
   const std::string code = std::to_string(static_cast<int>(status.error_code()));
-  const std::string message =
-      EncodeGrpcMessage(std::string_view(status.error_message()).substr(0, kStatusMessageBytesMax));
+  const std::string message = EncodeStatusMessage(
+      std::string_view(status.error_message()).substr(0, kStatusMessageBytesMax));
   std::string details;
   if (status.error_details().size() <= kStatusDetailsBytesMax) {
     details = EncodeBinaryHeader(status.error_details());
@@ -446,7 +448,8 @@ ssize_t Http2Session::ProvideResponseData(int32_t id, uint8_t* out, size_t bytes
   Http2Stream* const stream = Find(id);
   if (stream == nullptr) {
     const auto end = pending_trailers_.find(id);
-    // Without a saved status, the stream was aborted in mid-message and RST_STREAM is queued.
+    // The stream was aborted. If Abort saved no status for the trailers, a message was only partly
+    // sent, and Abort has queued RST_STREAM instead.
     if (end == pending_trailers_.end()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     SubmitTrailers(id, end->second, flags);
     pending_trailers_.erase(end);

@@ -54,9 +54,9 @@ class Http2Stream {
   const int32_t id_;
   bool is_open_ = true;  // The stream is still attached to the nghttp2 session.
 
-  // Request state. The first message is assembled eagerly, and later ones only when the handler
-  // reads them. Data that arrives in the meantime stays in pending_ and keeps the stream's
-  // flow-control window closed.
+  // Request state. The first message is assembled as its bytes arrive. The bytes of later messages
+  // stay in pending_ until the handler calls Read. No flow-control credit is returned to the client
+  // for bytes in pending_.
   MessageAssembler assembler_;
   std::string pending_;
   size_t pending_begin_ = 0;  // Offset of the first unconsumed byte.
@@ -139,7 +139,7 @@ class Http2Session {
   bool IsFinished() const;
   // Returns true if the client triggers responses faster than it reads them. The owner should then
   // stop receiving.
-  bool IsCongested() const;
+  bool IsOutputQueueFull() const;
   CallEvents TakeEvents() {
     CallEvents events = std::move(events_);
     events_.clear();
@@ -151,31 +151,34 @@ class Http2Session {
   void Write(Http2Stream* stream, std::string message);
   void Finish(Http2Stream* stream, grpc::Status status);
   void WriteAndFinish(Http2Stream* stream, std::string message);
-  // Ends the input. `input_error` overrides the status that the handler returns.
+  // Discards the rest of the request. `input_error` overrides the status that the handler returns.
   void Fail(Http2Stream* stream, const Status& input_error);
 
-  // Aborts calls that are past their deadline, and calls whose first message, or a partially
-  // received later message, is still incomplete after the given timeout.
+  // Aborts calls that are past their deadline. Also aborts calls that have waited for
+  // `request_timeout` to receive their first message, or the rest of a later message.
   void AbortTimedOut(TimePoint now, Duration request_timeout);
   void AbortAll(const grpc::Status& status);
   void Ping();
   // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
-  // Fails the first requests with `status` and then sends GOAWAY. If only GOAWAY were sent, gRPC
-  // clients would reconnect in a loop until the call's deadline and never report the reason.
+  // Refuses the connection: waits for a request, fails it with `status`, and then sends GOAWAY. If
+  // only GOAWAY were sent, gRPC clients would reconnect in a loop until the call's deadline and
+  // never report the reason.
   void Refuse(grpc::Status status) { refusal_ = std::move(status); }
   // Called when the connection is gone. Detaches all streams.
   void Close();
 
   // Returns true once the client's SETTINGS frame has arrived.
   bool settings_received() const { return settings_received_; }
-  // Returns true if the client sent kUrgentSetting, to ask for the server's high-priority thread.
-  bool is_urgent() const { return is_urgent_; }
+  // Returns true if the client asked to be served on the server's high-priority thread. It does so
+  // by including kHighPrioritySetting in its SETTINGS frame.
+  bool is_high_priority() const { return is_high_priority_; }
   size_t call_count() const { return streams_.size(); }
 
  private:
   struct Callbacks;
-  // The request headers being received. HTTP/2 does not interleave header blocks, so one suffices.
+  // The request headers being received. HTTP/2 does not interleave header blocks, so the session
+  // needs only one instance.
   struct RequestHeaders {
     std::string path;
     std::string http_method;
@@ -184,7 +187,7 @@ class Http2Session {
     std::string api_key;
     std::string authorization;
     std::optional<std::string> timeout;
-    bool has_known_encoding = false;  // Messages may be compressed in a supported format.
+    bool has_supported_compression = false;  // The grpc-encoding header is gzip or deflate.
     size_t bytes = 0;
   };
 
@@ -229,7 +232,7 @@ class Http2Session {
   size_t preface_bytes_ = 0;  // Bytes of the client preface received so far.
   bool may_send_preface_ = false;
   bool settings_received_ = false;
-  bool is_urgent_ = false;
+  bool is_high_priority_ = false;
   std::optional<grpc::Status> refusal_;
   bool refusal_sent_ = false;
   bool goaway_sent_ = false;

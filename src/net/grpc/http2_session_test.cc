@@ -23,7 +23,8 @@ using Kind = CallEvent::Kind;
 constexpr size_t kMessageBytesMax = 4 << 20;
 constexpr char kEcho[] = "/test.Echo/Echo";
 
-// A substitute for ServerCall. This works because the session never dereferences the pointer.
+// A fake ServerCall. Casting a Call* to ServerCall* is safe because Http2Session only passes that
+// pointer back in events and never dereferences it.
 struct Call {
   Call(int32_t id, CallHead call_head)
       : head(std::move(call_head)),
@@ -220,7 +221,7 @@ TEST_F(Http2SessionTest, FlowControlHoldsBackUnreadMessages) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), body, true);
   const int32_t other = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("small"));
   Exchange();
-  // The server buffers one window plus the assembled first message.
+  // The server buffers only the first message plus one flow-control window (1 MiB).
   EXPECT_LT(received_bytes_.load(), 1'400'000u);
   EXPECT_GT(peer_.unsent_bytes(id), 4'000'000u);
   // Other streams are not blocked.
@@ -289,7 +290,7 @@ TEST_F(Http2SessionTest, NotifiesCallOfClientCancellation) {
   Exchange();
   EXPECT_EQ(call.events,
             (std::vector<Kind>{Kind::kAccepted, Kind::kRead, Kind::kReadFailed, Kind::kAborted}));
-  // The call must still be finished, and its reads and writes fail until then.
+  // The handler must call Finish even after a cancellation. Until it does, reads and writes fail.
   session_.Write(&call.stream, "x");
   session_.Read(&call.stream, &call.message);
   session_.Finish(&call.stream, grpc::Status::OK);
@@ -458,9 +459,9 @@ TEST_F(Http2SessionTest, TruncatesLongStatus) {
 }
 
 // Every request triggers an immediate response, and the client reads none of them.
-TEST_F(Http2SessionTest, DetectsCongestionWhenClientDoesNotRead) {
+TEST_F(Http2SessionTest, OutputQueueFillsWhenClientDoesNotRead) {
   EXPECT_TRUE(session_.Receive(peer_.TakeOutput()));
-  EXPECT_FALSE(session_.IsCongested());
+  EXPECT_FALSE(session_.IsOutputQueueFull());
   std::string requests;
   for (uint32_t id = 1; id < 12'000; id += 2) {
     // A HEADERS frame with END_HEADERS and three fields from the HPACK static table: POST http /.
@@ -470,10 +471,10 @@ TEST_F(Http2SessionTest, DetectsCongestionWhenClientDoesNotRead) {
     requests += frame;
   }
   EXPECT_TRUE(session_.Receive(requests));
-  EXPECT_TRUE(session_.IsCongested());
+  EXPECT_TRUE(session_.IsOutputQueueFull());
   std::string out;
   session_.Send(10 << 20, &out);
-  EXPECT_FALSE(session_.IsCongested());
+  EXPECT_FALSE(session_.IsOutputQueueFull());
 }
 
 class SmallWindowHttp2SessionTest : public Http2SessionTest {
@@ -497,7 +498,7 @@ TEST_F(SmallWindowHttp2SessionTest, ResponseWaitsForWindowUpdate) {
   EXPECT_EQ(call.events.back(), Kind::kClosed);
 }
 
-// The message prefix can be split across frames too.
+// With these window sizes, even the 5-byte gRPC message prefix can be split across frames.
 TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
   for (uint32_t window = 1; window <= 7; ++window) {
     std::atomic<size_t> received_bytes{0};

@@ -6,7 +6,8 @@
 namespace vectron::net {
 namespace {
 
-// The size of one read and of one write. Also bounds the buffer for a peer that does not read.
+// The size of one read and of one write. Only one write is pending at a time, so the output buffer
+// stays at about this size even if the peer stops reading.
 constexpr size_t kTransferBytes = 64 << 10;
 // An idle connection keeps an output buffer of at most this size.
 constexpr size_t kIdleOutputBytesMax = 16 << 10;
@@ -35,7 +36,8 @@ void Http2Transport::AddToLoop() {
 void Http2Transport::ScheduleTick(Duration period) {
   if (!is_open()) return;
   period = std::min(period, tick_period_);
-  // Round to a multiple of the period, so that all connections of a loop share one wake-up.
+  // Round the due time to a multiple of the period, so that the event loop wakes up once for all of
+  // its connections.
   const TimePoint latest = SystemClock().Now() + period + period / 2;
   timer_->Set(latest - latest.time_since_epoch() % period);
 }
@@ -50,7 +52,7 @@ void Http2Transport::OnHandshake(const Status& handshake) {
 
 void Http2Transport::Read() {
   if (!is_open() || is_reading_ || next_loop_ != nullptr) return;
-  if (!output_.empty() && IsCongested()) return;
+  if (!output_.empty() && IsOutputQueueFull()) return;
   is_reading_ = true;
   stream_->ReadSome({input_.get(), kTransferBytes},
                     [self = SharedFromThis(this)](const Status& status, size_t bytes) {
@@ -65,7 +67,7 @@ void Http2Transport::Read() {
 }
 
 void Http2Transport::ScheduleFlush() {
-  // A pending write flushes when it completes.
+  // If `output_` is not empty, a write is pending, and its completion handler will call Flush.
   if (!is_open() || input_ == nullptr || !output_.empty()) return;
   if (std::exchange(is_flush_scheduled_, true)) return;
   loop_->Post([self = SharedFromThis(this)] {
@@ -99,7 +101,8 @@ void Http2Transport::Write() {
                      });
 }
 
-// No read, write or flush is pending here, so nothing on the old loop refers to the connection.
+// Moves the connection to another event loop. No read, write or flush is pending when this is
+// called, so no callback for the connection can run on the old loop afterwards.
 void Http2Transport::MoveToNextLoop() {
   const Status moved = stream_->MoveTo(next_loop_);
   if (!moved.ok()) return Fail(std::string(moved.message()));

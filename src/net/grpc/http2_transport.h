@@ -14,7 +14,8 @@
 namespace vectron::net {
 
 // Moves bytes between a Stream and an HTTP/2 session, and calls OnTick periodically to check
-// timeouts. The base class of the gRPC server and client connections. Loop thread only.
+// timeouts. The base class of the gRPC server and client connections. Must be used only on the
+// thread of its event loop.
 class Http2Transport : public Connection {
  public:
   void Close() final { Fail("the connection was lost"); }
@@ -30,7 +31,8 @@ class Http2Transport : public Connection {
   void Open(Duration timeout);
   // Starts reading and writing, or fails the connection if `handshake` is an error.
   void OnHandshake(const Status& handshake);
-  // Sends the session's output after the loop's current tasks, so that their frames share a write.
+  // Sends the session's output after the tasks already queued on the loop have run, so that all the
+  // frames that those tasks produce go out in one write.
   void ScheduleFlush();
   // Schedules the next OnTick after about `period` or the regular tick period, whichever is less.
   void ScheduleTick(Duration period);
@@ -41,12 +43,12 @@ class Http2Transport : public Connection {
   void Fail(std::string_view cause);
 
   virtual void OnReceived(std::string_view bytes) = 0;
-  // Appends pending frames until `out` holds `bytes_max` or slightly more.
+  // Appends pending frames until none are left or `out` holds at least `bytes_max` bytes.
   virtual void TakeOutput(size_t bytes_max, std::string* out) = 0;
   // Called after TakeOutput. `is_idle` means that everything has been written.
   virtual void OnFlushed(bool is_idle) = 0;
   // While this is true and a write is pending, the transport stops reading.
-  virtual bool IsCongested() const { return false; }
+  virtual bool IsOutputQueueFull() const { return false; }
   // Called periodically to check timeouts. All data that arrived before `now` has already been
   // read. See Timer.
   virtual void OnTick(TimePoint now) = 0;

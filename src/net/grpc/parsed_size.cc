@@ -44,7 +44,7 @@ Status ChargeFields(const Descriptor& type, int depth, ParsedSizeCharge charge,
   while (input->BytesUntilLimit() > 0) {
     const uint32_t tag = input->ReadTag();
     const WireFormatLite::WireType wire_type = WireFormatLite::GetTagWireType(tag);
-    // Groups are rejected because proto3 messages cannot contain them.
+    // Reject proto2 group fields, which proto3 messages cannot contain.
     if (tag == 0 || wire_type == WireFormatLite::WIRETYPE_START_GROUP) return MalformedMessage();
     const FieldDescriptor* const field =
         type.FindFieldByNumber(WireFormatLite::GetTagFieldNumber(tag));

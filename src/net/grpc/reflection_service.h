@@ -7,8 +7,9 @@
 
 namespace vectron::net {
 
-// Implements ServerReflection (grpc.reflection.v1 and v1alpha). Describes `services`, itself, and
-// every message compiled into the binary. Thread-safe.
+// Implements ServerReflection (grpc.reflection.v1 and v1alpha). Clients can look up the services
+// passed to the constructor, the reflection service, and every protobuf message type compiled into
+// the binary. Thread-safe.
 class ReflectionService final : public Service {
  public:
   // `services` contains fully qualified service names.

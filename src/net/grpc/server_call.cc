@@ -16,10 +16,10 @@ namespace {
 
 // Message size limit for health checks and reflection. The limit is low because these methods need
 // no credentials, and a stream keeps its request in memory until the client closes it. A valid
-// request contains only a name.
-constexpr size_t kPublicMessageBytesMax = 4 << 10;
+// request contains little more than a service or symbol name.
+constexpr size_t kUnauthenticatedMessageBytesMax = 4 << 10;
 
-bool IsPublicMethod(const std::string& method) {
+bool IsUnauthenticatedMethod(const std::string& method) {
   return method.starts_with("/grpc.health.") || method.starts_with("/grpc.reflection.");
 }
 
@@ -28,8 +28,8 @@ bool IsPublicMethod(const std::string& method) {
 Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32_t id,
                               CallHead head, size_t message_bytes_max, SharedState* shared) {
   if (!shared->in_flight.TryEnter(shared->calls_max)) return nullptr;
-  if (IsPublicMethod(head.method)) {
-    message_bytes_max = std::min(message_bytes_max, kPublicMessageBytesMax);
+  if (IsUnauthenticatedMethod(head.method)) {
+    message_bytes_max = std::min(message_bytes_max, kUnauthenticatedMessageBytesMax);
   }
   auto* call =
       new ServerCall(std::move(connection), id, std::move(head), message_bytes_max, shared);
@@ -96,7 +96,8 @@ void ServerCall::WriteAndFinish(std::string message) {
 }
 
 void ServerCall::FailRead(Status error) {
-  // The error must be recorded on the stream before the handler can finish the call.
+  // Record the error on the stream before notifying the handler. The handler may then finish the
+  // call, and the recorded error must override the status that the handler passes to Finish.
   connection_->loop().Dispatch([this, error = std::move(error)] {
     connection_->WithSession([&](Http2Session& session) { session.Fail(&stream_, error); });
     DeliverRead(/*ok=*/false, /*may_run_inline=*/false);

@@ -57,9 +57,9 @@ class UnreadResponses {
   explicit UnreadResponses(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   // Adds `bytes`, or returns false if that would exceed the limit. A response of any size is
-  // accepted if no other is pending. Small responses are always accepted, because a write that was
-  // applied must not be reported as OVERLOADED. The limit on concurrent streams bounds the total
-  // size of small responses.
+  // accepted if no other is unread. Small responses are always accepted. They include the responses
+  // to database writes, and a write that was already applied must not fail with OVERLOADED. The
+  // limit on concurrent streams bounds the total size of small responses.
   bool TryAdd(size_t bytes) {
     const size_t others = bytes_.fetch_add(bytes, std::memory_order_relaxed);
     if (others == 0 || bytes <= kSmallBytes || others + bytes <= bytes_max_) return true;
@@ -77,8 +77,8 @@ class UnreadResponses {
   std::atomic<size_t> bytes_{0};
 };
 
-// Handles one call. A Service method creates one handler per call. Server threads invoke OnRead and
-// OnWritten once for each Read and Write, and OnCancelled at most once, at any time.
+// Handles one call. A Service method creates one handler per call. Server threads invoke OnRead
+// once per Read and OnWritten once per Write. OnCancelled is invoked at most once, at any time.
 class CallHandler {
  public:
   virtual ~CallHandler() = default;
@@ -139,7 +139,8 @@ class ServerCall {
   void Read(std::string* message);
   void Write(std::string message);
   void Finish(const grpc::Status& status);
-  // Finishes with OK, or with OVERLOADED if too much response data is still unread by clients.
+  // Sends `message` and finishes the call with OK. If clients have left too much response data
+  // unread (see UnreadResponses), finishes the call with OVERLOADED instead.
   void WriteAndFinish(std::string message);
 
   // Used by CallDispatcher -------------------------------------------------
@@ -155,8 +156,8 @@ class ServerCall {
   // message if needed.
   void DeliverRead(bool ok, bool may_run_inline);
   void OnWritten(bool ok);
-  // Handle the kClosed and kAborted events. Like DeliverRead and OnWritten, they may delete the
-  // call.
+  // OnClosed is called when the stream ends normally, and OnAborted when it ends before the
+  // response is complete. Like DeliverRead and OnWritten, both may delete the call.
   void OnClosed() { Unref(); }
   void OnAborted();
 

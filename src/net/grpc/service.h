@@ -36,10 +36,11 @@ Status ParseMessage(const std::string& bytes, Message* message) {
 }
 
 // A call with one request and one response. Both are allocated in an arena whose first block is
-// embedded in this object. A small call therefore needs one allocation, and a batch of a thousand
-// points is freed in a few steps instead of thousands.
+// embedded in this object. A small call therefore needs only one allocation. A large request is
+// freed as a few arena blocks instead of as thousands of separate messages.
 //
-// The method implementation may keep the pointer until it calls Finish, from any thread.
+// The RPC method may keep its pointer to the UnaryCall until it calls Finish. Finish may be called
+// from any thread.
 template <typename Request, typename Response>
 class UnaryCall final : public CallHandler {
  public:
@@ -65,7 +66,8 @@ class UnaryCall final : public CallHandler {
     }
     return response_;
   }
-  // True if no other call is waiting for this thread. See CallHandler::OnRead.
+  // True if the method may do its work on the current thread instead of offloading it, because no
+  // other call is waiting for this thread.
   bool may_run_inline() const { return may_run_inline_; }
   // Call this before the method continues on another thread.
   void ForbidRunningInline() { may_run_inline_ = false; }

@@ -11,8 +11,8 @@ namespace {
 
 constexpr char kDomain[] = "vectron";
 constexpr size_t kMessageBytesMax = 1024;
-// The share of the 8 KiB trailer limit that is left for the details, allowing for base64, the
-// message and the other headers.
+// gRPC clients accept 8 KiB of trailers by default. This limit on the serialized error details
+// leaves space for their base64 encoding, the error message and the other trailers.
 constexpr size_t kDetailsBytesMax = 4800;
 
 // Truncates at a UTF-8 character boundary.
@@ -31,29 +31,29 @@ grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message*
   const std::string message =
       TruncateUtf8({status.message().data(), status.message().size()}, kMessageBytesMax);
 
-  google::rpc::Status wire;
-  wire.set_code(status.raw_code());
-  wire.set_message(message);
+  google::rpc::Status rpc_status;
+  rpc_status.set_code(status.raw_code());
+  rpc_status.set_message(message);
   const Reason reason = ReasonOf(status);
   if (reason != Reason::kNone) {
     google::rpc::ErrorInfo info;
     info.set_reason(std::string(ReasonName(reason)));
     info.set_domain(kDomain);
     for (auto& [key, value] : DetailsOf(status)) (*info.mutable_metadata())[key] = value;
-    wire.add_details()->PackFrom(info);
+    rpc_status.add_details()->PackFrom(info);
   }
-  if (detail_message != nullptr) wire.add_details()->PackFrom(*detail_message);
-  while (wire.details_size() > 0 && wire.ByteSizeLong() > kDetailsBytesMax) {
-    wire.mutable_details()->RemoveLast();
+  if (detail_message != nullptr) rpc_status.add_details()->PackFrom(*detail_message);
+  while (rpc_status.details_size() > 0 && rpc_status.ByteSizeLong() > kDetailsBytesMax) {
+    rpc_status.mutable_details()->RemoveLast();
   }
-  return grpc::Status(code, message, wire.SerializeAsString());
+  return grpc::Status(code, message, rpc_status.SerializeAsString());
 }
 
 Status FromGrpcStatus(const grpc::Status& status) {
   if (status.ok()) return OkStatus();
-  google::rpc::Status wire;
-  if (wire.ParseFromString(status.error_details())) {
-    for (const google::protobuf::Any& detail : wire.details()) {
+  google::rpc::Status rpc_status;
+  if (rpc_status.ParseFromString(status.error_details())) {
+    for (const google::protobuf::Any& detail : rpc_status.details()) {
       google::rpc::ErrorInfo info;
       if (!detail.UnpackTo(&info) || info.domain() != kDomain) continue;
       const Reason reason = ReasonFromName(info.reason());
@@ -66,9 +66,9 @@ Status FromGrpcStatus(const grpc::Status& status) {
 }
 
 bool FindDetail(const grpc::Status& status, google::protobuf::Message* detail_message) {
-  google::rpc::Status wire;
-  if (!wire.ParseFromString(status.error_details())) return false;
-  for (const google::protobuf::Any& detail : wire.details()) {
+  google::rpc::Status rpc_status;
+  if (!rpc_status.ParseFromString(status.error_details())) return false;
+  for (const google::protobuf::Any& detail : rpc_status.details()) {
     if (detail.UnpackTo(detail_message)) return true;
   }
   return false;

@@ -44,7 +44,7 @@ TEST(GrpcStatusTest, ConvertsStatusWithoutErrorInfo) {
 
 TEST(GrpcStatusTest, FitsTrailerSizeLimit) {
   std::string text(2000, 'x');
-  text.replace(1023, 2, "\xc3\xa9");  // A character that straddles the limit.
+  text.replace(1023, 2, "\xc3\xa9");  // A UTF-8 character that crosses the 1,024-byte limit.
   const grpc::Status truncated = ToGrpcStatus(InvalidArgument(text));
   EXPECT_EQ(truncated.error_message(), std::string(1023, 'x') + "...");
   const grpc::Status large =

@@ -29,8 +29,8 @@ size_t AppendToBody(char* data, size_t, size_t bytes, void* argument) noexcept {
 void ApplyClientOptions(const HttpClientOptions& options, CURL* curl) {
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-  // libcurl uses the proxy set in the environment. Bypass it for loopback addresses, which a proxy
-  // cannot reach, unless the user has set their own exceptions.
+  // libcurl uses the proxy set in the environment. A proxy cannot reach our loopback addresses, so
+  // bypass it for them. If the user has set no_proxy, leave that setting in effect instead.
   if (std::getenv("no_proxy") == nullptr && std::getenv("NO_PROXY") == nullptr) {
     curl_easy_setopt(curl, CURLOPT_NOPROXY, "localhost,127.0.0.1,::1");
   }
@@ -89,7 +89,7 @@ StatusOr<HttpClient::Response> HttpClient::Send(const Request& request) {
     headers = curl_slist_append(headers, header.c_str());
   }
   const absl::Cleanup release = [&] {
-    curl_easy_reset(curl);  // Keeps the connection.
+    curl_easy_reset(curl);  // Resets the options, but keeps the connection open for reuse.
     curl_slist_free_all(headers);
     curl_slist_free_all(connect_to);
     MutexLock lock(mutex_);

@@ -18,7 +18,7 @@ struct HttpClientOptions {
   std::string tls_server_name;
   std::chrono::seconds connect_timeout{5};
   std::chrono::seconds stall_timeout{20};     // A request fails after this long without progress.
-  std::chrono::seconds request_timeout{600};  // Bounds a request that progresses too slowly.
+  std::chrono::seconds request_timeout{600};  // Limit on the total duration of a request.
   size_t response_bytes_max = 64 << 20;
 
   // If set, requests to S3 are signed with AWS Signature Version 4.
@@ -29,8 +29,8 @@ struct HttpClientOptions {
   } aws;
 };
 
-// A blocking HTTP and HTTPS client on libcurl, with bodies in memory. It reuses connections and
-// never follows redirects. Thread-safe.
+// A blocking HTTP and HTTPS client built on libcurl. It holds request and response bodies in
+// memory, reuses connections and never follows redirects. Thread-safe.
 class HttpClient {
  public:
   struct Request {

@@ -22,8 +22,9 @@ inline std::string WithGrpcPrefix(std::string_view message) {
   return out.append(message);
 }
 
-// An in-memory HTTP/2 client for tests. TakeOutput returns its output and Receive feeds it input.
-// It can send requests that a real gRPC client never would.
+// An in-memory HTTP/2 client for tests. TakeOutput returns the bytes to send to the server, and
+// Receive takes the bytes from the server. This client can send requests that a real gRPC client
+// never would.
 class Http2Peer {
  public:
   using Headers = std::vector<std::pair<std::string, std::string>>;
@@ -31,9 +32,9 @@ class Http2Peer {
   struct Response {
     std::map<std::string, std::string> headers;  // Includes the trailers.
     std::string body;
-    bool ended = false;
-    bool closed = false;
-    uint32_t error = 0;  // The HTTP/2 error code that closed the stream.
+    bool ended = false;   // The server has sent END_STREAM.
+    bool closed = false;  // The stream was reset, or both sides have ended it.
+    uint32_t error = 0;   // The HTTP/2 error code that closed the stream.
   };
 
   // `window_bytes` is the initial flow-control window of each stream. Only OpenWindow extends it.

@@ -76,7 +76,7 @@ class InteropService final : public Service {
       std::istringstream sizes(request == nullptr ? "" : *request);
       for (size_t size = 0; sizes >> size;) state->responses.emplace_back(size, '\0');
     });
-    // The request is one byte with the status code, followed by the message.
+    // The request is one byte with the status code, followed by the error message.
     Add("Fail", [](const std::string* request, CallState* state) {
       if (request == nullptr) return;
       state->status = {static_cast<grpc::StatusCode>(request->at(0)), request->substr(1)};

@@ -55,7 +55,8 @@ class TcpProxy {
   void DropConnections() {
     RunOnProxyThread([this] { connections_.clear(); });
   }
-  // Closes all connections after every `bytes` sent to the server, up to `times` times.
+  // Closes all connections each time another `bytes` bytes have been forwarded to the server. Does
+  // so at most `times` times.
   void DropConnectionsAfter(size_t bytes, int times = 1) {
     RunOnProxyThread([this, bytes, times] {
       drop_after_bytes_ = bytes;

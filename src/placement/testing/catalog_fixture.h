@@ -22,7 +22,8 @@ inline CollectionConfig Config(const std::string& name, uint32_t shard_count = 0
   return config;
 }
 
-// Nodes 1 to `count`; each node's store id equals its node id.
+// Returns nodes 1 to `count`. A store id identifies a node's data directory. Here it equals the
+// node id.
 inline std::vector<cluster::NodeInfo> InitialMembers(uint64_t count) {
   std::vector<cluster::NodeInfo> initial_members(count);
   for (uint64_t i = 0; i < count; ++i) {
@@ -32,7 +33,7 @@ inline std::vector<cluster::NodeInfo> InitialMembers(uint64_t count) {
   return initial_members;
 }
 
-// The registration of a node that has a store id but no node id yet.
+// Returns the command that registers a new node, which has a store id but no node id yet.
 inline RegisterNode Registration(uint64_t store, std::string address = "",
                                  cluster::Labels labels = {}) {
   RegisterNode command;
@@ -48,7 +49,8 @@ inline CommandResult ApplyOk(const Command& command, Catalog* catalog) {
   return result.value_or(CommandResult());
 }
 
-// Cluster "c1", bootstrapped by node 1 and joined by the other nodes.
+// Returns the catalog (cluster metadata) of a cluster "c1" that node 1 bootstrapped and the other
+// nodes then joined.
 inline Catalog ClusterOf(uint64_t node_count) {
   Catalog catalog;
   ApplyOk({1, InitCluster{"c1", InitialMembers(1)}}, &catalog);

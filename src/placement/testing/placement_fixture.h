@@ -16,7 +16,7 @@
 
 namespace vectron::placement::testing {
 
-// The registration request of node `node`, or of a new node if it is 0.
+// Returns a registration request for the node with id `node`. Pass 0 for a node that has no id yet.
 inline cluster::RegisterRequest MakeRegisterRequest(uint64_t node, std::string cluster_id = "",
                                                     std::string address = "",
                                                     cluster::Labels labels = {}) {
@@ -109,7 +109,7 @@ class PlacementFixture : public ::testing::Test {
     return SyncCall<cluster::HeartbeatResponse>(
         [&](auto done) { placement_->Heartbeat(request, std::move(done)); });
   }
-  // Sends a heartbeat in which `node` leads every shard that the map assigns to it.
+  // Sends a heartbeat in which `node` leads every shard that the cluster map assigns to it.
   void HeartbeatAsLeader(NodeId node) {
     const cluster::ClusterMapPtr map = Map();
     cluster::HeartbeatRequest request{node, map->version, {}};
@@ -129,8 +129,9 @@ class PlacementFixture : public ::testing::Test {
       placement_->ChangeCluster(change, DeadlineAfter(std::chrono::seconds(10)), std::move(done));
     });
   }
-  // Runs `call` while node 1 sends heartbeats that report every fence as committed. A metadata
-  // change waits for these reports (see placement/fencing.h).
+  // Runs `call` while node 1 sends heartbeats that report every shard's fence as committed. A fence
+  // is the minimum metadata version that a shard accepts in requests. A metadata change completes
+  // only after these reports arrive (see placement/fencing.h).
   template <typename Call>
   auto WhileConfirmingFences(Call call) {
     std::packaged_task task(call);

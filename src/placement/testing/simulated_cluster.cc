@@ -15,7 +15,8 @@ constexpr std::chrono::milliseconds kStep{250};
 constexpr std::chrono::seconds kAliveTimeout{5};
 constexpr int kCopySteps = 12;
 constexpr int kElectionSteps = 2;
-// Node 1 leads the placement group and never fails. Other tests cover placement driver failures.
+// Node 1 leads the placement driver's Raft group and never fails. Other tests cover placement
+// driver failures.
 constexpr NodeId kPlacementLeader{1};
 
 }  // namespace
@@ -28,11 +29,11 @@ SimulatedCluster::SimulatedCluster(const Options& options)
   liveness_.Reset(now_);
   Apply(InitCluster{"c1", InitialMembers(1)});
   nodes_[kPlacementLeader];
-  next_store_ = 2;
+  next_store_id_ = 2;
 }
 
 NodeId SimulatedCluster::AddNode(const std::string& address, const cluster::Labels& labels) {
-  const NodeId node(Apply(Registration(next_store_++, address, labels)).id);
+  const NodeId node(Apply(Registration(next_store_id_++, address, labels)).id);
   nodes_[node].address = address;
   liveness_.OnRegister(node, now_);
   return node;
@@ -43,7 +44,7 @@ std::optional<NodeId> SimulatedCluster::Wipe(NodeId id) {
   old.up = false;
   old.replicas.clear();
   if (liveness_.IsAlive(id, now_)) return std::nullopt;
-  RegisterNode replacement = Registration(next_store_++, old.address);
+  RegisterNode replacement = Registration(next_store_id_++, old.address);
   replacement.displaced_node = id;
   replacement.remove_displaced = CheckSafeToRemove(View(), id).ok();
   const NodeId node(Apply(replacement).id);
@@ -97,9 +98,9 @@ bool SimulatedCluster::Settle(Duration limit) {
   TimePoint last = now_;
   for (const TimePoint end = now_ + limit; now_ < end;) {
     const Catalog before = catalog_;
-    const size_t transfers = transfer_count_;
+    const size_t transfers = leader_transfer_count_;
     Step();
-    if (!(catalog_ == before) || transfers != transfer_count_) last = now_;
+    if (!(catalog_ == before) || transfers != leader_transfer_count_) last = now_;
     if (now_ - last > quiet_time) return true;
   }
   return false;
@@ -127,7 +128,8 @@ void SimulatedCluster::Step() {
   Schedule();
 }
 
-// Creates the replicas that the map assigns to the node and deletes those with a tombstone.
+// Creates the replicas that the node's cluster map assigns to it, and deletes the node's replicas
+// for which the map has a tombstone.
 void SimulatedCluster::ApplyClusterMap(NodeId id, Node* node) {
   node->destroyed.clear();
   for (const auto& [name, collection] : node->map->collections) {
@@ -159,7 +161,8 @@ void SimulatedCluster::ApplyClusterMap(NodeId id, Node* node) {
   }
 }
 
-// Models unsafe recovery: the survivor becomes a new replica and the only voter.
+// Models the unsafe recovery of a group that has lost its quorum: one surviving replica gets a new
+// replica id and becomes the only voter.
 void SimulatedCluster::ApplyUnsafeRecovery(const cluster::ShardInfo& shard) {
   const GroupId id = GroupOf(shard.id);
   GroupState& group = groups_[id];
@@ -227,7 +230,7 @@ void SimulatedCluster::ChangeMembers(GroupId id, GroupState* group) {
     desired.emplace(replica.replica, replica.node);
     if (group->voters.contains(replica.replica)) continue;
     int& copied = group->copied[replica.replica];
-    if (copied == 0) ++copy_count_;
+    if (copied == 0) ++shard_copy_count_;
     copied += IsServing(id, replica.replica, replica.node) || copied == 0 ? 1 : 0;
     all_ready &= copied >= kCopySteps;
   }
@@ -289,7 +292,7 @@ void SimulatedCluster::Schedule() {
     if (!is_valid) continue;
     group.leader = transfer.to;
     group.term = Term(group.term.value() + 1);
-    ++transfer_count_;
+    ++leader_transfer_count_;
   }
   std::vector<UpdateReplicas> commands = std::exchange(delayed_updates_, {});
   const auto inject_fault = [&] {

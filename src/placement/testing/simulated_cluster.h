@@ -15,20 +15,21 @@
 
 namespace vectron::placement::testing {
 
-// A deterministic cluster simulation without I/O: the real catalog, liveness tracker and scheduler,
-// driving minimal models of workers and Raft groups. Time advances in steps. Elections, shard
-// copies, membership changes and reports each take several steps. The same seed reproduces a run.
+// A deterministic cluster simulation without I/O. It runs the placement driver's real catalog
+// (cluster metadata), liveness tracker and scheduler against minimal models of workers and Raft
+// groups. Time advances in steps, and elections, shard copies and membership changes each take
+// several steps. The same seed reproduces a run.
 //
-// The group model keeps Raft's guarantees: decisions need a majority, and membership follows the
-// leader's map, which may be stale.
+// As in Raft, a simulated group needs a majority to elect a leader or change its members. The
+// leader reads the desired members from its own copy of the cluster map, which may be stale.
 class SimulatedCluster {
  public:
   struct Options {
     uint64_t seed = 1;
     SchedulerOptions scheduler;
     ViewOptions view;
-    // Percentage of commands and heartbeats that are lost. The same share of commands is duplicated
-    // or delayed.
+    // Percentage of scheduler commands and heartbeats that are lost. The same percentage of
+    // commands is delivered again one step later.
     int loss_percent = 0;
   };
 
@@ -39,15 +40,16 @@ class SimulatedCluster {
   void Kill(NodeId node) { nodes_.at(node).up = false; }
   void Start(NodeId node) { nodes_.at(node).up = true; }
   bool IsUp(NodeId node) const { return nodes_.at(node).up; }
-  // Wipes the node and registers a new one at the same address. Returns nullopt if the old node has
-  // not timed out yet.
+  // Kills the node, erases its data and registers a new node at the same address. Returns nullopt,
+  // without registering, if the liveness tracker still considers the old node alive.
   std::optional<NodeId> Wipe(NodeId node);
   void FillDisk(NodeId node) { nodes_.at(node).is_disk_full = true; }
   void Corrupt(NodeId node, ShardId shard) { nodes_.at(node).corrupt.insert(GroupOf(shard)); }
 
+  // These apply a command to the catalog. Apply aborts if the command fails.
   CommandResult Apply(decltype(Command::body) body);
   StatusOr<CommandResult> TryApply(decltype(Command::body) body);
-  // Executes an admin command as the driver would.
+  // Executes an admin command as the placement driver would.
   Status RunAdminCommand(const cluster::ClusterChange& change);
   void Create(const CollectionConfig& config);
 
@@ -61,8 +63,8 @@ class SimulatedCluster {
   Plan CurrentPlan() const { return MakePlan(View(), options_.scheduler, pins_); }
   std::optional<NodeId> LeaderOf(ShardId shard) const;
   // The number of shard copies started so far.
-  size_t copy_count() const { return copy_count_; }
-  size_t transfer_count() const { return transfer_count_; }
+  size_t shard_copy_count() const { return shard_copy_count_; }
+  size_t leader_transfer_count() const { return leader_transfer_count_; }
   // The first safety violation, or empty if there was none.
   const std::string& violation() const { return violation_; }
 
@@ -103,11 +105,11 @@ class SimulatedCluster {
   Liveness liveness_;
   std::map<NodeId, Node> nodes_;
   std::map<GroupId, GroupState> groups_;
-  std::vector<Pin> pins_;
+  std::vector<Pin> pins_;                        // shards that are exempt from rebalancing
   std::vector<UpdateReplicas> delayed_updates_;  // redelivered in the next step
-  uint64_t next_store_ = 1;
-  size_t copy_count_ = 0;
-  size_t transfer_count_ = 0;
+  uint64_t next_store_id_ = 1;
+  size_t shard_copy_count_ = 0;
+  size_t leader_transfer_count_ = 0;
   std::string violation_;
 };
 

@@ -58,10 +58,11 @@ Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
     const std::string peers = fmt::format("{}", fmt::join(config.peers, ","));
     const std::string name = fmt::format("{:016x}", XXH3_64bits(peers.data(), peers.size()));
     VECTRON_LOG_WARN(
-        "--peers has only new addresses, so this data directory is treated as a copy, which cannot "
-        "reach the original nodes. If the node has only moved, restart it with --moved-from {}. If "
-        "the copy has already become ready, --moved-from has no effect: restart the other nodes "
-        "with --copy-name {} instead",
+        "--peers has only new addresses, so this node starts as part of a copy of the cluster and "
+        "will be rejected by the original nodes. If this node was moved rather than copied, "
+        "restart it with --moved-from {}. That flag has no effect once the copy has formed a "
+        "quorum. In that case, make the other nodes join the copy by restarting them with "
+        "--copy-name {}",
         recorded, name);
     return AssignCopyClusterId(name, identity);
   }

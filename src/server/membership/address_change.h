@@ -13,11 +13,13 @@ namespace vectron::server {
 // A member that starts at a new advertised address has either moved or been copied, and its files
 // are the same in both cases. The first matching rule applies:
 //
-// 1. If --copy-name is new, the node belongs to the copy of the cluster with that name.
-// 2. If its address is unchanged, or --moved-from names the old one, it is the same member.
-// 3. If it is a standalone node without --peers or --join, it may start at any address.
-// 4. If --peers has only new addresses, it belongs to a copy whose name is a hash of that list.
-// 5. Otherwise it must not start. Returns INVALID_ARGUMENT with a message that lists the options.
+// 1. If --copy-name names a copy of the cluster that the node does not belong to yet, the node
+//    becomes part of that copy, which has its own cluster id.
+// 2. If the address is unchanged, or --moved-from is the old address, the node is the same member.
+// 3. A standalone node without --peers or --join may start at any address.
+// 4. If neither --copy-name nor --moved-from is set, and --peers lists only addresses that the node
+//    does not know, the node becomes part of a copy whose name is a hash of that list.
+// 5. Otherwise the node must not start. Returns INVALID_ARGUMENT, and says which flags to use.
 Status ResolveAddressChange(const ServeConfig& config, Identity* identity);
 
 }  // namespace vectron::server

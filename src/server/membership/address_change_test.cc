@@ -8,7 +8,11 @@
 namespace vectron::server {
 namespace {
 
-// Node 1 of a cluster whose nodes are at a:1 and b:1.
+// Restarts node 1 of cluster "c1", whose two nodes have the addresses a:1 and b:1.
+//
+// A node that starts at a new address has either moved (--moved-from gives its old address) or is
+// part of a copy of the cluster. A copy has the cluster id "c1/NAME". NAME is the value of
+// --copy-name, or by default a hash of the --peers list.
 class AddressChangeTest : public ::testing::Test {
  protected:
   AddressChangeTest() {
@@ -42,7 +46,7 @@ TEST_F(AddressChangeTest, MemberAtANewAddressIsRefused) {
   EXPECT_EQ(StartAt("x"), "refused");
 }
 
-TEST_F(AddressChangeTest, MovedFromAllowsOnlyOneMove) {
+TEST_F(AddressChangeTest, MovedFromFlagAllowsOnlyOneMove) {
   config_.moved_from = "a:1";
   EXPECT_EQ(StartAt("x", {"x:1", "y:1"}), "c1");
   identity_ = resolved_identity_;
@@ -63,7 +67,7 @@ TEST_F(AddressChangeTest, CopyNameCannotBeReusedAtAnotherAddress) {
   EXPECT_EQ(StartAt("x"), "c1/test");
 }
 
-TEST_F(AddressChangeTest, NodesWithTheSameNewPeersFormOneCopy) {
+TEST_F(AddressChangeTest, NodesWithTheSameNewPeersJoinTheSameClusterCopy) {
   const std::string copy = StartAt("x", {"x:1", "y:1"});
   EXPECT_TRUE(copy.starts_with("c1/")) << copy;
   EXPECT_EQ(OriginalClusterId(copy), "c1");
@@ -71,7 +75,7 @@ TEST_F(AddressChangeTest, NodesWithTheSameNewPeersFormOneCopy) {
   EXPECT_NE(StartAt("x", {"x:1", "z:1"}), copy);
 }
 
-TEST_F(AddressChangeTest, MemberAtItsOldAddressJoinsACopyByName) {
+TEST_F(AddressChangeTest, MemberAtItsOldAddressJoinsAClusterCopyByName) {
   const std::string copy = StartAt("x", {"x:1", "y:1"});
   config_.copy_name = copy.substr(copy.find('/') + 1);
   EXPECT_EQ(StartAt("a", {"a:1", "y:1"}), copy);

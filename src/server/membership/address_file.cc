@@ -19,9 +19,11 @@ constexpr uint32_t kAddressesFormat = 1;
 
 std::string AddressesPath(const std::string& dir) { return dir + "/addresses"; }
 
-// Identifies the context in which host names were resolved. The result contains the inode number of
-// the FORMAT file, which changes only when the directory is copied, and the DNS search domains,
-// which may change when a volume snapshot is mounted elsewhere.
+// Returns a string that identifies the environment in which host names are resolved. It is saved
+// with the IP addresses, and they are ignored if it has changed, because the same names may then
+// refer to other machines. It has two parts:
+// - The inode number of the data directory's FORMAT file, which changes if the directory is copied.
+// - The DNS search domains, which may change if a volume snapshot is mounted elsewhere.
 std::string DnsScope(const std::string& dir) {
   struct stat format {};
   stat((dir + "/FORMAT").c_str(), &format);

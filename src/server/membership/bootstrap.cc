@@ -18,7 +18,8 @@ bool IsInitialMember(StoreId store, const std::vector<Peer>& initial_members) {
                      [store](const Peer& initial_member) { return initial_member.store == store; });
 }
 
-// After voting, a node only waits for the others to cast the same vote.
+// To bootstrap a cluster, each node votes once for a list of initial members. This is not a Raft
+// election. After voting, a node only waits for the others to vote for the same list.
 BootstrapStep StepAfterVoting(const BootstrapState& self, const Responses& responses) {
   std::vector<std::string> missing;
   for (const auto& [address, response] : responses) {
@@ -69,10 +70,10 @@ BootstrapStep NextBootstrapStep(const BootstrapState& self, const Responses& res
     if (!response->voted_for.empty()) {
       if (IsInitialMember(self.store, response->voted_for))
         return BootstrapVote{response->voted_for};
-      return Wait{
-          fmt::format("the node at {} began bootstrapping with a previous node at this address: "
-                      "wipe the data directories of all nodes and restart them",
-                      address)};
+      return Wait{fmt::format(
+          "this node was replaced after the node at {} began bootstrapping the cluster: wipe the "
+          "data directories of all nodes and restart them",
+          address)};
     }
     if (response->configured_peers != self.configured_peers) {
       return Wait{fmt::format(

@@ -29,8 +29,8 @@ struct BootstrapState {
   // The initial members that the node voted for; empty if it has not voted. A node votes only once
   // in the lifetime of its data directory.
   std::vector<Peer> voted_for;
-  // Whether the node is in a cluster: the one it voted for or, if it has not voted, one that it
-  // joined.
+  // Whether the node already belongs to a cluster. If the node has voted, this is the cluster that
+  // it voted for. Otherwise, the node joined an existing cluster.
   bool has_cluster = false;
   cluster::Roles roles = {};
 
@@ -60,8 +60,8 @@ using BootstrapStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
 // cannot belong to two clusters. A node whose data directory was wiped gets a new store id, which
 // appears in no vote, so that node joins the cluster that the others have started.
 //
-// Nodes with the placement role are ordered first, because the first initial members form the
-// placement group.
+// The placement group, the Raft group that stores the cluster's metadata, is formed from the first
+// nodes in the list of initial members. Nodes with the placement role are therefore listed first.
 BootstrapStep NextBootstrapStep(
     const BootstrapState& self,
     const std::map<std::string, std::optional<BootstrapState>>& responses);

@@ -15,7 +15,7 @@ const std::vector<std::string> kAddresses = {"a:1", "b:1", "c:1"};
 struct Process {
   BootstrapState state;
   std::map<std::string, std::optional<BootstrapState>> responses;
-  std::string joined;  // the address that it joined through, if it did not bootstrap
+  std::string joined;  // the address of the peer through which it joined an existing cluster, or ""
 };
 
 class BootstrapSimulation {
@@ -93,7 +93,7 @@ TEST(BootstrapTest, NodesWithSamePeersFormOneCluster) {
   }
 }
 
-// No matter when directories are wiped, a second cluster never starts while the first may exist.
+// As long as one node keeps its data directory, wiping the others never starts a second cluster.
 TEST(BootstrapTest, WipedDirectoriesNeverCreateASecondCluster) {
   int bootstrapped_count = 0;
   for (uint64_t seed = 1; seed <= 2'000; ++seed) {
@@ -128,8 +128,9 @@ TEST(BootstrapTest, WaitsForMissingPeerAndNamesIt) {
   EXPECT_NE(std::get<Wait>(step).reason.find("c:1"), std::string::npos);
 }
 
-TEST(BootstrapTest, PlacementNodesAreOrderedFirst) {
+TEST(BootstrapTest, NodesWithPlacementRoleGetLowestNodeIds) {
   const auto state_of = [](const std::string& address, uint64_t store, bool placement) {
+    // The last field is the node's roles: placement driver, worker and gateway.
     return BootstrapState{address, StoreId(store), kAddresses, {}, false, {placement, true, true}};
   };
   const BootstrapState a = state_of("a:1", 1, false);

@@ -7,8 +7,9 @@
 
 namespace vectron::server {
 
-// The latest cluster map, cached in the data directory's `map` file. A node starts from it when
-// the placement driver is unreachable. It is only a cache, so losing it is not an error.
+// A node caches the latest cluster map (the nodes, collections and replica locations) in the file
+// `map` in its data directory. If the placement driver is unreachable at startup, the node uses the
+// cached map. Losing the file is not an error.
 
 // Returns null if the file is missing or unreadable.
 cluster::ClusterMapPtr LoadCachedMap(const std::string& dir);

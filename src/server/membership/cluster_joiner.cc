@@ -18,7 +18,8 @@ namespace {
 
 // A hello is the RPC that fetches another node's identity and bootstrap state.
 constexpr std::chrono::milliseconds kHelloPeriod{100};
-// Longer than the connect timeout, whose error is more informative.
+// Longer than the connect timeout, so that an unreachable node is reported with a connection error,
+// which is more informative than a deadline error.
 constexpr std::chrono::milliseconds kHelloTimeout{1500};
 constexpr std::chrono::seconds kRegisterTimeout{5};
 
@@ -74,7 +75,8 @@ Status ClusterJoiner::Poll(Identity* identity) {
 }
 
 Status ClusterJoiner::Save(const Identity& identity) {
-  // Persist before advertising: a bootstrap vote must survive a crash.
+  // Save the identity before other nodes can fetch it. It includes this node's vote for the list of
+  // initial members, which must survive a crash.
   VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
   if (environment_.hello != nullptr) {
     environment_.hello->Set(
@@ -112,8 +114,8 @@ void ClusterJoiner::SendHellos(const std::vector<std::string>& addresses,
 
 Status ClusterJoiner::CheckCluster(const Identity& identity) {
   std::vector<std::string> addresses = options_.join.empty() ? options_.peers : options_.join;
-  // Also probe this node's previous address. If the node still runs there, one of the two data
-  // directories is a copy.
+  // Also probe this node's previous address. If another process with the same identity responds
+  // there, one of the two data directories is a copy of the other.
   for (const Peer& peer : identity.last_seen_nodes) {
     if (peer.node == identity.node) addresses.push_back(peer.address);
   }
@@ -123,7 +125,7 @@ Status ClusterJoiner::CheckCluster(const Identity& identity) {
   for (const auto& [address, hello] : responses_->hellos) {
     if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckPeer(address, *hello, identity));
   }
-  // If no node responds, trust the data directory.
+  // The check passes once every hello has completed or failed, even if no node responded.
   if (responses_->in_flight.empty()) return OkStatus();
   return MakeError(Reason::kUnavailable, "checking that the peers belong to the same cluster");
 }
@@ -261,7 +263,9 @@ Status ClusterJoiner::ConnectStatelessGateway(Identity* identity) {
 Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
   const std::string& name = options_.copy_name;
   std::map<std::string, std::vector<cluster::ProcessHello>> clusters;
-  size_t seed_count = 0;  // cluster members that responded, plus addresses not yet heard from
+  // Counts the seeds (probed addresses) that responded as cluster members, plus those whose first
+  // hello is still in flight.
+  size_t seed_count = 0;
   {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
@@ -276,8 +280,9 @@ Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
     // Require a majority, because a node of another cluster may have taken over a seed's address.
     if (cluster_id_.empty() && 2 * members.size() > seed_count) cluster_id_ = cluster_id;
     if (cluster_id != cluster_id_) continue;
-    // Restrict calls to this cluster before adding addresses, because the placement driver
-    // addresses of a copied cluster may include nodes of the original cluster.
+    // Allow calls only to nodes of this cluster before adding the placement driver's addresses. If
+    // the cluster was started from copies of another cluster's data directories, some of those
+    // addresses may still belong to the original cluster.
     environment_.channels->SetCluster(cluster_id_);
     for (const cluster::ProcessHello& member : members) {
       environment_.placement->AddAddresses(member.placement_addresses);

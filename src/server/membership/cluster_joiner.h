@@ -25,7 +25,9 @@ class ClusterJoiner {
     // Nodes of a running cluster. If both `join` and `peers` are empty, the node is standalone.
     std::vector<std::string> join;
     cluster::NodeInfo self;  // advertised to other nodes
-    std::string copy_name;   // if set, only the cluster copy with this name is joined or formed
+    // The value of --copy-name, which names a cluster that runs on copies of another cluster's data
+    // directories. If it is set, the node joins or bootstraps only the cluster with this name.
+    std::string copy_name;
   };
   // The pointers are not owned, and their targets must outlive the joiner.
   struct Environment {
@@ -39,12 +41,12 @@ class ClusterJoiner {
   ClusterJoiner(Options options, const Environment& environment);
 
   // Advances the join without waiting for other nodes. Returns OK once `identity` has a node id and
-  // a cluster id and has been saved. UNAVAILABLE means that the caller should poll again, and
-  // describes what is missing; other errors are fatal.
+  // a cluster id and has been saved. UNAVAILABLE means that the caller should poll again; its
+  // message says what the node is waiting for. Other errors are fatal.
   Status Poll(Identity* identity);
 
-  // For a member that cannot reach its peers: returns the peers found so far at the configured or
-  // saved addresses. Probes those addresses again periodically.
+  // Used by a member that cannot reach its peers. Returns the peers found so far at the addresses
+  // in Options and in `identity`. Repeated calls probe those addresses again, at a limited rate.
   std::vector<Peer> FindPeers(const Identity& identity);
 
  private:
@@ -54,19 +56,22 @@ class ClusterJoiner {
   // For a node that already has an identity, checks that the configured addresses do not belong to
   // another cluster and that no other node runs on a copy of this data directory. Probes only once.
   Status CheckCluster(const Identity& identity);
-  // Checks that every node that has responded so far has a version in common with this node, and
-  // that this node supports the cluster version that they report.
+  // Each node supports a range of cluster versions. For every node that has responded so far,
+  // checks that its range overlaps this node's range, and that this node supports the cluster
+  // version currently in use.
   Status CheckVersions(const Identity& identity) const;
   Status CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
                    const Identity& identity) const;
   Status Bootstrap(Identity* identity);
   Status FinishBootstrap(Identity* identity);
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
-  // A stateless gateway only obtains the cluster id and the placement driver's addresses.
+  // A stateless gateway (a node that routes requests and stores nothing) does not become a member.
+  // It only obtains the cluster id and the addresses of the placement driver, the service that
+  // manages the cluster's metadata.
   Status ConnectStatelessGateway(Identity* identity);
   // Picks the cluster that most of the responding seed nodes (`addresses`) belong to, and passes
-  // the addresses of its placement driver to the PlacementClient. From then on, calls reach only
-  // that cluster. Returns UNAVAILABLE until one cluster has a majority.
+  // the addresses of its placement driver to the PlacementClient. From then on, this node sends
+  // RPCs only to that cluster. Returns UNAVAILABLE until one cluster has a majority of those seeds.
   Status FindCluster(const std::vector<std::string>& addresses);
   // Returns UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status WaitingStatus(std::string reason) const;

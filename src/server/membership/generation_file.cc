@@ -15,16 +15,19 @@ namespace {
 
 constexpr std::string_view kGenerationMagic = "VTRNGENR";
 constexpr uint32_t kGenerationFormat = 1;
-// How often the generation advances. A copy of the data directory cannot be distinguished from the
-// original until the original's generation advances, which takes up to this long unless the node
-// restarts. Each generation costs one entry in the placement driver's Raft log.
+// The generation is a counter, stored in the data directory, that lets the placement driver detect
+// a node started from an old copy of that directory. It advances at every node start and once per
+// kGenerationPeriod. A copy is detectable only after the original's generation has advanced, so a
+// shorter period detects more recent copies. However, each advance adds an entry to the placement
+// driver's Raft log.
 constexpr std::chrono::minutes kGenerationPeriod{5};
 
 }  // namespace
 
 StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
-  // Without a file there is no previous generation, so the first one needs no acknowledgment.
+  // The generation advances only after the placement driver has acknowledged the current one. If
+  // there is no file, treat generation 0 as acknowledged, so that it can advance to 1.
   if (!file.has_value()) return State{{}, true};
   VECTRON_ASSIGN_OR_RETURN(
       const std::string_view text,

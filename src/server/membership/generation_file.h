@@ -11,8 +11,10 @@
 namespace vectron::server {
 
 // Maintains a data directory's generation (cluster::StoreGeneration) in its `generation` file. The
-// generation is a counter that lets the placement driver detect a stale copy of the directory. It
-// advances at every start and every few minutes, subject to two rules:
+// generation is a counter that the node reports to the placement driver. If a node is started from
+// a stale copy of its directory, it reports an old generation, and the driver detects the copy.
+//
+// The generation advances at every node start and every few minutes, subject to two rules:
 //
 // - It advances only after the placement driver has acknowledged the current value, so the driver
 //   is never more than one generation behind.
@@ -22,7 +24,8 @@ namespace vectron::server {
 // Thread-safe, except for `RunMaintenance`.
 class GenerationFile {
  public:
-  // Loads the file and advances the generation if allowed. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
+  // Loads the file, and advances the generation if the stored one was acknowledged.
+  // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
   static StatusOr<std::unique_ptr<GenerationFile>> Open(const std::string& dir, const Clock* clock);
 
   // The durable generation to report to the placement driver.
@@ -30,8 +33,9 @@ class GenerationFile {
   // Records that the placement driver has acknowledged `generation`. Does not block.
   void OnAcknowledged(const cluster::StoreGeneration& generation);
 
-  // Saves pending state and advances the generation when it is due. Call periodically from one
-  // thread. A failed write, for example on a full disk, is retried by the next call.
+  // Writes any unsaved acknowledgement to the file, and advances the generation if that is due.
+  // Call periodically from one thread. A failed write, for example on a full disk, is retried by
+  // the next call.
   void RunMaintenance();
 
  private:

@@ -5,6 +5,10 @@
 #include "base/atomic_file.h"
 #include "base/testing/temp_dir.h"
 
+// A data directory's generation is a counter plus a random nonce. The node reports it to the
+// placement driver (the cluster's metadata service), which uses it to detect a node that runs on a
+// stale copy of the directory. In these tests, each call to Open simulates a node start.
+
 namespace vectron::server {
 namespace {
 
@@ -28,7 +32,7 @@ TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   file->OnAcknowledged(first);
   file->RunMaintenance();
   const cluster::StoreGeneration second = file->Current();
-  EXPECT_EQ(second.number, 2u) << "the advance that was deferred at restart happens now";
+  EXPECT_EQ(second.number, 2u) << "the increment was postponed from the restart until now";
   EXPECT_EQ(second.previous_nonce, first.nonce);
   EXPECT_NE(second.nonce, first.nonce);
   file->OnAcknowledged(first);

@@ -123,7 +123,7 @@ StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir) {
     return Decode(text, path);
   }
   Identity identity;
-  identity.store = StoreId(RandomSeed() | 1);  // never 0, which means no store
+  identity.store = StoreId(RandomSeed() | 1);  // never 0, which is reserved for "no store"
   VECTRON_RETURN_IF_ERROR(SaveIdentity(dir, identity));
   return identity;
 }

@@ -24,15 +24,15 @@ struct Identity {
   // an existing cluster.
   std::vector<Peer> initial_members;
 
-  // Whether the one-time bootstrap of the placement group is done. It is never repeated, even if
-  // data is lost later.
+  // Whether the placement group (the Raft group that stores the cluster's metadata) has been
+  // bootstrapped. The bootstrap is never repeated, even if data is lost later.
   bool is_bootstrapped = false;
   // This node's replica in the placement group, or 0 if it has none.
   ReplicaId placement_replica;
   // The cluster's nodes as of the latest cluster map, used to find them again after a restart.
   std::vector<Peer> last_seen_nodes;
-  // The cluster version as of the last map, or 0 if unknown. The data directory may contain on-disk
-  // formats of that version.
+  // The cluster version in the latest cluster map, or 0 if unknown. It determines the newest
+  // on-disk formats that the data directory may contain.
   ClusterVersion cluster_version = 0;
 
   const std::vector<Peer>& known_nodes() const {
@@ -43,8 +43,9 @@ struct Identity {
 };
 
 // A cluster that runs on copies of another cluster's data directories has the id ORIGIN/NAME, where
-// ORIGIN is the id of the original cluster (ADR 56). Nodes identify themselves to each other by the
-// whole id. The catalog and the shards, which were copied, contain only ORIGIN.
+// ORIGIN is the id of the original cluster and NAME is the name that the operator gave the copy
+// (ADR 56). Nodes identify themselves to each other by the whole id. The copied data (the cluster's
+// metadata and the shards) still contains only ORIGIN.
 //
 // ClusterIdOfCopy returns ORIGIN/NAME, or ORIGIN if `name` is empty. OriginalClusterId returns
 // ORIGIN. Both accept the id of an original or of a copy.

@@ -48,15 +48,15 @@ LocalStatus::UnreachableMap LocalStatus::UnreachableNodes() const {
   return unreachable;
 }
 
-std::string LocalStatus::PlacementError() const {
+std::string LocalStatus::PlacementDriverError() const {
   const cluster::ClusterMapPtr map = Map();
-  return PlacementError(map.get(), UnreachableNodes());
+  return PlacementDriverError(map.get(), UnreachableNodes());
 }
 
-std::string LocalStatus::PlacementError(const cluster::ClusterMap* map,
-                                        const UnreachableMap& unreachable) const {
-  // A member of the placement group knows the group's members from its Raft log, even before it has
-  // a cluster map.
+std::string LocalStatus::PlacementDriverError(const cluster::ClusterMap* map,
+                                              const UnreachableMap& unreachable) const {
+  // The placement group is the Raft group that stores the cluster metadata. If this node is in that
+  // group, it knows the members from its Raft log, even before it has a cluster map.
   std::vector<NodeId> members;
   const auto group = LocalGroup(kPlacementGroup);
   if (group.ok()) {
@@ -129,7 +129,7 @@ cluster::ClusterStatus LocalStatus::Describe(
   cluster::ClusterStatus status;
   const cluster::ClusterMapPtr map = Map();
   const UnreachableMap unreachable = UnreachableNodes();
-  status.placement_error = PlacementError(map.get(), unreachable);
+  status.placement_error = PlacementDriverError(map.get(), unreachable);
   if (map == nullptr) return status;
   status.cluster_id = map->cluster_id;
   status.map_version = map->version;

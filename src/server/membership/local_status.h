@@ -12,8 +12,9 @@
 
 namespace vectron::server {
 
-// The cluster status as seen by this node alone, derived from its latest map, its local Raft groups
-// and its failure detector. Used when the placement driver is unreachable. Thread-safe.
+// The cluster status as seen by this node alone, derived from its latest cluster map (the nodes and
+// the replicas that they host), its local Raft groups and its failure detector. Used when the
+// placement driver is unreachable. Thread-safe.
 class LocalStatus {
  public:
   // `clock` and `host` must outlive this object. `host` is null for a stateless gateway, which has
@@ -26,7 +27,7 @@ class LocalStatus {
 
   // If the placement driver has no quorum, returns a message that lists its unreachable members and
   // how long each has been unreachable. Otherwise returns an empty string.
-  std::string PlacementError() const;
+  std::string PlacementDriverError() const;
 
   // Returns the status in the same form as the placement driver does. `local_replicas` describes
   // the local replicas. For remote replicas, the status shows liveness but no statistics.
@@ -37,8 +38,8 @@ class LocalStatus {
 
   UnreachableMap UnreachableNodes() const;
   StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
-  std::string PlacementError(const cluster::ClusterMap* map,
-                             const UnreachableMap& unreachable) const;
+  std::string PlacementDriverError(const cluster::ClusterMap* map,
+                                   const UnreachableMap& unreachable) const;
   cluster::ClusterStatus::Group DescribeGroup(
       GroupId id, const std::vector<cluster::ShardReplica>& replicas,
       const std::vector<cluster::ReplicaReport>& local_replicas,

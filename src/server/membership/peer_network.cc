@@ -9,8 +9,8 @@ namespace vectron::server {
 namespace {
 
 // A peer with calls in flight is pinged after this interval without traffic. If the ping times out,
-// the calls fail over to other replicas. The interval plus the timeout is about as long as an
-// election takes.
+// the calls fail over to other replicas. The interval plus the timeout is about as long as a Raft
+// leader election takes.
 constexpr std::chrono::milliseconds kPeerKeepaliveInterval{150};
 constexpr std::chrono::milliseconds kPeerKeepaliveTimeout{350};
 
@@ -75,9 +75,11 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   options.identity = identity_;
   options.self = {
       identity.cluster_id, {identity.node, identity.store}, internal_address(), config_.versions()};
-  // Use the saved addresses until a map arrives.
+  // Fill the directory of peer addresses from the saved list, for use until the placement driver
+  // sends the current addresses.
   directory_.Update(NodesOf(identity.known_nodes()));
-  // Another node may now be at this node's previous address, and must be treated as a remote peer.
+  // The saved list may have an old address for this node. Replace it, because another node may be
+  // at that address now and must not be mistaken for this one.
   directory_.Relocate(identity.node, identity.store, internal_address());
   VECTRON_ASSIGN_OR_RETURN(transport_,
                            cluster::RaftTransport::Start(options, {&directory_, metrics}));
@@ -93,7 +95,7 @@ Status PeerNetwork::PersistAddresses() {
   return OkStatus();
 }
 
-void PeerNetwork::Relocate(const Peer& peer) {
+void PeerNetwork::OverrideAddress(const Peer& peer) {
   if (!directory_.Relocate(peer.node, peer.store, peer.address)) return;
   VECTRON_LOG_INFO("node {} moved to {}", peer.node.value(), peer.address);
 }

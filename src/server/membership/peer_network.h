@@ -24,9 +24,12 @@ namespace vectron::server {
 // a PeerNetwork, so that other nodes can join it. Started and stopped by one thread.
 class PeerNetwork {
  public:
-  // Listens on the internal address and starts serving the Hello RPC. If the address is in use,
-  // returns UNAVAILABLE when ServeConfig::internal_listen_required is set; otherwise runs without a
-  // listener, and no node can join this one. All connections use `tls`, unless it is null.
+  // Listens on the internal (node-to-node) address and starts serving the Hello RPC, which nodes
+  // use to discover each other. All connections use `tls`, unless it is null.
+  //
+  // If the address is in use, the result depends on ServeConfig::internal_listen_required:
+  // - If true, returns UNAVAILABLE.
+  // - If false, runs without a listener, so no other node can join this one.
   static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
                                                       const Identity& identity,
                                                       std::shared_ptr<net::TlsContext> tls);
@@ -35,11 +38,12 @@ class PeerNetwork {
   // Starts the Raft transport. `identity` must have a node id.
   Status StartTransport(const Identity& identity, MetricsRegistry* metrics);
 
-  // Records that `peer` responded at `peer.address`, which overrides its address in the cluster
-  // map.
-  void Relocate(const Peer& peer);
+  // Records that `peer` responded at `peer.address`. That address is then used instead of the one
+  // in the cluster map (the cluster's list of nodes and shards).
+  void OverrideAddress(const Peer& peer);
 
-  // Saves the peers' observed IP addresses if they have changed. Errors: DISK_FULL, INTERNAL.
+  // Saves the last known IP addresses of the peers' host names to the data directory, if they have
+  // changed. Errors: DISK_FULL, INTERNAL.
   Status PersistAddresses();
 
   // The address at which other nodes reach this one; empty if there is no listener.
@@ -51,8 +55,9 @@ class PeerNetwork {
   cluster::RaftTransport* transport() { return transport_.get(); }
   cluster::WorkerStubs* workers() { return workers_.get(); }
 
-  // StopServing ends inbound calls; Stop ends those and then outbound calls. Both are idempotent.
+  // Ends inbound calls. Idempotent.
   void StopServing(std::chrono::milliseconds grace);
+  // Ends inbound calls and then outbound calls. Idempotent.
   void Stop();
 
  private:

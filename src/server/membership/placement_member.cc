@@ -6,6 +6,9 @@
 #include "base/logging.h"
 #include "server/membership/cluster_joiner.h"
 
+// Starts and stops this node's member of the placement group: the Raft group that runs the
+// placement driver and stores the cluster map (the cluster's metadata).
+
 namespace vectron::server {
 
 PlacementMember::PlacementMember(Options options, const Environment& environment, Identity identity)
@@ -26,7 +29,7 @@ Status PlacementMember::Start() {
   }
   if (!identity_.is_bootstrapped) {
     // Set only after the member has started. After a crash before this point, bootstrap runs again.
-    // That is safe: it either finds the group's log and resumes from it, or starts from scratch.
+    // That is safe: the member resumes from its Raft log if one exists, and otherwise starts empty.
     identity_.is_bootstrapped = true;
     VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.data_dir, identity_));
   }
@@ -92,15 +95,15 @@ void PlacementMember::Run() {
 }
 
 void PlacementMember::ApplyMap(const cluster::ClusterMap& map) {
-  std::vector<cluster::Tombstone> local_tombstones;
+  std::vector<cluster::Tombstone> destroyed_replicas;
   for (const cluster::Tombstone& tombstone : map.tombstones) {
     if (tombstone.group != kPlacementGroup || tombstone.node != identity_.node) continue;
     if (tombstone.replica == identity_.placement_replica) Leave(tombstone);
-    if (identity_.placement_replica != tombstone.replica) local_tombstones.push_back(tombstone);
+    if (identity_.placement_replica != tombstone.replica) destroyed_replicas.push_back(tombstone);
   }
   {
     MutexLock lock(mutex_);
-    destroyed_ = std::move(local_tombstones);
+    destroyed_ = std::move(destroyed_replicas);
   }
   if (identity_.placement_replica != ReplicaId()) return;
   for (const cluster::ShardReplica& replica : map.placement.replicas) {
@@ -115,7 +118,8 @@ void PlacementMember::ApplyMap(const cluster::ClusterMap& map) {
   }
 }
 
-// Deletes all state of a member that was removed from the group.
+// Stops the local member and deletes its data. `tombstone` is the cluster map's record that the
+// member was removed from the placement group.
 void PlacementMember::Leave(const cluster::Tombstone& tombstone) {
   VECTRON_LOG_INFO("this node is no longer a member of the placement group");
   StopMember();
@@ -126,7 +130,8 @@ void PlacementMember::Leave(const cluster::Tombstone& tombstone) {
     status = SaveIdentity(options_.data_dir, identity_);
   }
   if (status.ok()) return;
-  VECTRON_LOG_WARN("failed to delete the removed placement member: {}", status.ToString());
+  VECTRON_LOG_WARN("failed to delete the data of the removed placement group member: {}",
+                   status.ToString());
   identity_.placement_replica = tombstone.replica;  // retry with the next map
 }
 
@@ -149,8 +154,10 @@ void PlacementMember::RecordNodes(const cluster::ClusterMap& map) {
     }
   }
   if (environment_.server != nullptr) environment_.server->hello().Set(std::move(hello));
-  // The save after the first map also persists the result of ResolveAddressChange. It is deferred
-  // until the cluster has accepted the node, so that an operator can still correct a wrong flag.
+  // The identity is always saved when the first cluster map arrives. If the node was started at a
+  // new address, this persists the changes that ResolveAddressChange made at startup. Saving them
+  // only now, after the cluster has accepted the node, lets an operator correct a wrong
+  // --moved-from or --copy-name flag by restarting the node.
   if (is_identity_saved_ && last_seen_nodes == identity_.last_seen_nodes) return;
   identity_.last_seen_nodes = std::move(last_seen_nodes);
   const Status saved = SaveIdentity(options_.data_dir, identity_);

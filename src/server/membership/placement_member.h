@@ -17,8 +17,9 @@ namespace vectron::server {
 
 // Runs this node's member of the placement group (the placement driver's Raft group), if it has
 // one. At bootstrap, the first InitialPlacementSize() nodes of the new cluster each start a member.
-// After that, this class starts or destroys the member whenever the cluster map says so. It also
-// saves the other nodes' addresses and the cluster version for the next start.
+// After that, this class starts or destroys the member when the cluster map (the metadata that the
+// placement driver publishes) adds this node to the group or removes it. It also saves the other
+// nodes' addresses and the cluster version in the node's identity file, for use after a restart.
 //
 // Start and Stop must be called from one thread. The other methods are thread-safe and do not
 // block.
@@ -27,7 +28,7 @@ class PlacementMember {
   struct Options {
     std::string data_dir;                   // directory of the identity file
     placement::PlacementOptions placement;  // the membership fields are filled in by this class
-    VersionRange versions;                  // advertised in hello responses
+    VersionRange versions;                  // cluster versions that this binary supports
   };
   // The pointers are not owned, and their targets must outlive this object.
   struct Environment {
@@ -48,8 +49,8 @@ class PlacementMember {
 
   // Call with each new cluster map.
   void OnMap(cluster::ClusterMapPtr map);
-  // The latest map's tombstones for this node's former replicas of the placement group. Includes
-  // only replicas whose data has been deleted.
+  // The cluster map has a tombstone for each replica that was removed from its group. Returns the
+  // tombstones of the placement group replicas whose data this node has already deleted.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;
 
  private:

@@ -23,8 +23,8 @@ namespace {
 constexpr std::chrono::seconds kStartupPollTimeout{1};
 constexpr std::chrono::seconds kPeerCallTimeout{2};
 constexpr std::chrono::milliseconds kCollectMapsRetryDelay{200};
-// Time limit for collecting the other nodes' cluster maps. It is long enough for a node that has
-// just started to fall back to its cached map.
+// Time limit for collecting the other nodes' cluster maps. A node that has just started first tries
+// to reach the placement driver, and only then serves its cached map. This limit allows for that.
 constexpr std::chrono::seconds kCollectMapsTimeout{15};
 
 // Invokes call(node, deadline, done) for all nodes in parallel, and returns the successful
@@ -103,8 +103,9 @@ void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoveryInput* i
   for (const auto& [node, hello] : hellos) input->running.insert(node);
 }
 
-// Returns INVALID_ARGUMENT if the placement group still serves GetMap. Other nodes relay the call,
-// so it also detects a quorum that only this node cannot reach.
+// Returns INVALID_ARGUMENT if the placement group (the Raft group that stores the cluster map)
+// still responds to GetMap. Other nodes relay the call, so this check works even if this node
+// cannot reach the group directly.
 Status CheckPlacementIsDown(cluster::PlacementApi* api) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
       [api](auto done) { api->GetMap(SystemClock().Now() + kPeerCallTimeout, std::move(done)); });
@@ -151,6 +152,8 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
     return OkStatus();
   }
   const ReplicaId replica_in_log = PlacementReplicaInLog(*environment.host);
+  // Recovery assigns a new replica id, first in the Raft log and then in the identity file. If the
+  // two ids differ, an earlier recovery was interrupted.
   const bool was_interrupted = replica_in_log != identity->placement_replica;
   cluster::ClusterMapPtr checkpointed;
   if (replica_in_log != ReplicaId()) {
@@ -171,7 +174,7 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
   ProbeLostNodes(network->channels(), &input);
   VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(input));
   if (replica_in_log == ReplicaId())
-    return InvalidArgument("this node has no log of the placement group");
+    return InvalidArgument("this node has no Raft log for the placement group");
   VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(network->placement()));
   const std::string description = placement::DescribeRecovery(input);
   if (!config.accept_data_loss) {

@@ -8,13 +8,16 @@
 #include "server/membership/identity.h"
 #include "server/membership/peer_network.h"
 
-// The node-level steps for recovering the placement group from a permanent loss of quorum (ADR 64).
+// The steps that a starting node takes to recover the placement group from a permanent loss of
+// quorum (ADR 64). The placement group is the Raft group that stores the cluster's metadata. Nodes
+// cache a versioned copy of that metadata, the cluster map.
 
 namespace vectron::server {
 
-// Carries out --recover-placement, if it names this node and the lost nodes have not been removed
-// yet. Call after the Raft host has opened and before the placement member starts. Blocks while it
-// fetches the other nodes' cluster maps. Updates and saves `identity`.
+// Runs the recovery if --recover-placement is this node's id and the nodes in --lost-nodes have not
+// been removed from the cluster yet. Call after opening `environment.host` and before starting this
+// node's replica of the placement group. Blocks while it fetches the other nodes' cluster maps.
+// Updates and saves `identity`.
 //
 // Returns INVALID_ARGUMENT, without any effect, if a safety check fails or --accept-data-loss is
 // missing. After any other error or a crash, call this function again to finish the recovery.
@@ -22,8 +25,8 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
                              const placement::PlacementEnvironment& environment,
                              PeerNetwork* network, Identity* identity);
 
-// Fetches the cluster maps of the other nodes, waiting at most one second. Returns the newest among
-// those maps and `known`, which may be null.
+// Fetches the cluster maps of the other nodes, waiting at most one second. Returns the newest one,
+// or `known` if none is newer than `known`. `known` may be null.
 cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::ClusterMapPtr known,
                                       cluster::PeerChannels* channels);
 

@@ -58,7 +58,9 @@ bool HasReplacedVoter(const Group& group, const cluster::ClusterStatus& status) 
   for (const cluster::ClusterStatus::Node& node : status.nodes) {
     const bool is_replaced = node.info.state == cluster::NodeState::kRemoved ||
                              (!node.alive && node.info.addresses.internal.empty());
-    if (is_replaced && VotersOf(group, node.info.node).includes_self) return true;
+    if (!is_replaced) continue;
+    const bool is_voter = VotersOf(group, node.info.node).includes_self;
+    if (is_voter) return true;
   }
   return false;
 }
@@ -78,7 +80,9 @@ bool NeedsRepair(const Group& group, const cluster::ClusterStatus& status, NodeI
   return is_eligible && (VotersOf(group, self).count < target || HasReplacedVoter(group, status));
 }
 
-// Explains why no shard responded to this node. Returns OK if the outage affects all nodes equally.
+// Called when no shard responded to this node's probes. Returns an error if some shard has a
+// leader, because this node is then probably partitioned, or if this node needs a worker and none
+// is alive. Otherwise returns OK: the outage affects all nodes, so this node should stay ready.
 Status DiagnoseProbeFailure(const cluster::ClusterStatus& status, const cluster::Roles& roles,
                             const Status& failure) {
   bool has_shards = false;
@@ -143,7 +147,9 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
   for (const Group& group : status.groups) {
     if (recovering_.has_value() && !recovering_->contains(group.group)) continue;
     const Voters voters = VotersOf(group, self_);
-    // A sole voter replays its log before the node starts serving.
+    // Do not wait for a group whose only voter is this node: that replica replays its log before
+    // the node starts serving. If this node is not a voter, wait only if it could host a replica
+    // that the group lacks.
     if (voters.includes_self ? voters.count == 1 : !NeedsRepair(group, status, self_)) continue;
     const bool has_leader = group.leader.has_value();
     const TimePoint last_had_leader =
@@ -157,7 +163,7 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
       reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));
     } else if (status.nodes.back().info.node == self_ && HasReplacedVoter(group, status)) {
       // Reporting not ready pauses a rolling replacement of nodes before more replicas are lost.
-      // Only the newest node does so, so that the other nodes keep receiving requests.
+      // Only the most recently added node reports not ready, so the others keep receiving requests.
       reasons.push_back(
           fmt::format("{} has lost its quorum and cannot be re-replicated: see `vectron admin "
                       "status`",

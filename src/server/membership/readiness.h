@@ -20,14 +20,14 @@ namespace vectron::server {
 //   2. it can serve: a linearizable read sent from this node succeeds on at least one shard.
 //
 // Both conditions ignore a group that is unavailable to every node. Otherwise one such group would
-// make a load balancer remove all nodes. Not thread-safe.
+// make all nodes unready, and a load balancer would stop sending them requests. Not thread-safe.
 class ReadinessChecker {
  public:
   // A linearizable read of one replica.
   struct Probe {
     GroupId group;
     NodeId node;
-    uint64_t range_version = 0;
+    uint64_t range_version = 0;  // The expected version of the shard's hash range.
 
     bool operator==(const Probe&) const = default;
   };
@@ -36,14 +36,14 @@ class ReadinessChecker {
     const Clock* clock = nullptr;
     // The cluster as this process sees it, without network calls.
     std::function<cluster::ClusterStatus()> local_status;
-    // The cluster as the leader of the placement group sees it. Called only during recovery and
-    // when no shard responds.
+    // The cluster as the placement driver's leader sees it. Called only while the node is
+    // recovering, or if no shard responds to a probe.
     std::function<StatusOr<cluster::ClusterStatus>()> placement_status;
     // Runs the probes concurrently; returns one result for each, in order.
     std::function<std::vector<Status>(const std::vector<Probe>&)> probe;
   };
 
-  // `self` is 0 for a stateless gateway.
+  // `self` is the local node's id, or 0 for a stateless gateway, which has no id.
   ReadinessChecker(NodeId self, cluster::Roles roles, Environment environment);
 
   // Call periodically. Blocks while the Environment callbacks run. If the node is ready, returns
@@ -54,7 +54,7 @@ class ReadinessChecker {
  private:
   Status CheckRecovered(const cluster::ClusterStatus& local);
   Status CheckServing(const cluster::ClusterStatus& local);
-  // Returns the last error if no probed shard responds.
+  // Returns OK if at least one shard responds to a probe.
   Status ProbeShards(const cluster::ClusterStatus& status);
 
   const NodeId self_;
@@ -67,7 +67,7 @@ class ReadinessChecker {
   bool was_ready_ = false;
   std::optional<Probe> last_good_probe_;
   size_t next_probe_ = 0;
-  std::optional<TimePoint> last_served_;
+  std::optional<TimePoint> last_served_;  // When CheckServing last succeeded.
 };
 
 }  // namespace vectron::server

@@ -11,7 +11,9 @@ namespace {
 
 using std::chrono::seconds;
 
-// A cluster of nodes 1 to 4. The placement group and two shards have replicas on nodes 1 to 3.
+// A cluster of nodes 1 to 4 with three Raft groups: the placement group, which stores the cluster
+// metadata, and shards 16 and 17. Each group has replicas on nodes 1 to 3. Node id 0 stands for a
+// gateway that is not a cluster member and hosts no replicas.
 class ReadinessTest : public ::testing::Test {
  protected:
   ReadinessTest() {
@@ -109,16 +111,17 @@ TEST_F(ReadinessTest, ReplacementNodeIsNotReadyAfterQuorumLoss) {
   status_.groups[0].replicas[2].info.node = NodeId(4);
   status_.nodes[2].alive = false;
   EXPECT_TRUE(Start(4).Check().ok());
+  // Node 3 loses its address, which means that a replacement node with an empty disk has taken it.
   status_.nodes[2].info.addresses = {};
   EXPECT_FALSE(Start(4).Check().ok());
   EXPECT_TRUE(Start(1).Check().ok());
   auto& replicas = status_.groups[1].replicas;
-  replicas = {replicas[2]};  // the only copy was on the wiped disk
+  replicas = {replicas[2]};  // The shard's only replica was on the replaced node 3.
   EXPECT_FALSE(Start(4).Check().ok());
   EXPECT_TRUE(Start(1).Check().ok());
 }
 
-TEST_F(ReadinessTest, NodesStayReadyWhenAShardIsUnavailableToAll) {
+TEST_F(ReadinessTest, NodesStayReadyWhenNoNodeCanUseAShard) {
   LoseQuorum(1);
   for (const size_t group_count : {3u, 2u}) {
     status_.groups.resize(group_count);
@@ -137,7 +140,7 @@ TEST_F(ReadinessTest, LeaderlessShardIsIgnoredAfterTimeout) {
   EXPECT_TRUE(checker.Check().ok());
 }
 
-TEST_F(ReadinessTest, ReadyWithoutPlacementQuorumWhileOneShardServes) {
+TEST_F(ReadinessTest, ReadyWithoutPlacementGroupQuorumIfAnyShardIsAvailable) {
   status_.placement_error = "placement has no quorum";
   LoseQuorum(0);
   LoseQuorum(1);

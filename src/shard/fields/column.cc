@@ -12,11 +12,12 @@
 namespace vectron::shard {
 namespace {
 
-// Maximum number of analyzers per column. A column has more than one only if an index is recreated
-// with different options.
+// Maximum number of text analyzers per column. A column (the index of one payload field) has more
+// than one only if the field's text index is recreated with different options.
 constexpr size_t kAnalyzersMax = 4;
 
-// Adds the versions whose values are in `range` to `found`.
+// Adds to `found` the point versions that have a value in `range`. Each write of a point creates a
+// new version, and a column refers to versions by their numbers.
 template <typename Value>
 void AddRange(const OrderedValues<Value>& values, const NumberRange& range, ::Roaring* found) {
   const ExactNumber low = std::max(range.gte.value_or(-HUGE_VALL), range.gt.value_or(-HUGE_VALL));
@@ -37,47 +38,47 @@ void AddEqual(const OrderedValues<Value>& values, Value value, ::Roaring* found)
 
 }  // namespace
 
-bool Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t number,
+bool Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t version,
                  GrowthGuard* guard) {
   thread_local std::vector<PayloadValue> values;
   CollectValues(payload, path, &values);
   for (const PayloadValue value : values) {
-    counts_[CountOf(value)].add(number);
-    if (HasNull(value)) nulls_.add(number);
+    counts_[CountOf(value)].add(version);
+    if (HasNull(value)) nulls_.add(version);
   }
   FlattenArrays(&values);
   size_t string_count = 0;
   for (const PayloadValue value : values) {
-    if (!guard->Admit(kBytesPerValue) || !AddValue(value, number, guard)) return false;
+    if (!guard->Admit(kBytesPerValue) || !AddValue(value, version, guard)) return false;
     if (value.is_string()) ++string_count;
   }
   has_multiple_strings_ |= string_count > 1;
   return true;
 }
 
-bool Column::AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard) {
+bool Column::AddValue(PayloadValue value, uint32_t version, GrowthGuard* guard) {
   std::string_view text;
   bool boolean = false;
-  if (value.get(text) == simdjson::SUCCESS) return AddString(text, number, guard);
+  if (value.get(text) == simdjson::SUCCESS) return AddString(text, version, guard);
   if (value.get(boolean) == simdjson::SUCCESS) {
-    booleans_[boolean ? 1 : 0].add(number);
+    booleans_[boolean ? 1 : 0].add(version);
   } else if (value.is_number()) {
     if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
-      *integer > INT64_MAX ? large_integers_.Insert(static_cast<uint64_t>(*integer), number)
-                           : integers_.Insert(static_cast<int64_t>(*integer), number);
+      *integer > INT64_MAX ? large_integers_.Insert(static_cast<uint64_t>(*integer), version)
+                           : integers_.Insert(static_cast<int64_t>(*integer), version);
     }
     if (value.type() == simdjson::dom::element_type::DOUBLE) {
-      doubles_.Insert(value.get_double().value_unsafe(), number);
+      doubles_.Insert(value.get_double().value_unsafe(), version);
     }
   } else if (!value.is_null()) {
-    other_values_.add(number);
+    other_values_.add(version);
     if (const std::optional<GeoPoint> location = GeoPointOf(value))
-      locations_.Add(*location, number);
+      locations_.Add(*location, version);
   }
   return true;
 }
 
-bool Column::AddString(std::string_view text, uint32_t number, GrowthGuard* guard) {
+bool Column::AddString(std::string_view text, uint32_t version, GrowthGuard* guard) {
   auto it = strings_.find(text);
   if (it == strings_.end()) {
     if (!guard->Admit(2 * sizeof(String) + text.size())) return false;
@@ -88,10 +89,10 @@ bool Column::AddString(std::string_view text, uint32_t number, GrowthGuard* guar
       if (!postings.Add(text, guard)) return false;
     }
   }
-  it->second.add(number);
-  if (const std::optional<int64_t> time = ParseTimeUs(text)) times_.Insert(*time, number);
+  it->second.add(version);
+  if (const std::optional<int64_t> time = ParseTimeUs(text)) times_.Insert(*time, version);
   if (const auto uuid = CanonicalUuidValue(text); uuid.has_value() && *uuid != text) {
-    uuid_variants_[*uuid].add(number);
+    uuid_variants_[*uuid].add(version);
   }
   return true;
 }
@@ -174,14 +175,14 @@ void Column::FindExcept(const MatchValues& match, MatchedVersions* found) const 
     if (!ChargeWork(work::kLookup)) return;
     if (!match.HasString(text)) found->bitmap |= versions;
   }
-  const auto add_unless_excluded = [&](auto value, uint32_t number) {
-    if (!match.HasInteger(static_cast<ExactNumber>(value))) found->unsorted.push_back(number);
+  const auto add_unless_excluded = [&](auto value, uint32_t version) {
+    if (!match.HasInteger(static_cast<ExactNumber>(value))) found->unsorted.push_back(version);
     return ChargeWork(work::kLookup);
   };
   integers_.Ascend(INT64_MIN, add_unless_excluded);
   large_integers_.Ascend(0, add_unless_excluded);
-  doubles_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
-    if (!IsIntegral(value)) found->unsorted.push_back(number);
+  doubles_.Ascend(-HUGE_VAL, [&](double value, uint32_t version) {
+    if (!IsIntegral(value)) found->unsorted.push_back(version);
     return ChargeWork(work::kLookup);
   });
   found->bitmap |= booleans_[0] | booleans_[1] | other_values_;
@@ -199,7 +200,7 @@ Column::VersionSet Column::WithStrings(const ::Roaring& strings) const {
 
 void Column::FindBy(const MatchText& match, MatchedVersions* found) const {
   const auto verify = [&](const String& string) {
-    if (!HasSequence(match, string.first)) return;
+    if (!MatchesPrefixSubstringOrPhrase(match, string.first)) return;
     found->unsorted.insert(found->unsorted.end(), string.second.begin(), string.second.end());
   };
   if (!match.uses_tokens()) {

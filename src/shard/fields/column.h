@@ -26,8 +26,8 @@ namespace vectron::shard {
 
 // A column is the in-memory inverted index of one payload field (path). It maps each value to the
 // point versions that have it. Each write of a point creates a new version, which is identified by
-// a version number (see PayloadIndexes). Arrays are indexed by their elements. Entries are never
-// removed.
+// a version number (see PayloadIndexes). Each element of an array is indexed separately. Entries
+// are never removed.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class Column {
@@ -36,19 +36,20 @@ class Column {
   using Strings = absl::node_hash_map<std::string, VersionSet, StringHash, std::equal_to<>>;
   using String = Strings::value_type;  // Has a stable address.
 
-  // Indexes the values at `path` in the payload of version `number`. Returns false if `guard`
-  // rejects the growth; the column is then incomplete and must be discarded.
-  [[nodiscard]] bool Add(PayloadValue payload, const PayloadPath& path, uint32_t number,
+  // Indexes the values at `path` in the payload of a point version. Returns false if `guard`
+  // reports that there is not enough memory. The column is then incomplete and must be discarded.
+  [[nodiscard]] bool Add(PayloadValue payload, const PayloadPath& path, uint32_t version,
                          GrowthGuard* guard);
   // Returns true if the column has the text postings that the condition needs. This is a
   // precondition of Find.
   bool CanFind(const FieldCondition& condition) const;
-  // Returns the versions in `all` that match the condition, and possibly versions outside `all`.
+  // Returns the versions that match the condition. `all` is the set of versions to consider. The
+  // result may also contain versions that are not in `all`, which the caller must ignore.
   // Returns a partial result if the current request's work budget (base/budget.h) runs out.
   VersionSet Find(const FieldCondition& condition, const VersionSet& all) const;
 
-  // Adds a full-text index that uses `analyzer`. The column must be empty. Only the most recent few
-  // analyzers are kept.
+  // Adds a full-text index that uses `analyzer`. The column must be empty. If the column already
+  // has the maximum number of full-text indexes, the oldest one is dropped.
   void AddPostings(std::shared_ptr<const TextAnalyzer> analyzer);
   const std::vector<TextPostings>& postings() const { return text_postings_; }
   const TextPostings* PostingsFor(const MatchText& match) const;
@@ -72,9 +73,9 @@ class Column {
  private:
   static constexpr size_t kBytesPerValue = 16;
 
-  bool AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard);
-  bool AddString(std::string_view text, uint32_t number, GrowthGuard* guard);
-  // Returns the versions with a value for which `predicate(CountOf(value))` is true.
+  bool AddValue(PayloadValue value, uint32_t version, GrowthGuard* guard);
+  bool AddString(std::string_view text, uint32_t version, GrowthGuard* guard);
+  // Returns the versions with a value whose element count (see counts_) satisfies `predicate`.
   template <typename Predicate>
   VersionSet WithCount(const Predicate& predicate) const;
 
@@ -103,16 +104,18 @@ class Column {
   std::vector<TextPostings> text_postings_;  // One per analyzer, each covering all strings.
   bool has_multiple_strings_ = false;        // True if any version has more than one string.
   StringMap<VersionSet> uuid_variants_;
-  // A number such as 2.0 is stored twice: it matches as an integer and is returned as a double.
+  // A number such as 2.0 is stored twice: in integers_, so that it matches the integer 2, and in
+  // doubles_, so that it can be returned as a double.
   OrderedValues<int64_t> integers_;
   OrderedValues<uint64_t> large_integers_;  // Values above INT64_MAX.
   OrderedValues<double> doubles_;
   OrderedValues<int64_t> times_;  // Datetime strings, in microseconds.
   GeoColumn locations_;
   VersionSet booleans_[2];
-  VersionSet other_values_;                       // Versions with objects or nested arrays.
-  VersionSet nulls_;                              // Versions for which HasNull is true.
-  absl::btree_map<uint64_t, VersionSet> counts_;  // Keyed by CountOf.
+  VersionSet other_values_;  // Versions with objects or nested arrays.
+  VersionSet nulls_;         // Versions with a null value or array element.
+  // Versions by element count: the length of an array, 0 for null, and 1 for any other value.
+  absl::btree_map<uint64_t, VersionSet> counts_;
 };
 
 }  // namespace vectron::shard

@@ -11,6 +11,9 @@
 #include "base/budget.h"
 #include "model/payload/uuid.h"
 
+// In this file, a "version" is one version of a point. The payload index gives each version a
+// number, and a Column::VersionSet is a bitmap of those numbers.
+
 namespace vectron::shard {
 
 bool FacetCounter::IsMoreFrequent(const ValueCount& a, const ValueCount& b) {
@@ -26,7 +29,7 @@ template <typename Value>
 Status FacetCounter::Add(const Value& value, uint64_t count) {
   if (count == 0) return OkStatus();
   const bool is_full = limit_ != 0 && top_counts_.size() == limit_;
-  // Most values are less frequent than all of top_counts_, so reject them before copying the value.
+  // Most values are less frequent than every entry of top_counts_. Skip them without making a copy.
   if (is_full && count < top_counts_.front().second) return OkStatus();
   ValueCount value_count(AggregationValue(value), count);
   if (is_full) {
@@ -55,6 +58,8 @@ Status FacetCounter::CountStrings(const Column& column, const Column::VersionSet
     VECTRON_RETURN_IF_ERROR(Add(text, versions.and_cardinality(selected)));
   }
   if (!merges_uuids_) return OkStatus();
+  // Count all spellings of a UUID as one value. uuid_variants() maps the canonical spelling to the
+  // versions that use another spelling.
   for (auto [uuid, versions] : column.uuid_variants()) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
     const auto canonical = column.strings().find(uuid);
@@ -70,10 +75,10 @@ Status FacetCounter::CountIntegers(const OrderedValues<Integer>& values,
   Integer value = 0;
   uint64_t count = 0;
   Status status;
-  values.Ascend(std::numeric_limits<Integer>::min(), [&](Integer next, uint32_t number) {
+  values.Ascend(std::numeric_limits<Integer>::min(), [&](Integer next, uint32_t version) {
     if (next != value) status = Add(value, std::exchange(count, 0));
     value = next;
-    if (selected.contains(number)) ++count;
+    if (selected.contains(version)) ++count;
     return status.ok() && ChargeWork(work::kLookup);
   });
   VECTRON_RETURN_IF_ERROR(status);

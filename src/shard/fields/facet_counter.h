@@ -12,8 +12,8 @@
 
 namespace vectron::shard {
 
-// Counts the selected points per string, integer and boolean value of a column (the in-memory index
-// of one payload field), and keeps the most frequent values. Call Count once, then Take.
+// Computes the facet counts of one payload field: for each string, integer or boolean value, the
+// number of points that have it. Keeps the most frequent values. Call Count once, then Take.
 //
 // Not thread-safe. The column must not be modified during Count.
 class FacetCounter {
@@ -24,6 +24,8 @@ class FacetCounter {
   FacetCounter(const FieldAggregation& aggregation, size_t bytes_max)
       : limit_(aggregation.limit), merges_uuids_(aggregation.merges_uuids), bytes_max_(bytes_max) {}
 
+  // `column` is the field's inverted index. `selected` is a bitmap of the points to count.
+  // Each write of a point gets a new version number, and the bitmap holds these numbers.
   // Returns RESPONSE_TOO_LARGE if the kept values exceed `bytes_max`. Also fails if the current
   // request's work budget (base/budget.h) runs out.
   Status Count(const Column& column, const Column::VersionSet& selected);
@@ -41,10 +43,10 @@ class FacetCounter {
   Status CountIntegers(const OrderedValues<Integer>& values, const Column::VersionSet& selected);
 
   const uint32_t limit_;
-  const bool merges_uuids_;
+  const bool merges_uuids_;  // Whether all spellings of a UUID count as one value.
   const size_t bytes_max_;
   size_t bytes_ = 0;
-  // With a limit, a heap with the least frequent value on top.
+  // The kept values. If limit_ is not 0, they form a heap with the least frequent value on top.
   std::vector<ValueCount> top_counts_;
 };
 

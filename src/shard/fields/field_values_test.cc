@@ -125,7 +125,8 @@ class FieldValuesTest : public ShardFixture {
 TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
   for (int round = 0; round < 200; ++round) {
     WriteRandomPoint();
-    // The last filter is selective enough that the payloads are read instead of the column.
+    // The last filter matches so few points that the shard reads their payloads instead of using
+    // the payload index of "x".
     for (const std::string filter :
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
       auto expected = ExpectedCounts(filter);
@@ -142,7 +143,7 @@ TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
   }
 }
 
-TEST_F(FieldValuesTest, TooManyValuesAreAnError) {
+TEST_F(FieldValuesTest, FacetFailsIfResponseExceedsSizeLimit) {
   for (uint64_t id = 0; id < 100; ++id) {
     ASSERT_TRUE(Upsert({PointWithPayload(id, fmt::format(R"({{"x":"value {}"}})", id))}).ok());
   }

@@ -6,9 +6,10 @@
 namespace vectron::shard {
 namespace {
 
-// Each strip is 3.5 km high, about the size of a typical proximity search.
+// Locations are grouped into strips by latitude. Each strip spans 3.5 km from south to north, about
+// the size of the area in a typical proximity search.
 constexpr double kStripsPerDegree = 32;
-// Widens bounds to allow for rounding errors.
+// A circle's bounding box is widened by this many degrees to allow for rounding errors.
 constexpr double kMargin = 1e-6;
 
 double Degrees(double radians) { return radians * (180 / M_PI); }

@@ -10,14 +10,15 @@
 namespace vectron::shard {
 
 // Keeps a column (the in-memory index of one payload field) from exceeding the process's memory
-// limit. A column can be a hundred times larger than its payloads, so admission control on writes
-// is not enough. Not thread-safe.
+// limit. A column can be a hundred times larger than the payloads that it indexes, so checking the
+// size of each write is not enough. Not thread-safe.
 class GrowthGuard {
  public:
   GrowthGuard() = default;  // no limit
-  // The column of a user-declared payload index may use part of the memory headroom. Any other
-  // column is only a cache, and stops growing at 7/8 of the usage at which writes are rejected.
-  // `memory` may be null.
+  // `is_declared` is true if the user created a payload index on the field. Such a column may grow
+  // until memory usage is halfway between full_bytes(), where writes start to be rejected, and the
+  // memory limit. Any other column is only a cache, and stops growing when memory usage reaches 7/8
+  // of full_bytes(). A null `memory` means no limit.
   GrowthGuard(const MemoryLimit* memory, bool is_declared)
       : memory_(memory), is_declared_(is_declared) {}
 

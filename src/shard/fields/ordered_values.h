@@ -33,9 +33,9 @@ class OrderedValues {
   // Like Ascend, but in descending order for values <= `from`.
   template <typename Visit>
   void Descend(Value from, Visit&& visit) const;
-  // Adds the versions whose values satisfy `predicate` to `found`. The matching values must form
-  // one interval within [low, high]. Calls `should_continue` once per block and stops if it returns
-  // false.
+  // For each value that satisfies `predicate`, adds its version numbers to `found`. The matching
+  // values must form one interval within [low, high]. Calls `should_continue` once per block and
+  // stops if it returns false.
   template <typename Predicate, typename ShouldContinue>
   void AddRange(Value low, Value high, const Predicate& predicate,
                 const ShouldContinue& should_continue, VersionSet* found) const;
@@ -44,7 +44,7 @@ class OrderedValues {
   static constexpr size_t kBlockMax = 1'024;
   static constexpr size_t kUnsortedMax = 64;
 
-  // Packed because there is an entry per point. Not a std::pair, which is not trivially copyable.
+  // Packed to save memory. This is a struct because std::pair is not trivially copyable.
   struct [[gnu::packed]] Entry {
     Value value;
     uint32_t number;
@@ -54,8 +54,9 @@ class OrderedValues {
     }
   };
 
-  // New entries are appended and sorted in batches. Inserting each one in place would move half of
-  // a block that is usually not in the CPU cache.
+  // New entries are appended to a block unsorted, and are sorted later in batches. Inserting each
+  // entry at its sorted position would be slow: it would move half of the block on average, and the
+  // block is usually not in the CPU cache.
   struct Block {
     // `sorted` must not be empty.
     explicit Block(std::span<const Entry> sorted);

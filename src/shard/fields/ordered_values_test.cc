@@ -15,8 +15,8 @@ void ExpectMatchesModel(const OrderedValues<int64_t>& values,
                         const std::set<ValueAndVersion>& model, int64_t low, int64_t high) {
   ASSERT_EQ(values.size(), model.size());
   std::vector<ValueAndVersion> seen;
-  const auto visit = [&](int64_t value, uint32_t number) {
-    seen.emplace_back(value, number);
+  const auto visit = [&](int64_t value, uint32_t version) {
+    seen.emplace_back(value, version);
     return true;
   };
   const auto first = model.lower_bound({low, 0});
@@ -38,12 +38,14 @@ void ExpectMatchesModel(const OrderedValues<int64_t>& values,
 
 TEST(OrderedValues, MatchesStdSetForAnyInsertionOrder) {
   Random random(1);
-  for (const int64_t drift : {0, 1, -1}) {
+  // Each value is trend * step plus random noise below `spread`. The trend makes the insertion
+  // order random (0), roughly ascending (1) or roughly descending (-1).
+  for (const int64_t trend : {0, 1, -1}) {
     for (const uint64_t spread : {1, 5, 100'000}) {
       OrderedValues<int64_t> values;
       std::set<ValueAndVersion> model;
       const auto random_value = [&](uint64_t step) {
-        return drift * static_cast<int64_t>(step) + static_cast<int64_t>(random.Below(spread));
+        return trend * static_cast<int64_t>(step) + static_cast<int64_t>(random.Below(spread));
       };
       for (uint32_t step = 1; step < 6'000; ++step) {
         const ValueAndVersion pair(random_value(step), random.Below(3'000));

@@ -15,25 +15,28 @@
 namespace vectron::shard {
 namespace {
 
+// A column is the in-memory index of one payload field. Each write of a point creates a new version
+// of that point, identified by a version number (`number` in this file).
+
 // Below these thresholds, keeping obsolete versions is cheaper than rebuilding the columns.
 constexpr size_t kObsoleteVersionsMin = 1 << 20;
 constexpr size_t kObsoleteBytesMin = 64 << 20;
-// Maximum number of columns (in-memory indexes of one payload field) for fields without a
-// user-declared index. The number is limited because every write must update all columns. Filters
-// on further fields scan the payloads.
+// A field gets a column when a filter uses it, even if the user has not declared an index for it.
+// This is the maximum number of such undeclared columns, which is limited because every write must
+// update all columns. Filters on further fields scan the payloads.
 constexpr size_t kColumnsMax = 64;
 // Delay before retrying to build a column that did not fit in memory. Each attempt is expensive.
 constexpr std::chrono::minutes kOversizedRetryDelay{5};
 // Reading one payload takes about as long as scanning this many column values.
 constexpr size_t kValuesPerPayload = 64;
 
-// Returns the work units for one operation on the set.
+// Returns the amount that one operation on the set charges to the request's work budget.
 uint64_t SetOperationCost(const PayloadIndexes::VersionSet& set) {
   return work::kRecord + set.getSizeInBytes();
 }
 
-// Returns flat conditions that are necessary for `nested` to match: if one array element satisfies
-// all `must` conditions, then each of them is satisfied by some element.
+// Returns non-nested conditions that every point matching `nested` also matches. For example, if
+// one element of the array "a" has both x = 1 and y = 2, the point matches a.x = 1 and a.y = 2.
 std::vector<Condition> ImpliedBy(const Nested& nested) {
   std::vector<Condition> implied;
   for (const Condition& condition : nested.filter.must) {
@@ -80,7 +83,8 @@ struct Entry {
   uint32_t number = 0;
 };
 
-// Appends the first `count_max` selected entries, plus any that tie with the last one.
+// Appends to `entries` the first `count_max` values, in `order`, whose versions are in `selected`.
+// Also appends any further such values that equal the last one.
 template <typename Value>
 Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
                  const PayloadIndexes::VersionSet& selected, size_t count_max,
@@ -228,8 +232,8 @@ PayloadIndexes::PendingColumns PayloadIndexes::BeginBuild(const Filter& filter,
     const auto [it, is_new] = pending.columns_.try_emplace(
         name, PathColumn{field.path, {}, 0, {memory_, declared_.contains(name)}});
     Column& column = it->second.column;
-    // The existing column lacks the text postings for this condition. Its replacement gets the
-    // existing column's analyzers in addition to the new ones.
+    // If the field already has a column, that column lacks the text postings for this condition and
+    // will be replaced. The new column must also support the old column's analyzers.
     if (is_new && present != columns_.end()) {
       for (const TextPostings& postings : present->second.column.postings())
         column.AddPostings(postings.analyzer());
@@ -330,8 +334,8 @@ void PayloadIndexes::Remove(const PointId& id) {
 
 void PayloadIndexes::OnSlot(size_t field_number, index::Slot slot) {
   version_by_slot_[field_number][slot].store(last_put_version_, std::memory_order_release);
-  // Reserve the following slot, which the next vector may use. A failure can be ignored, because
-  // allocating that vector would fail too.
+  // Grow the array to cover slot + 1, which the next vector may use. An out-of-memory failure can
+  // be ignored, because allocating that vector would fail too.
   (void)version_by_slot_[field_number].Reserve(uint64_t{slot} + 2);
   const std::unique_lock lock(mutex_);
   slot_by_version_[field_number][last_put_version_] = slot;
@@ -390,13 +394,13 @@ const Column* PayloadIndexes::ColumnAt(const std::string& path, const ReadView& 
 
 std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionSet& selected,
                                                                   size_t field_number) const {
-  // Listing the matching slots in advance costs time per matching point. The alternative, checking
-  // each slot during the graph search, costs time per visited node. When many points match, the
-  // list is long and the search visits few nodes, so the alternative is faster.
-  constexpr uint64_t kListSlotsDivisor = 4;
+  // Listing the matching slots (positions in the vector index) takes time proportional to the
+  // number of matches. If more than 1 in kMatchFractionDivisor points match, return nullopt: it is
+  // then faster for the graph search to check each node that it visits.
+  constexpr uint64_t kMatchFractionDivisor = 4;
   const uint64_t count = selected.cardinality();
   const std::shared_lock lock(mutex_);
-  if (count * kListSlotsDivisor > visible_.cardinality()) return std::nullopt;
+  if (count * kMatchFractionDivisor > visible_.cardinality()) return std::nullopt;
   std::vector<uint32_t> slots(count);
   selected.toUint32Array(slots.data());
   const std::vector<index::Slot>& slot_by_version = slot_by_version_[field_number];
@@ -636,8 +640,8 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
                      std::back_inserter(entries), is_before);
       return OkStatus();
     };
-    // Merge the doubles first. A value such as 2.0 is also among the integers, and must be returned
-    // as a double. Of two equal entries, set_union keeps the one that was merged earlier.
+    // A payload value such as 2.0 is in both doubles() and integers(), but must be returned as a
+    // double. Merge the doubles first, because set_union keeps the earlier of two equal entries.
     VECTRON_RETURN_IF_ERROR(merge(column.doubles()));
     VECTRON_RETURN_IF_ERROR(merge(column.integers()));
     VECTRON_RETURN_IF_ERROR(merge(column.large_integers()));

@@ -36,13 +36,13 @@ namespace vectron::shard {
 // Adapts a stored point for filter evaluation. All arguments must outlive the result.
 FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Schema& schema);
 
-// A shard's in-memory payload indexes, used to evaluate filters. They are created by the first
-// filtered read, have one Column (the index of one payload field) per path that filters use, and
-// are updated by every later write.
+// A shard's in-memory payload indexes, used to evaluate filters. The first filtered read creates
+// this object, and every later write updates it. It holds one Column for each payload field that
+// filters use. A Column is the index of one field, which is identified by its path, such as "a.b".
 //
-// The indexes are multi-versioned. Each write of a point gets a new version number, whose indexed
-// values never change. A filter is evaluated against a ReadView, so it sees a consistent state
-// without blocking writes.
+// The indexes are multi-versioned. Each write of a point creates a new, immutable version of the
+// point. Version numbers are unique within the shard. A filter is evaluated against a ReadView, so
+// it sees a consistent state without blocking writes.
 //
 // Thread safety: "writer" methods must be called by one thread at a time, with no other write to
 // the shard in progress. Other methods may run concurrently on any thread.
@@ -56,7 +56,9 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
     uint32_t end = 0;  // Versions from this number on were written after the view.
     std::unique_ptr<storage::Snapshot> store;
     LogIndex applied;
-    StringMap<std::shared_ptr<const VersionSet>> id_sets = {};  // Set by NewViewWithIdSets.
+    // For each id set (a stored, named set of point ids) that the filter uses, the versions of the
+    // points in it. Filled only by NewViewWithIdSets.
+    StringMap<std::shared_ptr<const VersionSet>> id_sets = {};
   };
   using ReadViewPtr = std::shared_ptr<const ReadView>;
   // Columns under construction. Each AdvanceBuild call adds the versions up to a newer read view.
@@ -71,8 +73,9 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
 
   // Assigns a version number to every stored point. Call once, before any other method.
   Status AssignInitialVersions(const PointIndex& index);
-  // Adds a new version of the point. The caller must then report the slots of its vectors, by
-  // passing this object to PointIndex as the observer.
+  // Adds a new version of the point. The caller must then add the point's vectors to PointIndex
+  // with this object as the observer, so that OnSlot learns each vector's slot (its position in the
+  // vector index).
   void Put(const PointId& id, std::string_view payload);
   void Remove(const PointId& id);
   // Records that the point most recently passed to Put occupies `slot` in the index of vector field
@@ -82,12 +85,11 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   bool IsStale() const;
   // Creates a view of the current state and publishes it as Latest().
   ReadViewPtr PublishView(LogIndex applied);
-  // Creates an unpublished view for a single read. `id_sets` maps set names to their members'
-  // versions.
+  // Creates a view for a single read, without publishing it. See ReadView::id_sets.
   ReadViewPtr NewViewWithIdSets(StringMap<std::shared_ptr<const VersionSet>> id_sets,
                                 LogIndex applied) const;
-  // Invalidates or refreshes Latest() after a batch of writes. Cheap if no read has requested a
-  // view since the last batch.
+  // Call after each batch of writes. Discards the published view. If Latest() was called since the
+  // previous batch, also publishes a new view.
   void EndWrites(LogIndex applied);
   // Installs columns that have caught up with the current state. They then serve filters and are
   // updated by every write.
@@ -102,16 +104,18 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
 
   // --- any thread ---
 
-  // Returns the view as of the last completed write batch. Returns null if none has been created;
-  // call PublishView in that case.
+  // Returns the published view, which reflects the last completed write batch. Returns null if no
+  // view is published; the caller can then create one with the writer method PublishView.
   ReadViewPtr Latest() const;
-  // Returns true if no column needs to be built to evaluate `filter` at `view` and to read the
-  // values at `path`, which may be null.
+  // Returns true if a read at `view` needs no further column to be built. The read evaluates
+  // `filter` and, unless `path` is null, sorts or aggregates by the field `path`.
   bool Covers(const Filter& filter, const PayloadPath* path, const ReadView& view) const;
-  // Sets the fields for which the user has declared a payload index to the fields that `filter`
-  // uses. They are exempt from the limit on the number of columns. Drops the columns of fields that
+  // Replaces the set of declared fields, which are those for which the user has created a payload
+  // index. The new set is passed as a filter with a condition on each field. The number of columns
+  // is limited, but declared fields do not count toward the limit. Drops the columns of fields that
   // are no longer declared. Must not be called while a PendingColumns exists.
   void Declare(const Filter& filter);
+  // Returns true if the declared fields are exactly those that `filter` uses.
   bool IsDeclared(const Filter& filter) const;
   // Number of payloads read so far by the column build in progress.
   uint64_t scanned_count() const { return scanned_count_.load(std::memory_order_relaxed); }
@@ -123,7 +127,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Returns the versions that match the filter. Fails on a storage error or if the current
   // request's work or memory budget (base/budget.h) runs out.
   StatusOr<VersionSet> Select(const Filter& filter, const ReadView& view) const;
-  // Returns true if the slot's version is in `selected` or is newer than the view.
+  // `selected` is a result of Select. Returns true if the point version that occupies `slot` is in
+  // `selected` or is newer than the view.
   bool Passes(const VersionSet& selected, const ReadView& view, size_t field_number,
               index::Slot slot) const {
     const uint32_t number = version_by_slot_[field_number][slot].load(std::memory_order_acquire);
@@ -133,8 +138,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   bool IsSlotSelected(const VersionSet& selected, size_t field_number, index::Slot slot) const {
     return selected.contains(version_by_slot_[field_number][slot].load(std::memory_order_acquire));
   }
-  // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
-  // per slot is faster.
+  // Returns a bitmap of the slots (not version numbers) of the selected versions. Returns nullopt
+  // if so many are selected that it is faster to call Passes for each slot that a search visits.
   std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t field_number) const;
   // Returns up to `count_max` points whose selected version has since been overwritten.
   std::vector<PointId> OverwrittenPoints(const VersionSet& selected, size_t count_max) const;
@@ -186,8 +191,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Calls visit(number, id, record) with the stored record of each of these versions.
   template <typename Visit>
   Status ForEachRecord(const VersionSet& numbers, const ReadView& view, Visit&& visit) const;
-  // Returns true if `path` may have a column in addition to the existing ones and those in
-  // `building`. Requires `mutex_`.
+  // Returns false if a column for `path` recently did not fit in memory, or if adding it to
+  // `columns_` and `building` would exceed the limit on the number of columns. Requires `mutex_`.
   bool CanHaveColumn(const std::string& path, const Columns& building) const;
   // Returns the path's column if it is complete for `view`, otherwise null.
   const Column* ColumnAt(const std::string& path, const ReadView& view) const;
@@ -222,8 +227,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   mutable std::atomic<uint64_t> scanned_count_{0};
   // For each vector field, the versions that have a vector in that field.
   std::vector<VersionSet> versions_with_vector_;
-  // Maps each point id, even of a deleted point, to its latest version number, which the table
-  // stores in place of a slot.
+  // Maps each point id, even of a deleted point, to its latest version number. IdTable calls its
+  // values slots, but here they are version numbers.
   IdTable latest_versions_;
   // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};

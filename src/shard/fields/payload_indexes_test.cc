@@ -17,6 +17,9 @@ namespace vectron::shard {
 namespace {
 
 // Compares filter results from the payload indexes with direct evaluation on each payload.
+//
+// A column is the in-memory index of one payload field. It is built when a filter first uses the
+// field, or when the user declares an index on the field.
 class FilteredShardTest : public ShardFixture {
  protected:
   FilteredShardTest() { Start(); }
@@ -189,7 +192,7 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
     }
     const std::string json = RandomFilter(2);
     FilterRef filter = JsonFilter(json);
-    // Give two fields a text index. The analyzer options of the second vary between rounds.
+    // Give "x" and "y" a text index. The analyzer options of "y" vary between rounds.
     PayloadIndex text{.type = PayloadType::kText, .text = {.phrase_matching = true}};
     PayloadSchema schema = {{"x", text}};
     text.text.max_token_len = 1 + random_.Below(6);
@@ -226,7 +229,7 @@ TEST_F(FilteredShardTest, TenantFilterIsolatesPointsUnderConcurrentWrites) {
     while (!stop) {
       const auto hits = shard_->Search(query, {.payload = true});
       ASSERT_TRUE(hits.ok()) << hits.status();
-      // Points with ids from 100 on never change tenants.
+      // Points with ids from 100 on never change tenants, so tenant 1 always has at least k points.
       ASSERT_EQ(hits->size(), 20u);
       for (const ScoredRecord& hit : *hits) ASSERT_EQ(hit.record.payload, R"({"tenant":1})");
       ++searches;
@@ -252,13 +255,13 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
     return point;
   };
   constexpr uint64_t kPoints = 500;
-  std::vector<Point> first;
-  for (uint64_t id = 0; id < kPoints; ++id) first.push_back(make_point(id));
-  ASSERT_TRUE(Upsert(first).ok());
+  std::vector<Point> initial_points;
+  for (uint64_t id = 0; id < kPoints; ++id) initial_points.push_back(make_point(id));
+  ASSERT_TRUE(Upsert(initial_points).ok());
   std::atomic<bool> stop{false};
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     for (int field = 0; field < 20; ++field) {
-      // Every version of every point has one of the three values.
+      // The field's value is always 0, 1 or 2, so every point must match.
       const auto all = shard_->Count(
           JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","range":{{"gte":0}}}}}})", field)));
       ASSERT_TRUE(all.ok()) << all.status();
@@ -280,18 +283,20 @@ TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
   const auto filter_on = [](const std::string& field) {
     return FilterOnAllIndexedFields({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
   };
-  const auto prepare = [&](const FilterRef& filter) {
+  // Declares an index on each field that `filter` uses, and drops all other declared indexes.
+  const auto declare_indexes = [&](const FilterRef& filter) {
     while (!shard_->HasPayloadIndexes(filter)) shard_->SyncPayloadIndexes(filter);
   };
   EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
-  prepare(filter_on("x"));
+  declare_indexes(filter_on("x"));
   EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 0u);
-  prepare({});
+  declare_indexes({});
   EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
+  // Reach the limit of 64 columns for undeclared fields.
   for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(filter_on(fmt::format("f{}", i))).ok());
-  prepare(filter_on("x"));
-  // A field that is over the column limit would count as having no unindexed payloads. A result of
-  // 10 therefore shows that "x" is exempt from the limit.
+  declare_indexes(filter_on("x"));
+  // No text index on "x" has been built yet. If the limit applied to "x", the shard would not plan
+  // to build one and would report 0 payloads left to index. It reports 10, so "x" is exempt.
   EXPECT_EQ(shard_->CountUnindexedPayloads(
                 FilterOnAllIndexedFields({{"x", PayloadIndex{.type = PayloadType::kText}}})),
             10u);

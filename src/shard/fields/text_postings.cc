@@ -7,20 +7,21 @@
 namespace vectron::shard {
 
 bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
-  constexpr size_t kBytesPerToken = 128;  // a bitmap with one member
-  const uint32_t number = string_count_++;
+  // Estimated memory for a new token's posting list, a bitmap with one element.
+  constexpr size_t kBytesPerToken = 128;
+  const uint32_t string_number = string_count_++;
   bool fits = ChargeWork(string.size() * work::kTokenizedByte);
   analyzer_->ForEachToken(string, TextAnalyzer::Role::kStored, [&](std::string_view token) {
     if (!fits) return;
     if (const auto it = postings_.find(token); it != postings_.end()) {
-      fits = guard->Admit(sizeof(number));
-      return it->second.add(number);
+      fits = guard->Admit(sizeof(string_number));
+      return it->second.add(string_number);
     }
     // An Abseil hash table doubles its capacity when it is 7/8 full.
     const size_t capacity = postings_.capacity();
     const size_t new_slots = postings_.size() >= capacity - capacity / 8 ? 2 * capacity : 0;
     fits = guard->Admit(kBytesPerToken + token.size() + new_slots * sizeof(*postings_.begin()));
-    if (fits) postings_[std::string(token)].add(number);
+    if (fits) postings_[std::string(token)].add(string_number);
   });
   return fits;
 }

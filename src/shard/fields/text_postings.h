@@ -15,8 +15,9 @@
 
 namespace vectron::shard {
 
-// Inverted index from tokens to strings for one analyzer, so that each string is tokenized once
-// instead of by every filter. Strings are numbered from 0.
+// An inverted index that maps each token to the strings that contain it. All strings are tokenized
+// by the same analyzer when they are added, so text filters need not tokenize them again. Strings
+// are identified by numbers, which are assigned from 0 in the order of insertion.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class TextPostings {
@@ -29,10 +30,11 @@ class TextPostings {
     return match.analyzer != nullptr && match.analyzer->analysis() == analyzer_->analysis();
   }
   const std::shared_ptr<const TextAnalyzer>& analyzer() const { return analyzer_; }
-  // Adds the next string. Returns false if `guard` rejects the growth; the postings are then
-  // incomplete.
+  // Adds a string under the next unused number. Returns false if `guard` does not allow the index
+  // to grow (see GrowthGuard::Admit), which leaves the index incomplete.
   [[nodiscard]] bool Add(std::string_view string, GrowthGuard* guard);
-  // Returns the strings that contain all of the tokens (any, for kAny), ignoring token order.
+  // Returns the strings that contain every token of `match`, in any order. If `match.kind`
+  // is kAny, returns the strings that contain at least one of its tokens.
   ::Roaring Find(const MatchText& match) const;
   // Returns the strings that contain `token`.
   ::Roaring FindToken(std::string_view token) const;

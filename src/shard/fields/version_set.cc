@@ -6,7 +6,8 @@
 namespace vectron::shard {
 
 ::Roaring MakeVersionSet(std::vector<uint32_t> numbers) {
-  // Larger inputs are sorted with a bitset.
+  // Up to this many numbers are sorted with std::sort. More are sorted by setting their bits in a
+  // bitset and reading the bits back in order.
   constexpr size_t kSortCountMax = 1'024;
   if (numbers.size() <= kSortCountMax) {
     std::sort(numbers.begin(), numbers.end());

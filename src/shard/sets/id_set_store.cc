@@ -17,7 +17,10 @@ namespace {
 using storage::Family;
 constexpr Family kFamily = Store::kIdSets;
 
-// Key of a member: kIdTag, the big-endian generation, and PointId::Key.
+// An id set is a named set of point ids. Its generation is the Raft log index at which it was
+// created or replaced.
+//
+// Key of one id in a set: kIdTag, the set's generation (big-endian), and PointId::Key.
 constexpr char kIdTag = 'i';
 // Key of a set's metadata: kNameTag and the name.
 constexpr char kNameTag = 'n';
@@ -58,7 +61,9 @@ StatusOr<IdSetInfo> DecodeInfo(std::string_view value, const std::string& dir) {
                    fields[3], fields[4], std::string(value.substr(sizeof(fields)))};
 }
 
-// Unlike StateHash::Add and StateHash::Remove, these leave the point count unchanged.
+// StateHash is the checksum that is used to compare replicas. It is a sum of 128-bit hashes, kept
+// as the halves `low` and `high`, and it also counts points. Id set entries are not points, so
+// these functions, unlike StateHash::Add and StateHash::Remove, leave that count unchanged.
 void AddToHash(const PointHash& entry, StateHash* hash) {
   hash->low += entry.low;
   hash->high += entry.high;
@@ -183,8 +188,8 @@ class IdSetWriter {
                             Status* rejection) {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
     if (!source.has_value()) {
-      // The rename may be a retry after another shard failed, so this shard may have applied it
-      // already.
+      // A rename that failed on one shard is retried on all shards, so this shard may already have
+      // applied it.
       const bool is_done = before.has_value() && before->renamed_from == change.source;
       if (!is_done) *rejection = IdSetNotFound(change.source);
       return 0;

@@ -15,10 +15,11 @@
 #include "shard/state_hash.h"
 #include "storage/database.h"
 
-// Storage for a shard's part of each id set, which is a named set of point ids that filters can
-// refer to. The sets have their own column family and are modified through the Raft log. A set's
-// name maps to a generation, and its ids are keyed by that generation, so dropping a set's old
-// contents or renaming it is one small write regardless of size.
+// An id set is a named set of point ids that filters can refer to. Each shard stores its part of
+// every set in a separate RocksDB column family, and modifies it through the Raft log.
+//
+// A set's name maps to a generation number, which prefixes the keys of all of its ids. Deleting the
+// ids is therefore one range deletion, and renaming the set does not rewrite them.
 
 namespace vectron::shard {
 
@@ -30,10 +31,11 @@ struct IdSetInfo {
   uint64_t generation = 0;  // Log index at which the set was created or replaced.
   uint64_t revision = 0;    // Log index of the last change.
   uint64_t count = 0;
-  // The low and high 64 bits of the contribution of the set's ids to the shard's StateHash.
+  // The sum of the 128-bit hashes of the set's ids, as two 64-bit halves. It is part of the shard's
+  // StateHash, the checksum that is used to compare replicas.
   uint64_t low = 0;
   uint64_t high = 0;
-  std::string renamed_from = {};  // The source set, if the last change was a kRename.
+  std::string renamed_from = {};  // The previous name, if the last change was a rename.
 
   bool operator==(const IdSetInfo&) const = default;
 };
@@ -51,7 +53,7 @@ class IdSetReader final : public IdSets {
   StatusOr<IdSetInfo> Require(std::string_view name) const;
   StatusOr<bool> Has(const IdSetInfo& set, const PointId& id) const;
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override;
-  // Calls visit(id) for the set's ids in order, starting at `from`, until it returns false.
+  // Calls visit(id) for the set's ids in order, starting at `from`, until `visit` returns false.
   Status ForEachId(const IdSetInfo& set, const std::optional<PointId>& from,
                    const std::function<StatusOr<bool>(PointId)>& visit) const;
   // Visits the sets in name order.
@@ -66,7 +68,8 @@ class IdSetReader final : public IdSets {
 };
 
 // Adds the change to `batch`, which must contain no other id set change, and updates `hash`. Sorts
-// and deduplicates the change's ids. See WriteStage::Apply for `result`.
+// and deduplicates the change's ids. Sets `result` to the response for the client, which may be a
+// rejection. Returns an error only if the database cannot be read.
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         storage::WriteBatch* batch, StateHash* hash,
                         consensus::ApplyResult* result);

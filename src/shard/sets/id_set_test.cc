@@ -27,6 +27,7 @@ class IdSetTest : public ShardFixture {
  protected:
   IdSetTest() { Start(); }
 
+  // Changes the id set `name`. For Kind::kRename, `source` is the set's old name.
   StatusOr<uint64_t> Change(std::string name, Kind kind, std::vector<PointId> ids = {},
                             std::string source = {}) {
     return Write(ChangeIdSet{std::move(name), kind, std::move(ids), std::move(source)});
@@ -37,7 +38,8 @@ class IdSetTest : public ShardFixture {
     ASSERT_TRUE(Upsert(std::move(points)).ok());
   }
 
-  // Checks filters on membership and non-membership in each set against the model.
+  // For each id set, checks that "in the set" and "not in the set" filters select the same points
+  // in the shard as in `model_`, the fixture's in-memory reference implementation.
   void ExpectFiltersMatchModel() {
     for (const auto& [name, ids] : model_.id_sets()) {
       uint64_t count = 0;

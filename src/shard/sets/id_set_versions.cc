@@ -7,7 +7,8 @@
 namespace vectron::shard {
 namespace {
 
-// Maximum number of cached sets. Each may take one bit per point version.
+// Maximum number of cached id sets. Each is cached as a bitmap of point versions (the sequence
+// numbers that the shard assigns to point writes), and may use one bit per version in the shard.
 constexpr size_t kCachedSetsMax = 256;
 
 }  // namespace
@@ -50,7 +51,7 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   const IdSetReader reader(&database);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> current, reader.Find(change.name));
   CachedSet& cached = found->second;
-  // The change was rejected or had no effect.
+  // If this log entry did not update the stored set, the change was rejected or had no effect.
   if (!current.has_value() || current->revision != index.value()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(CatchUp(reader, payload_indexes, &cached));
   VersionSet& versions = MutableVersions(&cached);

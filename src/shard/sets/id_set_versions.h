@@ -12,10 +12,12 @@
 
 namespace vectron::shard {
 
-// Caches, for each stored id set, a bitmap of the versions of the points in the set. (A version is
-// the number that PayloadIndexes assigns to each write of a point.) The bitmap is built when a
-// filter first uses the set and is brought up to date on each later use, so point writes do not
-// need to update it.
+// An id set is a named, stored set of point ids that filters can refer to. A version is a
+// shard-wide sequence number that PayloadIndexes assigns to each write of a point.
+//
+// This class caches, for each id set, a bitmap of the versions of the points in the set. The bitmap
+// is built when a filter first uses the set and is brought up to date on each later use, so point
+// writes do not need to update it.
 //
 // Only the thread that writes to the PayloadIndexes may call these methods.
 class IdSetVersions {
@@ -29,14 +31,15 @@ class IdSetVersions {
   StatusOr<std::shared_ptr<const VersionSet>> Find(const std::string& name,
                                                    const storage::Database& database,
                                                    const PayloadIndexes& payload_indexes);
-  // Applies `change` to the cache, after the log entry at `index` has applied it to the store. This
-  // avoids rereading the whole set when only some ids changed.
+  // Applies `change`, which is in the Raft log entry at `index`, to the cache. Call after the
+  // change has been written to `database`. This avoids rereading the whole set when only some ids
+  // changed.
   Status ApplyChange(const ChangeIdSet& change, LogIndex index, const storage::Database& database,
                      const PayloadIndexes& payload_indexes);
 
  private:
   struct CachedSet {
-    IdSetInfo set;     // The revision that is cached.
+    IdSetInfo set;     // The set's metadata when the bitmap was last updated.
     uint32_t end = 0;  // `versions` is up to date for all versions below this number.
     // True if the set may contain an id for which no point existed when the id was cached. Such a
     // point may be inserted later.
@@ -48,8 +51,9 @@ class IdSetVersions {
 
   static Status Fill(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                      CachedSet* cached);
-  // Adds the versions created since the last call. A new version of a point is a member if the
-  // previous version was. This is correct only if the id set has not changed since that call.
+  // Updates the bitmap for the versions from `cached->end` on. A point's new version is added if
+  // its previous version is in the bitmap. This is correct only if the id set has not changed since
+  // the bitmap was last updated.
   static Status CatchUp(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                         CachedSet* cached);
   // Returns the bitmap for modification, copying it first if a reader may hold it.

@@ -199,7 +199,7 @@ StatusOr<uint64_t> Model::Apply(LogIndex index, const WriteOp& op) {
 }
 
 ShardFixture::ShardFixture()
-    : background_({.name = "shard-test", .thread_count = 1, .queue_count_max = 16}) {
+    : background_({.name = "shard-test", .thread_count = 1, .queue_length_max = 16}) {
   storage::SharedResources::Options resources;
   resources.env = disk_.env();
   resources_ = std::make_shared<storage::SharedResources>(resources);
@@ -214,7 +214,8 @@ ShardFixture::ShardFixture()
       .name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse};
   options_.checkpoint_changed_min = 1;
   options_.checkpoint_changed_fraction = 0;
-  options_.checkpoint_wait_max = std::chrono::milliseconds(0);  // there may be no indexing thread
+  // Checkpoints must not wait for vectors to be indexed, because a test may never index them.
+  options_.checkpoint_wait_max = std::chrono::milliseconds(0);
 }
 
 ShardFixture::~ShardFixture() {
@@ -240,7 +241,7 @@ void ShardFixture::Start() {
 }
 
 void ShardFixture::Replay() {
-  // Apply a few entries at a time, as the Raft host does.
+  // Apply a few entries at a time, as the Raft layer does.
   while (shard_->AppliedIndex() < last()) {
     const uint64_t first = shard_->AppliedIndex().value() + 1;
     const auto applied = ApplyLog(first, std::min<uint64_t>(first + 6, last().value()));

@@ -15,7 +15,7 @@
 
 namespace vectron::shard {
 
-// An entry of the simulated Raft log, which outlives the shard.
+// An entry of the simulated Raft log. The log is kept when the shard restarts.
 struct LoggedEntry {
   WriteSession session;
   std::string command;
@@ -32,6 +32,7 @@ class Model {
     uint64_t version = 0;
   };
   const std::map<PointId, StoredPoint>& points() const { return points_; }
+  // An id set is a named set of point ids that filters can refer to.
   using IdSets = std::map<std::string, std::set<PointId>>;
   const IdSets& id_sets() const { return id_sets_; }
 
@@ -46,12 +47,12 @@ class ShardFixture : public ::testing::Test {
   ShardFixture();
   ~ShardFixture() override;
 
-  // Opens the shard and replays the missing log entries.
+  // Opens the shard and replays the log entries that it has not applied yet.
   void Start();
   Status TryStart();
-  // Simulates a process crash. Unflushed data is lost.
+  // Simulates a process crash. Data that the shard has not yet written to files is lost.
   void Kill() { shard_.reset(); }
-  // Simulates a power loss. Unsynced data is lost too.
+  // Simulates a power loss. Like Kill, but file data that was not synced is also lost.
   void LosePower();
   void Replay();
 
@@ -68,7 +69,7 @@ class ShardFixture : public ::testing::Test {
   // Inserts all unindexed vectors into the HNSW graphs.
   void IndexAllVectors();
 
-  // Checks that the shard's store and index match the model exactly.
+  // Checks that the shard's RocksDB store and vector indexes match the model exactly.
   void ExpectEqualToModel(const Shard& shard) const;
   void ExpectEqualToModel() const { ExpectEqualToModel(*shard_); }
   // The parts of ExpectEqualToModel that check the id sets and the sparse vector field.

@@ -21,15 +21,14 @@ class FaultyDisk {
 
   // While the disk is full, every write fails with NoSpace and the free space is reported as 0.
   void SetFull(bool full);
-  // Sets a function that supplies the reported free space, or restores the real value if null.
+  // Reports the result of `free_bytes_hook` as the free space. A null hook restores the real value.
   void SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook);
 
   // Sets a hook that is called with the path before each GetFileSize. Set it only while no database
   // is open.
   void SetGetFileSizeHook(std::function<void(const std::string& path)> get_file_size_hook);
 
-  // Simulates a power loss. All further modifications fail, and RestorePower discards unsynced
-  // data.
+  // Simulates a power loss. All modifications fail until RestorePower is called.
   void CutPower();
   // Truncates every file to its synced size and makes the disk usable again. Close all databases on
   // the disk first.

@@ -33,11 +33,11 @@ class ClusterFixture : public ::testing::Test {
 
   ClusterFixture()
       : network_({}, &SystemClock()),
-        pump_("network", ThreadPriority::kNormal, [this] { Pump(); }) {}
+        network_thread_("network", ThreadPriority::kNormal, [this] { DeliverPackets(); }) {}
   ~ClusterFixture() override {
     while (!processes_.empty()) Kill(processes_.begin()->first);
     stop_ = true;
-    pump_.Join();
+    network_thread_.Join();
   }
 
   std::string DirOf(NodeId node) const { return temp_.Join(std::to_string(node.value())); }
@@ -81,7 +81,7 @@ class ClusterFixture : public ::testing::Test {
   Worker& WorkerOf(NodeId node) { return *processes_.at(node).worker; }
   consensus::Host& HostOf(NodeId node) { return *processes_.at(node).host; }
 
-  // Returns the shard's leader with the highest term.
+  // Returns the shard's leader. If several nodes claim to lead, picks the one in the highest term.
   std::optional<NodeId> LeaderOf(ShardId shard) {
     std::optional<NodeId> leader;
     Term term;
@@ -156,7 +156,7 @@ class ClusterFixture : public ::testing::Test {
   WorkerOptions options_ = TestOptions();
 
  private:
-  void Pump() {
+  void DeliverPackets() {
     Mutex mutex;
     CondVar never_notified;
     while (!stop_) {
@@ -170,7 +170,7 @@ class ClusterFixture : public ::testing::Test {
   std::map<NodeId, Process> processes_;
   uint64_t sequence_ = 0;
   std::atomic<bool> stop_{false};
-  Thread pump_;
+  Thread network_thread_;
 };
 
 }  // namespace vectron::worker::testing

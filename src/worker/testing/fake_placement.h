@@ -15,9 +15,10 @@
 
 namespace vectron::worker::testing {
 
-// A fake placement driver whose map the test controls. It records workers' requests and reacts like
-// the real one: it finalizes a membership change when the leader reports it, and keeps a tombstone
-// for a removed replica until its node has destroyed it. Thread-safe.
+// A fake placement driver whose cluster map the test controls. It records workers' requests. Like
+// the real driver, it finalizes a membership change when the shard's leader reports the new
+// conf_version, and keeps a removed replica's tombstone until the node has destroyed the replica.
+// Thread-safe.
 class FakePlacement : public cluster::PlacementApi {
  public:
   explicit FakePlacement(std::string cluster_id = "c1") { map_.cluster_id = cluster_id; }
@@ -44,7 +45,7 @@ class FakePlacement : public cluster::PlacementApi {
     });
   }
 
-  // These change the shard's desired members and increment its conf_version.
+  // AddReplica and RemoveReplica change the shard's desired members and increment its conf_version.
   void AddReplica(ShardId shard, ReplicaId replica, NodeId node) {
     ChangeMembers(shard, [&](std::vector<cluster::ShardReplica>* replicas) {
       replicas->push_back({replica, node, cluster::ReplicaState::kJoining});

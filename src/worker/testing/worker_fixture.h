@@ -19,7 +19,7 @@ inline constexpr NodeId kNode{1};
 inline constexpr uint32_t kDimension = 4;
 
 // Returns a collection with one L2 vector field and one shard per element of `ids`. Each shard has
-// one replica, on kNode, whose replica id is the shard id plus 100.
+// one replica, on kNode. The replica id is the shard id plus 100.
 inline cluster::CollectionInfo Collection(const std::string& name, std::vector<uint64_t> ids) {
   cluster::CollectionInfo info;
   info.id = CollectionId(ids.front());
@@ -52,7 +52,8 @@ inline WorkerOptions TestOptions() {
   return options;
 }
 
-// Runs one worker with a FakeHost and a FakePlacement. The data directory survives restarts.
+// Runs one worker with a fake Raft layer (FakeHost) and a fake placement driver (FakePlacement).
+// The data directory survives restarts.
 class WorkerFixture : public ::testing::Test {
  protected:
   WorkerFixture() {

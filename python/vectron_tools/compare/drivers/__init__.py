@@ -1,4 +1,7 @@
-"""One driver per system: the same operations on one collection, in that system's protocol."""
+"""Client drivers for the databases that the benchmark compares.
+
+Every driver implements the same operations on one collection, using its database's protocol.
+"""
 
 import abc
 import importlib
@@ -69,7 +72,10 @@ class Driver(abc.ABC):
             channel.close()
 
     def rpc(self, method, request, timeout_s):
-        """Calls a unary gRPC method with a message or its bytes; returns the response's bytes."""
+        """Calls a unary gRPC method and returns the serialized response.
+
+        `request` is a protobuf message, which may already be serialized.
+        """
         if method not in self._stubs:
             self._stubs[method] = itertools.cycle([c.unary_unary(method) for c in self._channels])
         if not isinstance(request, bytes):
@@ -86,7 +92,10 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def configuration(self):
-        """Returns the version, index, consistency, durability and replicas for the report."""
+        """Describes the server version and the index, consistency, durability and replica settings.
+
+        The benchmark report shows this description.
+        """
 
     @abc.abstractmethod
     def is_cluster_formed(self):
@@ -144,7 +153,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def change_schema(self, text, timeout_s):
-        """Stores `text` in the collection's definition, which requires the control plane."""
+        """Stores `text` in the collection's metadata, to test that the control plane is up."""
 
     @abc.abstractmethod
     def is_healthy(self):

@@ -33,7 +33,7 @@ class MilvusDriver(Driver):
         return response
 
     def _call(self, method, timeout_s=ADMIN_TIMEOUT_S, **fields):
-        """Calls a method, naming the collection if the request has a field for it."""
+        """Calls an RPC. Fills in the collection name if the request has a field for it."""
         descriptor = _SERVICE.methods_by_name[method].input_type
         fields |= {
             name: self.collection
@@ -89,7 +89,10 @@ class MilvusDriver(Driver):
         self._send("Insert", request, timeout_s)
 
     def finish_load(self):
-        """Flushes, indexes and loads: the order that Milvus recommends for a bulk load."""
+        """Flushes the data, builds the index, and loads the collection into the query nodes.
+
+        Milvus recommends this order after a bulk insert.
+        """
         flush = self._call("Flush", collection_names=[self.collection])
         state = {
             "segmentIDs": flush.coll_segIDs[self.collection].data,
@@ -111,7 +114,7 @@ class MilvusDriver(Driver):
         """Merges segments now; Milvus would otherwise merge and re-index them during searches."""
         wait_for("automatic compaction", self._is_settled, math.inf)
         if len(self._segment_ids("GetPersistentSegmentInfo")) <= self.options.replicas:
-            return  # one segment per shard
+            return  # already one segment per shard (the shard count equals options.replicas)
         collection_id = self._call("DescribeCollection").collectionID
         job = self._call("ManualCompaction", collectionID=collection_id).compactionID
 
@@ -168,10 +171,14 @@ class MilvusDriver(Driver):
     def is_healthy(self):
         replicas = self._call("GetReplicas", with_shard_nodes=True).replicas
         leaders = sum(len(replica.shard_replicas) for replica in replicas)
+        # Each replica has one leader per shard, and there are as many shards as replicas.
         return leaders == self.options.replicas**2 and self.is_cluster_formed()
 
     def deregister(self, node, control_nodes):
-        """Deletes a killed query node's session, which would block its replacement for 30 s."""
+        """Deletes a killed query node's session from etcd.
+
+        Otherwise, the stale session would block the restarted node for 30 s.
+        """
         if "data" not in node.roles:
             return
         etcd = control_nodes[0].http

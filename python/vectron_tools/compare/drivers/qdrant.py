@@ -50,7 +50,11 @@ class QdrantDriver(Driver):
         self._call("PUT", "/points?wait=true", request, timeout_s)
 
     def is_indexed(self):
-        """Queries each node in turn. Segments below Qdrant's indexing threshold stay unindexed."""
+        """Returns whether every node reports "green", meaning that its optimizers are idle.
+
+        Each call goes to the next node. A green collection may still have unindexed segments,
+        because Qdrant never indexes segments below its indexing threshold.
+        """
         return all(self._call("GET")["status"] == "green" for _ in range(self.options.replicas))
 
     def count(self):

@@ -16,7 +16,10 @@ from . import ADMIN_TIMEOUT_S, Driver, gauge_is_set
 
 @functools.cache
 def _service():
-    """Compiles vectron.proto into a private pool, which cannot clash with generated stubs."""
+    """Compiles vectron.proto and returns the service descriptor.
+
+    Uses its own descriptor pool, so that the types cannot clash with those of generated stubs.
+    """
     pool = descriptor_pool.DescriptorPool()
     with tempfile.NamedTemporaryFile() as output:
         run(
@@ -119,6 +122,7 @@ class VectronDriver(Driver):
         return {point.id.number for point in response.points}
 
     def change_schema(self, text, timeout_s):
+        """Stores `text` in the collection's metadata, to test that the control plane works."""
         self._call(
             "ChangeCollection",
             timeout_s,
@@ -135,6 +139,7 @@ class VectronDriver(Driver):
         )
 
     def is_control_leader(self, node):
+        """Returns whether `node` leads the Raft group that holds the cluster's metadata."""
         return gauge_is_set(node, "vectron_placement_leader")
 
     def busiest_node(self, nodes):

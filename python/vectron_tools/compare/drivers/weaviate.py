@@ -8,7 +8,7 @@ from .. import K, RequestError
 from ..util import http, wait_for
 from . import ADMIN_TIMEOUT_S, Driver
 
-with warnings.catch_warnings(record=True):  # The client changes the global warning filters.
+with warnings.catch_warnings(record=True):  # Undoes the import's changes to the warning filters.
     from weaviate.proto.v1 import aggregate_pb2, batch_pb2, search_get_pb2
 
 
@@ -77,6 +77,7 @@ class WeaviateDriver(Driver):
             for node in nodes
             for shard in node.get("shards") or []
         )
+        # The shard count equals the replication factor (see create_collection).
         return ready == self.options.replicas**2
 
     def count(self):
@@ -112,7 +113,8 @@ class WeaviateDriver(Driver):
         ]
 
     def existing_ids(self, ids, timeout_s):
-        # A filter finds many ids at once but reads one replica. Only GET reads from a quorum.
+        # A filtered query finds many ids at once, but it reads only one replica, which may be
+        # stale. Each id that it misses is therefore checked with a GET, which reads from a quorum.
         found = set()
         if len(ids) > 1:
             filters = {

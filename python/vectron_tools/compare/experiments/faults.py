@@ -15,14 +15,16 @@ _SCHEMA_RATE_MAX = 2  # requests per second
 REQUEST_TIMEOUT_S = 2
 _WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
 _IDS_PER_CELL = 10**7  # each benchmark case (plan.Cell) writes to its own id range of this size
-_KILL_AT_S = 0.98  # 20 ms before a request of every kind is due
+# Seconds from the start of the load to the kill. One request of each kind is scheduled at 1 s, so
+# every kind is tried 20 ms after the kill.
+_KILL_AT_S = 0.98
 _REPAIR_TIMEOUT_S = 30
 _STALL_S_MIN = 0.25
 _STALL_FACTOR = 4
 
 
 def disrupted(samples, fault_time):
-    """Returns the requests that failed or were far slower than the median before the fault.
+    """Returns the requests that failed or took far longer than the pre-fault median latency.
 
     A system that stalls requests during an outage is as unavailable as one that rejects them.
     """
@@ -101,6 +103,7 @@ class Workload:
 
 
 def _choose_victim(deployment, driver, fault):
+    """Returns the node to kill: the control plane's leader for "control", else a data node."""
     leader = next(filter(driver.is_control_leader, deployment.nodes("control")), None)
     if leader is None or fault == "control":
         return leader
@@ -142,7 +145,7 @@ def _summarize(samples, fault_time, stable_s):
         "disrupted": len(disrupted(samples, fault_time)),
         "first_error": next((s.error for s in samples if s.error), None),
         "slowest_s": max((s.latency_s for s in samples if not s.error), default=None),
-        # Pairs of scheduled time since the fault and latency, which is None for a failure.
+        # (scheduled time relative to the fault, latency) per request. A failure has latency None.
         "timeline": [
             (round(s.scheduled - fault_time, 3), None if s.error else round(s.latency_s, 4))
             for s in samples
@@ -184,7 +187,8 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     if not workload.acknowledged:
         raise CompareError(f"no write was acknowledged: {samples['write'][0].error}")
     healed = not victim or _heal(deployment, driver, victim, profile.outage_seconds)
-    workload.acknowledged.extend(range(0, cell.size, max(1, cell.size // 500)))  # preloaded
+    # Also check that a sample of the vectors loaded before the experiment still exists.
+    workload.acknowledged.extend(range(0, cell.size, max(1, cell.size // 500)))
     return {
         "victim": victim and victim.name,
         "healed": healed,

@@ -1,4 +1,4 @@
-"""Experiment 1: bulk load time, until the last acknowledgement and until indexing ends."""
+"""Measures how long a bulk load takes to be acknowledged, and how long to be fully indexed."""
 
 import math
 import time
@@ -13,7 +13,10 @@ _ATTEMPTS_MAX = 10
 
 
 def measure(deployment, driver, data, cell):
-    """Loads the first `cell.size` vectors into the empty collection and verifies their count."""
+    """Loads the first `cell.size` vectors into the empty collection and verifies their count.
+
+    `cell` holds the parameters of this benchmark case. `driver` is the client for the database.
+    """
     vectors = data.base[: cell.size]
     requests = [
         driver.encode_write(start, vectors[start : start + cell.batch])
@@ -21,7 +24,8 @@ def measure(deployment, driver, data, cell):
     ]
 
     def send(index):
-        # Servers reject writes to apply backpressure, so bulk loaders back off and retry.
+        """Sends one batch, and returns the number of retries (stored as `sample.response`)."""
+        # An overloaded server may reject a write, so back off and retry.
         for retries in range(_ATTEMPTS_MAX):
             try:
                 driver.write(requests[index], _REQUEST_TIMEOUT_S)
@@ -46,5 +50,6 @@ def measure(deployment, driver, data, cell):
         "retries": sum(sample.response for sample in samples),
         "disk_bytes": deployment.disk_bytes(),
         **usage.result,
+        # True if the load generator (this process), not the server, was the bottleneck.
         "generator_limited": generator_usage.result["generator_limited"],
     }

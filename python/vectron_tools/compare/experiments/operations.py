@@ -1,4 +1,7 @@
-"""Experiment 4: the size of a minimal highly available deployment, from its rendered chart."""
+"""Counts the Kubernetes resources in a database's smallest highly available deployment.
+
+This is experiment 4 of docs/comparison.md. It only renders the Helm chart and installs nothing.
+"""
 
 import re
 
@@ -15,7 +18,7 @@ def count_values(values):
 def count_manifests(rendered):
     """Counts the long-lived resources in the output of `helm template`, without hooks and Jobs.
 
-    An external dependency is a subchart that runs pods.
+    The result also lists, under "dependencies", the subcharts that run pods.
     """
     counts = dict.fromkeys(("pods", "workloads", "services", "volumes", "configuration_files"), 0)
     dependencies = set()
@@ -41,7 +44,11 @@ def count_manifests(rendered):
 
 
 def measure(chart):
-    """Renders a charts.Chart with its high-availability values and its fault-test values."""
+    """Renders a charts.Chart with its high-availability values and counts the resources.
+
+    `chart.faults` holds extra values for the fault injection experiment, which run each server role
+    in its own pods. If there are any, "separate_roles" has the counts with those values added.
+    """
     path = chart.locate()
     metadata = yaml.safe_load(run("helm", "show", "chart", path))
 

@@ -1,4 +1,4 @@
-"""Experiment 2: latency at fixed rates, and throughput against recall."""
+"""Experiment 2: search latency at fixed request rates, and throughput as a function of recall."""
 
 import functools
 import math
@@ -19,7 +19,10 @@ _SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first e
 
 
 def smallest_ef(recall_at, target):
-    """Returns the smallest ef, within 10%, whose recall reaches `target`; None if none does."""
+    """Returns an ef whose recall reaches `target`, at most 10% above the smallest such ef.
+
+    Returns None if even _EF_MAX does not reach the target.
+    """
     low = high = K
     while recall_at(high) < target:
         if high >= _EF_MAX:
@@ -75,11 +78,12 @@ def measure(deployment, driver, data, cell, profile):
 
     @functools.cache
     def throughput(ef, count=total):
+        """Measures closed-loop throughput, repeating the queries if one pass is too short."""
         passes = math.ceil(min(5, seconds / 10) / one_pass(ef, count)["seconds"])
         return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
 
     def ef_for_recall(target):
-        """Estimates ef on a query sample, then raises it until overall recall reaches `target`."""
+        """Estimates ef on a sample, then raises it until recall on all queries reaches `target`."""
         ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target)
         while ef and throughput(ef)["recall"] < target:
             ef = ef + ef // 10 if ef < _EF_MAX else None

@@ -1,4 +1,4 @@
-"""Presents a results document as a self-contained HTML page or as part of the documentation."""
+"""Renders the benchmark results (`document`) as a self-contained HTML page or into the docs."""
 
 import base64
 import json

@@ -15,7 +15,9 @@ def main():
         "results", nargs="?", type=pathlib.Path, default=BUILD_DIR / "compare" / "results.json"
     )
     parser.add_argument(
-        "--merge", action="store_true", help="keep the published results that this run lacks"
+        "--merge",
+        action="store_true",
+        help="merge the results into docs/comparison/results.json instead of replacing it",
     )
     arguments = parser.parse_args()
     try:

@@ -1,11 +1,18 @@
-"""Selection and grouping of the benchmark cases (plan.Cell) in a results document."""
+"""Selects, groups and labels the cells of a benchmark results file.
+
+A cell is one benchmark case: the parameters of a plan.Cell and its result, as a dict.
+"""
 
 import collections
 import math
 
 from .. import SYSTEMS
 
-FAULT_NAMES = {"none": "no fault", "control": "control leader killed", "data": "data node killed"}
+FAULT_NAMES = {
+    "none": "no fault",
+    "control": "control-plane leader killed",
+    "data": "data node killed",
+}
 
 
 def successful_cells(document, experiment):
@@ -43,11 +50,12 @@ def system_and_version(cell):
 
 
 def scale(cell):
+    """Returns a label with the cluster size and the dataset size."""
     nodes = "one node" if cell["topology"] == "single" else "three nodes"
     return f"{nodes}, {cell['size']:,} vectors"
 
 
-def load(cell):
+def clients_and_batch(cell):
     return f"{cell['clients']} × {cell['batch']:,}"
 
 
@@ -56,7 +64,10 @@ def fault(cell):
 
 
 def recovery_s(cell, *kinds):
-    """Returns the longest recovery time among request `kinds`; infinity if one never recovered."""
+    """Returns the longest time that any of the given kinds of request took to recover from a fault.
+
+    Returns infinity if one of the kinds never recovered.
+    """
     times = [cell["result"]["kinds"][kind]["recovery_s"] for kind in kinds]
     return math.inf if None in times else max(times)
 
@@ -71,7 +82,11 @@ def searches_per_cpu_s(run):
 
 
 def layouts(cells):
-    """Yields (name, cell, counts) for each deployment that the operations cells rendered."""
+    """Yields (name, cell, Kubernetes resource counts) for each rendered Helm deployment.
+
+    `cells` belong to the "operations" experiment, which renders each system's Helm chart. A chart
+    that was also rendered with each server role in its own pods yields a second deployment.
+    """
     for cell in cells:
         result = cell["result"]
         yield system(cell), cell, result

@@ -1,11 +1,14 @@
-"""The figures on which systems are ranked, for the summary and the list of Vectron's losses."""
+"""The metrics on which the benchmarked systems are ranked.
+
+The report uses them for its summary table and to list the cases where another system beats Vectron.
+"""
 
 import math
 import statistics
 from dataclasses import dataclass
 
 from ..plan import REFERENCE_LOAD
-from .cells import fault, group_by, load, recovery_s, scale, successful_cells, system
+from .cells import fault, group_by, recovery_s, scale, successful_cells, system
 
 
 @dataclass(frozen=True)
@@ -19,7 +22,7 @@ class Metric:
 
 
 def metrics(document):
-    """Returns lists of comparable metrics, one metric per system, by title."""
+    """Returns a dict that maps each title to a list with one Metric per system."""
     found = [*_ingestion(document), *_search(document), *_faults(document), *_operations(document)]
     return group_by(found, lambda metric: metric.title)
 
@@ -34,19 +37,20 @@ def _ingestion(document):
         run = cell["result"]
         reference = (cell["clients"], cell["batch"]) == REFERENCE_LOAD
         figures = [
-            ("Last acknowledgement, s", "acknowledged_s", 1),
-            ("Loaded and indexed, s", "indexed_s", 1),
+            ("Seconds to the last acknowledgement", "acknowledged_s", 1),
+            ("Seconds to load and index", "indexed_s", 1),
         ]
         if reference and run["server_cpu_s"] is not None:
             figures += [
-                ("Ingestion CPU, s", "server_cpu_s", 1),
+                ("CPU seconds to load and index", "server_cpu_s", 1),
                 ("Peak memory, MB", "peak_memory_bytes", 1e6),
                 ("Disk, MB", "disk_bytes", 1e6),
             ]
         for title, field, unit in figures:
             headline = "ingestion" if reference and field == "indexed_s" else None
             yield Metric(
-                f"{title} ({scale(cell)}, {load(cell)})",
+                f"{title} ({scale(cell)}, {cell['clients']} client{'s' * (cell['clients'] > 1)}, "
+                f"batches of {cell['batch']:,})",
                 system(cell),
                 run[field] / unit,
                 [run],
@@ -58,7 +62,9 @@ def _search(document):
     for cell in successful_cells(document, "search"):
         for recall, runs in cell["result"]["settings"].items():
             if recall == "default":
-                continue  # The defaults differ in recall, so their speeds are not comparable.
+                # Each system's default settings give a different recall, so the speeds are not
+                # comparable.
+                continue
             suffix = f"recall ≥ {recall} ({scale(cell)})"
             run = runs["closed_loop"]
             yield Metric(
@@ -89,7 +95,7 @@ def _faults(document):
         ):
             median = statistics.median(recovery_s(c, *kinds) for c in group)
             yield Metric(
-                f"{prefix}: median s until {title} recover ({scale(cell)})",
+                f"{prefix}: median seconds until {title} recover ({scale(cell)})",
                 system(cell),
                 median,
                 runs,
@@ -109,7 +115,7 @@ def _operations(document):
     for cell in successful_cells(document, "operations"):
         result = cell["result"] | (cell["result"]["separate_roles"] or {})
         yield Metric(
-            "Pods for high availability (Vectron with separate roles)",
+            "Kubernetes pods for high availability",
             system(cell),
             result["pods"],
             [],

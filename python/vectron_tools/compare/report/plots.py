@@ -1,4 +1,8 @@
-"""The report's plots. Each function takes the cells of one experiment and returns a PNG."""
+"""The report's plots.
+
+Each public function takes the cells of one experiment and returns a PNG. A cell is one benchmark
+case: its parameters (such as the system and the dataset size) and its result.
+"""
 
 import io
 
@@ -7,10 +11,10 @@ from matplotlib.figure import Figure
 
 from ..experiments.faults import KINDS, REQUEST_TIMEOUT_S
 from .cells import (
+    clients_and_batch,
     fault,
     group_by,
     layouts,
-    load,
     recovery_s,
     scale,
     searches_per_cpu_s,
@@ -60,11 +64,12 @@ def ingestion(cells):
     scales = group_by(cells, scale)
     figure, axes = _grid(len(scales), 2, 2.6)
     for row, (title, group) in zip(axes, scales.items()):
-        loads, systems = list(group_by(group, load)), list(group_by(group, system))
+        loads, systems = list(group_by(group, clients_and_batch)), list(group_by(group, system))
         width = 0.8 / len(systems)
         for panel, phase in zip(row, ("acknowledged", "indexed")):
             for cell in group:
-                x = loads.index(load(cell)) - 0.4 + width * (systems.index(system(cell)) + 0.5)
+                center = loads.index(clients_and_batch(cell))
+                x = center - 0.4 + width * (systems.index(system(cell)) + 0.5)
                 panel.bar(x, cell["size"] / cell["result"][f"{phase}_s"], width, **_style(cell))
             panel.set_xticks(range(len(loads)), [x.replace("× ", "×\n") for x in loads], fontsize=8)
             panel.set(title=f"{phase}: {title}", xlabel="clients × batch size", ylabel="vectors/s")
@@ -89,7 +94,7 @@ def recall_throughput(cells):
                         "k^",
                         fillstyle="none",
                         markersize=11,
-                        label="limited by the generator",
+                        label="limited by the load generator",
                     )
         for panel, label in ((rate, "searches/s, 8 clients"), (efficiency, "searches/CPU second")):
             panel.set(title=title, xlabel="recall@10")
@@ -116,7 +121,10 @@ def latency(cells):
 
 
 def availability(cells):
-    """Plots every request of the repetition with the median recovery time."""
+    """Plots the latency of every request around a fault.
+
+    Each fault was tested several times. The plot shows the run whose recovery time is the median.
+    """
     systems, faults = group_by(cells, system_and_version), list(group_by(cells, fault))
     figure, axes = _grid(len(systems), len(faults), 2.4, sharex="col", sharey=True)
     for row, (name, group) in zip(axes, systems.items()):
@@ -125,6 +133,7 @@ def availability(cells):
             cell = sorted(runs, key=lambda c: recovery_s(c, *KINDS))[len(runs) // 2]
             for i, (kind, result) in enumerate(cell["result"]["kinds"].items()):
                 succeeded = [(t, 1000 * s) for t, s in result["timeline"] if s is not None]
+                # Failures are drawn above the timeout line, at a different height for each kind.
                 failed = [
                     (t, 2000 * REQUEST_TIMEOUT_S * 1.7**i)
                     for t, s in result["timeline"]

@@ -1,4 +1,8 @@
-"""The report as Markdown. Every size and version in it comes from the results document."""
+"""Renders the benchmark report as Markdown.
+
+`document` is the parsed results file, which supplies every size and version in the report. A
+`cell` is one benchmark case in that file: one experiment on one system with one set of parameters.
+"""
 
 import html
 import math
@@ -8,10 +12,10 @@ from .. import SYSTEMS
 from ..results import run_of
 from . import plots
 from .cells import (
+    clients_and_batch,
     fault,
     group_by,
     layouts,
-    load,
     recovery_s,
     scale,
     searches_per_cpu_s,
@@ -43,7 +47,7 @@ def _footnote_marks(*runs):
 
 
 def _table(rows):
-    """Formats dictionaries with equal keys as a table, followed by footnotes for the marks it uses."""
+    """Formats `rows` (dictionaries with the same keys) as a table, followed by its footnotes."""
     lines = [rows[0].keys(), ["---"] * len(rows[0]), *(row.values() for row in rows)]
     text = "\n".join(
         "| "
@@ -85,11 +89,17 @@ def _configurations(cells):
 
 
 def _dates(document, cells):
-    """Returns when `cells` were measured. Names the ingestion loads if their dates differ."""
+    """Returns a sentence that says when `cells` were measured.
+
+    If there are several dates, each is followed by the "clients × batch" settings measured on it.
+    """
     by_date = group_by(cells, lambda cell: run_of(document, cell)["date"])
     if len(by_date) == 1:
         return f"Measured on {next(iter(by_date))}."
-    runs = (f"{date} ({', '.join(group_by(by_date[date], load))})" for date in sorted(by_date))
+    runs = (
+        f"{date} ({', '.join(group_by(by_date[date], clients_and_batch))})"
+        for date in sorted(by_date)
+    )
     return f"Measured on {' and '.join(runs)}. Compare only figures of the same date."
 
 
@@ -98,7 +108,7 @@ def _ingestion_rows(cells):
         run = cell["result"]
         active = run["active_clients"]
         yield {
-            "Clients × batch": load(cell)
+            "Clients × batch": clients_and_batch(cell)
             + (f" ({active} active)" if active < cell["clients"] else ""),
             "System": system(cell) + _footnote_marks(run),
             "Last ack, s": _format_number(run["acknowledged_s"]),
@@ -201,7 +211,9 @@ def _missing_rows(document):
         experiments = group_by(cells, lambda c: f"{c['experiment']} ({c['topology']})")
         yield {
             "System": name,
-            "Cells": ", ".join(f"{len(group)} {title}" for title, group in experiments.items()),
+            "Benchmark cases": ", ".join(
+                f"{len(group)} {title}" for title, group in experiments.items()
+            ),
             "Status": status,
             "Reason": reason,
         }
@@ -231,19 +243,20 @@ def summary(document, with_configurations=True):
     if versions:
         dates = sorted({run_of(document, c)["date"] for cells in versions.values() for c in cells})
         conditions = (
-            f"Measured on {' and '.join(dates)} with {', '.join(versions)} on {settings['target']} "
-            f"({settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
-            f"dimensions, {data['queries']:,} queries; each figure names how many of its "
-            f"{data['vectors']:,} vectors were loaded. One node holds one replica; three nodes "
-            "hold three."
+            f"Measured on {' and '.join(dates)} with {', '.join(versions)} "
+            f"({settings['target']}, {settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
+            f"dimensions, {data['queries']:,} queries. Each row states how many of the "
+            f"{data['vectors']:,} vectors were loaded. A single node keeps one replica, and a "
+            "three-node cluster keeps three."
         )
         if settings["external"]:
-            conditions += f" Running elsewhere: {', '.join(settings['external'])}."
+            conditions += f" On external servers: {', '.join(settings['external'])}."
     for cell in successful_cells(document, "operations"):
         if cell["result"]["separate_roles"]:
             conditions += (
-                f" {system(cell)}'s fault experiment uses separate roles; its default, combined "
-                f"topology needs {cell['result']['pods']} pods."
+                f" In the fault tests and the pod count, {system(cell)}'s control plane, data "
+                "nodes and gateway run as separate processes. By default, every node runs all "
+                f"three, and high availability needs {cell['result']['pods']} pods."
             )
     if with_configurations:
         conditions += "\n"
@@ -274,10 +287,11 @@ def _experiment(document, experiment, image_url):
         return
     if experiment == "faults":
         yield (
-            "Load: {fault_rate} writes, searches and reads by id per second each. "
-            "Times run from the fault until requests neither fail nor stall: median (range). "
-            "Observation ended after "
-            "{stable_seconds:g} s without disruption, or as a timeout after {outage_seconds:g} s."
+            "The load per second was {fault_rate} writes, {fault_rate} searches and {fault_rate} "
+            "reads by id. Recovery time is measured from the fault until requests no longer fail "
+            "or stall. The table shows its median, with the range in parentheses. A run ended "
+            "after {stable_seconds:g} s without a failed or stalled request. A run that had not "
+            "recovered after {outage_seconds:g} s counts as a timeout."
         ).format(**run_of(document, cells[0])["settings"])
     for name, group in group_by(cells, scale).items():
         yield from (f"#### {name.capitalize()}", _dates(document, group), _configurations(group))

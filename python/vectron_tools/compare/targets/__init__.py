@@ -1,4 +1,4 @@
-"""Where a system runs: in local processes, in Kubernetes, or at an address given by the user."""
+"""Deployments of a database under test: local processes, Kubernetes, or an existing server."""
 
 import abc
 from dataclasses import dataclass
@@ -24,9 +24,9 @@ class Node:
 
 
 class Deployment(abc.ABC):
-    """One instance of a system. Not thread-safe; failures raise CompareError."""
+    """One server or cluster of a database. Not thread-safe; failures raise CompareError."""
 
-    outlives_run = False  # if True, the harness must drop its collections afterwards
+    outlives_run = False  # if True, the harness must drop the collections that it created
 
     @abc.abstractmethod
     def nodes(self, role):
@@ -36,13 +36,13 @@ class Deployment(abc.ABC):
         """Starts the nodes and blocks until all are ready."""
 
     def close(self):
-        """Removes whatever `start` created, even if it failed part-way."""
+        """Removes whatever `start` created, even if `start` failed part-way."""
 
     def describe_crash(self):
         """Describes a process that has exited unexpectedly, if any. Must not block."""
 
     def pids(self):
-        """Returns the ids of the processes that can be measured on this machine."""
+        """Returns the PIDs of the deployment's processes that run on this machine."""
         return []
 
     def disk_bytes(self):

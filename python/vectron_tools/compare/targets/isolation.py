@@ -1,4 +1,7 @@
-"""A private network namespace, because Milvus and Weaviate listen on all interfaces."""
+"""Runs the benchmark in a private network namespace.
+
+Milvus and Weaviate listen on all interfaces, so other machines could otherwise connect to them.
+"""
 
 import os
 import sys

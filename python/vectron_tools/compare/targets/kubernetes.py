@@ -1,4 +1,4 @@
-"""Installs a system from its Helm chart into a temporary namespace."""
+"""Installs the database under test from its Helm chart into a temporary namespace."""
 
 import json
 import math
@@ -16,7 +16,8 @@ _FATAL_POD_STATES = {"ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"
 class KubernetesDeployment(ManagedDeployment):
     """A Helm release whose pods are addressed directly, since a port forward distorts latency.
 
-    `extra_flags` go to `helm install`. Closing deletes the namespace with its volume claims.
+    `cell` is the benchmark case (a `plan.Cell`) to deploy for. `extra_flags` are passed to
+    `helm install`. `close` deletes the namespace, including its volume claims.
     """
 
     def __init__(self, context, chart, cell, extra_flags=()):
@@ -66,8 +67,8 @@ class KubernetesDeployment(ManagedDeployment):
 
     def kill(self, node):
         self._kubectl("delete", "pod", node.name, "--grace-period=0", "--force", "--wait=false")
-        # The kubelet kills the process seconds later. Return the last time the node accepted a
-        # connection, so that requests that succeeded before then do not count as recovery.
+        # The process keeps serving for a few seconds, until the kubelet kills it. Return the last
+        # time at which it accepted a connection. The caller measures the recovery time from then.
         last_seen = time.monotonic()
         while accepts_connections(node.http):
             last_seen = time.monotonic()
@@ -75,7 +76,7 @@ class KubernetesDeployment(ManagedDeployment):
         return last_seen
 
     def restart(self, node, timeout_s):
-        self._wait_ready(timeout_s)  # The pod's controller replaces it.
+        self._wait_ready(timeout_s)  # Kubernetes recreates the deleted pod by itself.
 
     def _kubectl(self, *arguments):
         return run(
@@ -100,7 +101,10 @@ class KubernetesDeployment(ManagedDeployment):
 
 
 def _is_ready(pod):
-    """Returns whether a long-running pod is ready. Raises CompareError if it cannot start."""
+    """Returns whether `pod` is ready. Pods of a Job and terminating pods never count as ready.
+
+    Raises CompareError if one of the pod's images cannot be pulled.
+    """
     metadata, status = pod["metadata"], pod["status"]
     containers = status.get("containerStatuses", [])
     for container in containers + status.get("initContainerStatuses", []):

@@ -1,6 +1,7 @@
-"""Process specs for the systems that ship as one binary. All use their default timeouts.
+"""Command lines and environments for the benchmarked databases that ship as one binary.
 
-`cell` is the benchmark case (a `plan.Cell`) that the processes are started for.
+Each public function yields one ProcessSpec per node. `cell` is the benchmark case (a `plan.Cell`)
+that the nodes are started for. Every database runs with its default timeouts.
 """
 
 from . import ALL_ROLES, Node
@@ -12,9 +13,10 @@ def _node_count(cell):
 
 
 def vectron(binary, cell):
-    """Yields nodes with all roles, or nodes with one role each for the fault experiment."""
+    """Normally every node runs all roles. In the fault injection experiment, each runs one."""
     members = [(f"vectron-{i}", ALL_ROLES, []) for i in range(_node_count(cell))]
     if cell.experiment == "faults":
+        # (Vectron's name for the role, the benchmark's name for the role, number of nodes)
         layout = (("placement", "control", 3), ("worker", "data", 3), ("gateway", "client", 1))
         members = [
             (f"{name}-{i}", (role,), [f"--roles={name}"])
@@ -77,4 +79,5 @@ def qdrant(binary, cell):
         if i > 0:
             command.append(f"--bootstrap=http://127.0.0.1:{peer_ports[0]}")
         node = Node(f"qdrant-{i}", ALL_ROLES, f"127.0.0.1:{http}")
+        # `stage=i` starts each node only after the previous one is ready.
         yield ProcessSpec(node, command, "/readyz", environment, stage=i)

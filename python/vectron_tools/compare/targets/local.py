@@ -1,4 +1,4 @@
-"""Runs a system as child processes of the harness."""
+"""Runs the nodes of the database under test as child processes of the benchmark harness."""
 
 import contextlib
 import itertools
@@ -20,7 +20,7 @@ _PORT_BLOCKS = itertools.cycle(range(20_000, 30_000, 20))
 
 
 def free_ports(count):
-    """Returns up to 20 consecutive unused ports."""
+    """Returns `count` consecutive unused ports. `count` must be at most 20."""
     for first in itertools.islice(_PORT_BLOCKS, 500):
         with contextlib.suppress(OSError):
             for port in range(first, first + count):
@@ -39,17 +39,19 @@ class ProcessSpec:
 
     node: Node
     command: list
-    ready_path: str | None  # on node.http; with None, accepting a connection is enough
+    # The URL path of the readiness probe, which is sent to the address node.http. If it is None,
+    # the node is ready as soon as that address accepts connections.
+    ready_path: str | None
     environment: dict = field(default_factory=dict)
-    files: dict = field(default_factory=dict)  # contents by name
+    files: dict = field(default_factory=dict)  # files to create in the working directory, by name
     setup: list | None = None  # a command to run before the first start
     stage: int = 0  # the node starts when all nodes of lower stages are ready
 
 
 class LocalDeployment(ManagedDeployment):
-    """Runs nodes as child processes without Linux capabilities. They exit if the harness dies.
+    """Runs nodes as unprivileged child processes, which are killed if the harness dies.
 
-    `directory` holds their data and is deleted on close. `log_directory` is kept.
+    `directory` holds the nodes' data and is deleted on close. `log_directory` is kept.
     """
 
     def __init__(self, specs, directory, log_directory):
@@ -85,10 +87,10 @@ class LocalDeployment(ManagedDeployment):
 
     def kill(self, node):
         process = self._processes.pop(node.name)
-        killed = time.monotonic()
+        kill_time = time.monotonic()
         process.kill()
         process.wait()
-        return killed
+        return kill_time
 
     def restart(self, node, timeout_s):
         self._spawn(self._specs[node.name])

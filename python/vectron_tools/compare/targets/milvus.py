@@ -1,4 +1,4 @@
-"""The local processes of Milvus, from the server binary in the PyPI package `milvus`."""
+"""Defines the processes that run Milvus locally, using the binary in the PyPI package `milvus`."""
 
 import importlib.metadata
 import lzma
@@ -44,7 +44,8 @@ def processes(tools, data_directory, cell):
         grpc = config["proxy" if "client" in roles else "queryNode"]["port"]
         return ProcessSpec(
             Node(name, roles, f"127.0.0.1:{metrics}", f"127.0.0.1:{grpc}"),
-            # Set LD_LIBRARY_PATH through `env`, so that it affects the server but not setpriv.
+            # local.py launches this command through `setpriv`. Set LD_LIBRARY_PATH with `env`, so
+            # that only the server loads Milvus's bundled libraries, and `setpriv` does not.
             [
                 "env",
                 f"LD_LIBRARY_PATH={programs}",
@@ -59,7 +60,7 @@ def processes(tools, data_directory, cell):
                 "milvus.yaml": yaml.safe_dump(config),
                 "glog.conf": "--logtostderr=true\n--minloglevel=1\n",
             },
-            stage=1,
+            stage=1,  # starts after etcd, MinIO and Kafka (stage 0) are ready
         )
 
     if cell.topology == "single":
@@ -143,7 +144,7 @@ def _kafka(jars):
         "log.dirs": "data",
         "offsets.topic.replication.factor": 1,
         "offsets.topic.num.partitions": 1,
-        "message.max.bytes": 10 * 2**20,  # as in Milvus's chart
+        "message.max.bytes": 10 * 2**20,  # as in Milvus's Helm chart
     }
     java = [find_program("java"), "-Xmx1g", "-XX:-UsePerfData", "-cp", jars / "*"]
     return ProcessSpec(

@@ -25,7 +25,7 @@ bool AcceptsGzip(std::string_view accept_encoding) {
 }
 
 void GzipResponse(HttpResponse* response) {
-  constexpr int kGzipFormat = 16;
+  constexpr int kGzipFormat = 16;  // Added to zlib's windowBits to select the gzip format.
   constexpr int kDefaultMemoryLevel = 8;
   std::string& body = response->body;
   z_stream stream{};
@@ -34,7 +34,7 @@ void GzipResponse(HttpResponse* response) {
                    Z_DEFAULT_STRATEGY) != Z_OK) {
     return;
   }
-  const std::unique_ptr<z_stream, int (*)(z_stream*)> end(&stream, deflateEnd);
+  const std::unique_ptr<z_stream, int (*)(z_stream*)> cleanup(&stream, deflateEnd);
   stream.next_in = reinterpret_cast<Bytef*>(body.data());
   stream.avail_in = static_cast<uInt>(body.size());
   std::string out;

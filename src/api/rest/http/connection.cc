@@ -22,11 +22,12 @@ namespace http = boost::beast::http;
 constexpr size_t kHeaderReadBytes = 4 << 10;
 // Maximum size of one body read.
 constexpr size_t kReadBytes = 64 << 10;
-// A transfer is allowed one body_timeout (request) or write_timeout (response) for each block of
-// this size. This is also the chunk size of a streamed request body.
-constexpr size_t kTimerStepBytes = 1 << 20;
-// Responses up to this size are exempt from the limit on buffered responses. The connection limit
-// bounds their total, and health checks must not fail because the server is busy.
+// Timeouts grow with the size of a body. For every block of this many bytes, a request gets one
+// more body_timeout and a response gets one more write_timeout. This is also the chunk size of a
+// streamed request body.
+constexpr size_t kBytesPerTimeout = 1 << 20;
+// Responses up to this size are exempt from total_response_bytes_max, so that health checks succeed
+// on a busy server. Their total size is still bounded, because the number of connections is.
 constexpr size_t kSmallResponseBytes = 64 << 10;
 // Limits on a lingering close, in which the server reads and discards the rest of a rejected
 // request so that the client can read the response: total bytes, total time and idle time.
@@ -146,8 +147,8 @@ void HttpConnection::SetTimer(std::chrono::milliseconds timeout) {
 }
 
 void HttpConnection::OnTimeout() {
-  // While draining, close without a response. The request is incomplete, and the client may never
-  // read.
+  // During a graceful shutdown (draining), close without sending a timeout error. The client has
+  // stalled in the middle of its request and might never read the response.
   const bool is_receiving = state_ == State::kHeader || state_ == State::kBody;
   if (!is_receiving || context_->draining.load()) return Close();
   RejectRequest(MakeError(Reason::kRequestTimeout, "the request took too long to arrive"));
@@ -242,7 +243,7 @@ void HttpConnection::BeginRequest() {
   parser_.emplace();
   parser_->header_limit(static_cast<uint32_t>(context_->options.header_bytes_max));
   parser_->body_limit(boost::none);  // See ApplyBodyLimit.
-  is_head_ = false;
+  is_head_request_ = false;
   origin_.clear();
   SetTimer(context_->options.header_timeout);
   ParseHeader();
@@ -252,11 +253,11 @@ void HttpConnection::ParseHeader() {
   const ErrorCode error = Parse();
   if (error == http::error::need_more) return Read(kHeaderReadBytes);
   if (error == http::error::bad_method && SkipEmptyLine()) {
-    // The empty line trails the previous request, and may have arrived separately from it. If
+    // Some clients send an extra empty line after a request, and it may arrive in a later read. If
     // nothing follows the line, the next request has not started yet.
     return buffer_.size() > 0 ? BeginRequest() : AwaitRequest();
   }
-  // Record the origin even if the request is rejected, so that a web page can read the error.
+  // Record the Origin header before any rejection, so that error responses get CORS headers too.
   origin_ = ToStd(parser_->get()[http::field::origin]);
   if (error) return OnParseError(error);
   if (!ApplyBodyLimit()) return OnParseError(http::error::body_limit);
@@ -346,7 +347,7 @@ bool HttpConnection::Authenticate() {
                                       .peer = peer_address_,
                                       .has_body = !parser_->is_done()});
   if (!session.ok()) {
-    is_head_ = header.method() == http::verb::head;
+    is_head_request_ = header.method() == http::verb::head;
     RejectRequest(session.status());
     return false;
   }
@@ -365,9 +366,9 @@ void HttpConnection::ParseBody() {
                   fmt::format("the server is overloaded: buffered request bodies exceed {} bytes",
                               context_->options.total_body_bytes_max)));
   }
-  if (streams_body_ && (parser_->is_done() || bytes >= kTimerStepBytes)) return DeliverChunk();
+  if (streams_body_ && (parser_->is_done() || bytes >= kBytesPerTimeout)) return DeliverChunk();
   if (parser_->is_done()) return HandleRequest();
-  if (bytes >= body_timer_bytes_ + kTimerStepBytes) {
+  if (bytes >= body_timer_bytes_ + kBytesPerTimeout) {
     body_timer_bytes_ = bytes;
     SetTimer(context_->options.body_timeout);
   }
@@ -414,10 +415,10 @@ void HttpConnection::HandleRequest() {
   state_ = State::kHandling;
   timer_->Cancel();
   request_complete_ = parser_->is_done();
-  // Do not mistake an old client's trailing empty line for the start of its next request.
+  // Some clients send an extra empty line after a request. It does not start the next request.
   if (request_complete_) SkipEmptyLine();
   keep_alive_ = message.keep_alive();
-  is_head_ = message.method() == http::verb::head;
+  is_head_request_ = message.method() == http::verb::head;
   HttpRequest request{
       .method = std::string(ToStd(message.method_string())),
       .target = std::string(ToStd(message.target())),
@@ -435,7 +436,7 @@ void HttpConnection::HandleRequest() {
   if (auto preflight = context_->options.cors.HandlePreflight(
           request, ToStd(message[http::field::access_control_request_method]),
           ToStd(message[http::field::access_control_request_headers]))) {
-    context_->options.on_rejected(preflight->status);
+    context_->options.on_server_generated_response(preflight->status);
     return Write(*std::move(preflight));
   }
   auto exchange = std::make_shared<ConnectionExchange>(std::move(request), loop_,
@@ -463,7 +464,7 @@ void HttpConnection::RejectRequest(const Status& cause) {
   keep_alive_ = false;
   request_complete_ = false;
   HttpResponse response = MakeErrorResponse(cause, 0);
-  context_->options.on_rejected(response.status);
+  context_->options.on_server_generated_response(response.status);
   Write(std::move(response));
 }
 
@@ -472,7 +473,7 @@ void HttpConnection::Write(HttpResponse response) {
   ReleaseBodyBytes();
   parser_.reset();
   incoming_chunk_.reset();
-  const bool within_limit = ReserveResponseBytes(is_head_ ? 0 : response.body.size());
+  const bool within_limit = ReserveResponseBytes(is_head_request_ ? 0 : response.body.size());
   if (!within_limit && response.status == 200 && response.body.size() > kSmallResponseBytes) {
     ReleaseResponseBytes();
     response = MakeErrorResponse(
@@ -481,7 +482,7 @@ void HttpConnection::Write(HttpResponse response) {
                       "the server is overloaded: responses not yet read by clients exceed {} bytes",
                       context_->options.total_response_bytes_max)),
         0);
-    context_->options.on_rejected(response.status);
+    context_->options.on_server_generated_response(response.status);
   }
   if (!context_->allows_keep_alive.load() || !request_complete_) keep_alive_ = false;
   out_head_ = fmt::format("HTTP/1.1 {} {}\r\n", response.status, HttpStatusText(response.status));
@@ -494,8 +495,8 @@ void HttpConnection::Write(HttpResponse response) {
     out_head_ += fmt::format("{}: {}\r\n", name, value);
   }
   out_head_ += keep_alive_ ? "Connection: keep-alive\r\n\r\n" : "Connection: close\r\n\r\n";
-  out_body_ = is_head_ ? std::string() : std::move(response.body);
-  streamed_bytes_left_ = is_head_ ? 0 : response.streamed_bytes;
+  out_body_ = is_head_request_ ? std::string() : std::move(response.body);
+  streamed_bytes_left_ = is_head_request_ ? 0 : response.streamed_bytes;
   BeginWrite();
 }
 
@@ -527,7 +528,7 @@ void HttpConnection::BeginWrite() {
   out_written_bytes_ = 0;
   write_deadline_ =
       context_->clock->Now() + context_->options.write_timeout *
-                                   static_cast<int64_t>(1 + out_body_.size() / kTimerStepBytes);
+                                   static_cast<int64_t>(1 + out_body_.size() / kBytesPerTimeout);
   WriteMore();
 }
 

@@ -34,9 +34,13 @@ struct HttpConnectionContext {
   std::atomic<bool> allows_keep_alive{true};
 };
 
-// One client connection. It is used only on its event loop's thread. The loop holds a reference to
-// it until it is closed, and so does each I/O operation in flight. In each state the connection
-// waits for exactly one event: incoming bytes, the handler's response, or a completed write.
+// One client connection, used only on its event loop's thread. The loop holds a reference to the
+// connection until the connection closes. Each I/O operation in flight also holds a reference. In
+// each state the connection waits for exactly one event: incoming bytes, the handler's response, or
+// a completed write.
+//
+// A request or response body is either held in memory as a whole or *streamed*, which means that
+// the handler reads or writes it in chunks.
 class HttpConnection final : public net::Connection {
  public:
   HttpConnection(std::shared_ptr<HttpConnectionContext> context,
@@ -64,15 +68,16 @@ class HttpConnection final : public net::Connection {
     kHandshake,
     kIdle,
     kHeader,
-    kContinue,
+    kContinue,  // Sending "100 Continue".
     kBody,
     kHandling,
     kWriting,
-    kLingering,
+    kLingering,  // Discarding input before closing. See Finish().
     kClosed
   };
 
-  // A string body that does not reserve memory for the whole length of a streamed request.
+  // Beast's string_body reserves memory for the whole Content-Length, which can be huge for a
+  // streamed request. This variant limits the reservation.
   struct Body : boost::beast::http::string_body {
     struct reader : boost::beast::http::string_body::reader {
       using boost::beast::http::string_body::reader::reader;
@@ -106,7 +111,8 @@ class HttpConnection final : public net::Connection {
   bool ValidateHeader();
   // Returns false if the request was rejected.
   bool Authenticate();
-  // Applies the size limit unless the body is streamed. Returns false if it is exceeded.
+  // Returns false if the request's Content-Length exceeds the body size limit, and makes the parser
+  // enforce that limit on a chunked body. Streamed bodies have no limit.
   bool ApplyBodyLimit();
   // Starts or resumes reading the body, after sending 100 Continue if the client waits for it.
   void BeginBody();
@@ -159,7 +165,7 @@ class HttpConnection final : public net::Connection {
   bool keep_alive_ = false;
   bool request_complete_ = false;
   bool skipped_empty_line_ = false;
-  bool is_head_ = false;
+  bool is_head_request_ = false;
   bool streams_body_ = false;
   std::optional<std::promise<std::string>> incoming_chunk_;  // Set while ReadBody is waiting.
   std::string origin_;  // Origin header of the current request.
@@ -167,15 +173,15 @@ class HttpConnection final : public net::Connection {
   std::shared_ptr<auth::Session> session_;  // Set while the request body is being read.
   TimePoint received_at_;
 
-  std::string out_head_;
+  std::string out_head_;  // The response's status line and headers.
   std::string out_body_;
   size_t out_written_bytes_ = 0;  // Head and body combined.
   // This connection's share of context_->total_response_bytes.
   size_t response_reserved_bytes_ = 0;
-  uint64_t streamed_bytes_left_ = 0;  // Not yet provided by the handler.
+  uint64_t streamed_bytes_left_ = 0;  // Response bytes that the handler has yet to provide.
   std::optional<OutgoingChunk> outgoing_chunk_;
   TimePoint write_deadline_;
-  size_t lingered_bytes_ = 0;
+  size_t lingered_bytes_ = 0;  // Input discarded during the lingering close.
   TimePoint linger_deadline_;
 };
 

@@ -8,7 +8,7 @@
 namespace vectron::api::rest {
 namespace {
 
-// The response headers that pages may read.
+// The response headers that scripts on other origins may read.
 constexpr std::string_view kExposeHeadersLine =
     "Access-Control-Expose-Headers: Vectron-Session, Retry-After, Allow\r\n";
 // Number of seconds for which a browser may cache a preflight result.
@@ -26,8 +26,8 @@ bool CorsPolicy::Allows(std::string_view origin) const {
 
 std::string CorsPolicy::HeaderLines(std::string_view origin) const {
   if (origins_.empty()) return {};
-  // Browsers do not accept credentials with a wildcard. Only an explicitly listed origin can
-  // therefore act for a user who is logged in at a reverse proxy.
+  // With "*", browsers do not allow cross-origin requests with credentials, such as the login
+  // cookie of a reverse proxy. This is intended: only explicitly listed origins may use them.
   if (allows_all_) return fmt::format("Access-Control-Allow-Origin: *\r\n{}", kExposeHeadersLine);
   // Caches must not reuse a response for a different origin, or for a request without an origin.
   constexpr std::string_view kVary = "Vary: Origin\r\n";

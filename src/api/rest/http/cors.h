@@ -24,8 +24,8 @@ class CorsPolicy {
   std::string HeaderLines(std::string_view origin) const;
 
   // Returns the response to a preflight request from an allowed origin, and nullopt for any other
-  // request. The preflight succeeds for every path so that the page can see the actual request's
-  // error.
+  // request. The preflight succeeds even for an unknown path. The browser then sends the actual
+  // request, and the web page can read the error response.
   std::optional<HttpResponse> HandlePreflight(const HttpRequest& request,
                                               std::string_view requested_method,
                                               std::string_view requested_headers) const;

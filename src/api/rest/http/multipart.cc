@@ -26,7 +26,8 @@ StatusOr<std::string> MultipartFieldReader::Read() {
       VECTRON_RETURN_IF_ERROR(SkipRest());
       break;
     }
-    // The end of the buffer may be the start of a delimiter.
+    // If no delimiter was found, keep the last bytes in the buffer, because they may be the start
+    // of a delimiter.
     if (bytes == std::string::npos) {
       bytes = buffer_.size() - std::min(buffer_.size(), delimiter_.size());
     }

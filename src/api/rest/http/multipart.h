@@ -17,9 +17,9 @@ class MultipartFieldReader {
 
   MultipartFieldReader(std::string_view boundary, std::string field, ChunkSource body);
 
-  // Returns the next chunk of the field's value. At its end, consumes the rest of the body and
-  // returns an empty chunk. Propagates errors from reading the body. Returns INVALID_ARGUMENT if
-  // the form is malformed, lacks the field or has over 64 KiB of other data.
+  // Returns the next chunk of the field's value. At the end of the value, consumes the rest of the
+  // body and returns an empty chunk. Propagates errors from reading the body. Returns
+  // INVALID_ARGUMENT if the form is malformed, lacks the field or has over 64 KiB outside it.
   StatusOr<std::string> Read();
 
  private:
@@ -36,7 +36,9 @@ class MultipartFieldReader {
   const std::string field_;
   const ChunkSource body_;
   State state_ = State::kBeforeField;
-  std::string buffer_ = "\r\n";  // The first delimiter has no line break before it.
+  // `delimiter_` starts with a line break, which the first boundary in a body may lack. The buffer
+  // starts with a line break so that the first boundary matches too.
+  std::string buffer_ = "\r\n";
   size_t skipped_bytes_ = 0;
 };
 

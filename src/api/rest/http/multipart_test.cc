@@ -37,7 +37,7 @@ TEST(MultipartTest, FindsTheFieldHoweverTheBodyIsSplit) {
     EXPECT_EQ(ReadFormField(form, bytes), value);
 }
 
-TEST(MultipartTest, RejectsIncompleteAndPaddedForms) {
+TEST(MultipartTest, RejectsIncompleteFormsAndTooMuchDataOutsideTheField) {
   const std::string header = kFileFieldHeader;
   EXPECT_THAT(ReadFormField("--xyz--\r\n", 4), ::testing::HasSubstr("no complete field"));
   EXPECT_THAT(ReadFormField(header + "cut short", 4), ::testing::HasSubstr("no complete field"));

@@ -15,8 +15,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// Returns the Retry-After value, rounded up to at least one second. A 429 always has one, and a 503
-// only if the delay is known.
+// Returns the value of the Retry-After header in whole seconds, rounded up and at least 1. A 429
+// response always has this header. A 503 response has it only if `details` specifies the delay.
 std::optional<std::string> RetryAfterSeconds(int http_code, const ErrorDetails& details) {
   if (http_code != 429 && http_code != 503) return std::nullopt;
   for (const auto& [key, value] : details) {
@@ -46,11 +46,11 @@ std::string ToUtf8(std::string_view text) {
   return valid;
 }
 
-// Qdrant clients match on the exact text of these messages. An error with a detail named
-// `detail_key` uses Qdrant's wording.
+// Qdrant clients recognize some errors by their exact text. If an error's details contain
+// `detail_key`, its message is replaced with Qdrant's: `before` + the detail's value + `after`.
 struct QdrantMessage {
   std::string_view detail_key;
-  std::string_view before;  // Precedes the detail's value.
+  std::string_view before;
   std::string_view after;
 };
 constexpr QdrantMessage kQdrantMessages[] = {
@@ -58,7 +58,8 @@ constexpr QdrantMessage kQdrantMessages[] = {
     {"unknown_vector", "Wrong input: Not existing vector name error: ", ""},
 };
 
-// Returns the error message. If Qdrant's wording is used, the original is added to `details`.
+// Returns the error message for the client. If that is one of kQdrantMessages, adds the original
+// message of `status` to `details`.
 std::string MessageOf(const Status& status, ErrorDetails* details) {
   std::string original(status.message());
   for (const QdrantMessage& translation : kQdrantMessages) {

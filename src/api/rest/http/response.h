@@ -9,16 +9,18 @@
 namespace vectron::api::rest {
 
 // Returns a success response: {"result":RESULT,"status":"ok","time":SECONDS}. `result` is JSON
-// text, and `extra` optionally holds further members ("\"a\":1").
+// text. `extra` optionally holds more members of the response object as JSON text, such as `"a":1`.
 HttpResponse MakeOkResponse(std::string result, double seconds, std::string_view extra = {});
 
-// Error detail that names the invalid field when a well-formed request fails validation. Such
-// errors use HTTP 422, as in Qdrant.
+// The key of the error detail that names the invalid field when a well-formed request fails
+// validation. Errors with this detail use HTTP 422, as in Qdrant.
 inline constexpr std::string_view kInvalidFieldDetail = "field";
 
-// Returns an error response with the status code from HttpCodeOf, or 422, and the body
-// {"result":RESULT,"status":{"error":MESSAGE,"reason":REASON,"details":{...}},"time":SECONDS}. Adds
-// Retry-After to every 429, and to a 503 that has the detail "retry_after_ms".
+// Returns an error response with the body
+// {"result":RESULT,"status":{"error":MESSAGE,"reason":REASON,"details":{...}},"time":SECONDS}.
+// The HTTP code is 422 if `status` has kInvalidFieldDetail, 404 if a stored set of point ids was
+// not found, and HttpCodeOf(status) otherwise. Adds Retry-After to every 429, and to a 503 that has
+// the detail "retry_after_ms".
 HttpResponse MakeErrorResponse(const Status& status, double seconds,
                                std::string_view result = "null");
 

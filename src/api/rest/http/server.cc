@@ -65,7 +65,7 @@ void HttpServer::Stop() {
   for (const auto& loop : loops_) {
     loop->ForEachConnection([](net::Connection& connection) { connection.Drain(); });
   }
-  for (const auto& loop : loops_) loop->WaitForConnections(deadline);
+  for (const auto& loop : loops_) loop->WaitForConnectionsToClose(deadline);
   for (const auto& loop : loops_) loop->Stop();
   loops_.clear();
 }

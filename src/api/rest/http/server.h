@@ -49,8 +49,8 @@ struct HttpServerOptions {
   std::chrono::milliseconds write_timeout{30'000};
   // How long Stop waits for requests in flight.
   std::chrono::milliseconds drain_timeout{10'000};
-  // Caps the read and write timeouts once Stop has been called, so that a partial request or an
-  // unread response cannot delay shutdown.
+  // Caps header_timeout, body_timeout and write_timeout once Stop has been called, so that a
+  // partial request or an unread response cannot delay shutdown.
   std::chrono::milliseconds drain_io_timeout{1'000};
 
   CorsPolicy cors;
@@ -61,14 +61,16 @@ struct HttpServerOptions {
   std::function<bool(std::string_view method, std::string_view target)> streams_body =
       [](std::string_view, std::string_view) { return false; };
 
-  // Called on a server thread before the body is read. Must not block. An error becomes the
-  // response, after which the connection is closed. Otherwise, the session is stored in
-  // HttpRequest::session.
-  std::function<StatusOr<std::shared_ptr<auth::Session>>(const HttpHead&)> authenticate = nullptr;
+  // Called on a server thread before the body is read. Must not block. If it returns a session, the
+  // server stores it in HttpRequest::session. If it returns an error, the server sends the error as
+  // the response and closes the connection.
+  std::function<StatusOr<std::shared_ptr<auth::Session>>(const HttpRequestHead&)> authenticate =
+      nullptr;
 
   // Called on a server thread for each response that the server generates itself, without the
-  // handler or in place of the handler's response (204, 400, 401, 408, 413, 417, 429, 431, 503).
-  std::function<void(int status)> on_rejected = [](int) {};
+  // handler or in place of the handler's response. These are the errors 400, 401, 408, 413, 417,
+  // 429, 431 and 503, and also the 204 response to a CORS preflight request.
+  std::function<void(int status)> on_server_generated_response = [](int) {};
 
   std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.
   // A connection is closed if its TLS handshake takes longer.
@@ -77,8 +79,9 @@ struct HttpServerOptions {
 
 // An HTTP/1.1 server with one event loop per thread. A connection stays on one loop and handles one
 // request at a time, so pipelined requests are processed in order. Exceeding any limit produces a
-// JSON error, and connections are shut down so that the client can still read it. Start and Stop
-// must each be called once, from the same thread.
+// JSON error response. If the server then closes the connection, it does so gracefully, so that the
+// client can still read the response. Start and Stop must each be called once, from the same
+// thread.
 class HttpServer {
  public:
   HttpServer(HttpServerOptions options, HttpHandler handler, const Clock* clock);
@@ -98,9 +101,9 @@ class HttpServer {
   void DisableKeepAlive();
 
   // Stops accepting connections, closes idle ones, waits up to drain_timeout for requests in
-  // flight, closes the remaining connections and joins the threads. Only fully received requests
-  // get the full drain_timeout: a client that sends or reads too slowly for drain_io_timeout is
-  // disconnected. An HttpExchange may outlive the server.
+  // flight, closes the remaining connections and joins the threads. A client that is still sending
+  // its request or reading its response is disconnected earlier if it exceeds drain_io_timeout. An
+  // HttpExchange may outlive the server.
   void Stop();
 
  private:

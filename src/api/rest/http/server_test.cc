@@ -27,7 +27,7 @@ class HttpServerTest : public ::testing::Test {
  protected:
   void Start(HttpServerOptions options = {}) {
     options.listen = "127.0.0.1:0";
-    options.on_rejected = [this](int status) { last_rejection_ = status; };
+    options.on_server_generated_response = [this](int status) { last_rejection_ = status; };
     server_ = std::make_unique<HttpServer>(
         std::move(options), [this](const HttpExchangePtr& exchange) { Handle(exchange); },
         &SystemClock());
@@ -184,7 +184,7 @@ TEST_F(HttpServerTest, ReadsChunkedBodies) {
   EXPECT_EQ(client->Do("GET", "/next").body, "GET /next ");
 }
 
-TEST_F(HttpServerTest, SendsContinueWhenExpected) {
+TEST_F(HttpServerTest, Sends100ContinueForExpectHeader) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(
@@ -386,8 +386,10 @@ TEST_F(HttpServerTest, DetectsTimeoutThatCoincidesWithIncomingData) {
          .body_bytes_max = 300 << 10,
          .header_timeout = milliseconds(300),
          .body_timeout = milliseconds(300)});
-  // When the loop is unblocked, it sees both an expired timer and more data than fits in one read.
-  const auto status = [&](const std::string& begin, const std::string& rest) {
+  // Sends a request in two parts and returns the response status. In between, a "/block" request
+  // stalls the server's only event loop until the timeout has passed. When the loop resumes, it
+  // finds both the expired timer and the data in `rest`.
+  const auto send_in_two_parts = [&](const std::string& begin, const std::string& rest) {
     auto client = Connect();
     EXPECT_TRUE(client->Send(begin));
     SleepUntil(SystemClock().Now() + milliseconds(20));
@@ -398,11 +400,14 @@ TEST_F(HttpServerTest, DetectsTimeoutThatCoincidesWithIncomingData) {
     return client->Read().status;
   };
   const std::string put = "PUT / HTTP/1.1\r\nHost: x\r\n";
-  EXPECT_EQ(status(put + "X: ", std::string(4 << 10, 'x')), 408);
-  EXPECT_EQ(status(put + "Content-Length: 250000\r\n\r\n", std::string(200'000, 'x')), 408);
-  // Data that has already arrived is processed before the timeout.
-  EXPECT_EQ(status(put + "Content-Length: 600\r\n\r\n", std::string(600, 'x')), 200);
-  EXPECT_EQ(status(put + "Transfer-Encoding: chunked\r\n\r\n1\r\n", "a\r\nfffff\r\n"), 413);
+  // These requests stay incomplete, so they time out, even though `rest` takes several reads.
+  EXPECT_EQ(send_in_two_parts(put + "X: ", std::string(4 << 10, 'x')), 408);
+  EXPECT_EQ(send_in_two_parts(put + "Content-Length: 250000\r\n\r\n", std::string(200'000, 'x')),
+            408);
+  // These do not time out: the server reads `rest` first, and that is enough for it to respond.
+  EXPECT_EQ(send_in_two_parts(put + "Content-Length: 600\r\n\r\n", std::string(600, 'x')), 200);
+  EXPECT_EQ(send_in_two_parts(put + "Transfer-Encoding: chunked\r\n\r\n1\r\n", "a\r\nfffff\r\n"),
+            413);
 }
 
 TEST_F(HttpServerTest, DisconnectsClientsThatDoNotRead) {
@@ -416,7 +421,9 @@ TEST_F(HttpServerTest, DisconnectsClientsThatDoNotRead) {
 }
 
 TEST_F(HttpServerTest, WriteTimeoutFiresWhenClientMakesNoProgress) {
-  // The deadline for the whole response would be 3.3 s.
+  // write_timeout limits both the time without progress and the time per MiB of the response. The
+  // per-MiB limit allows about 3.3 s for this 32 MiB response. If the connection closes within 2 s,
+  // the cause must therefore be the lack of progress.
   Start({.write_timeout = milliseconds(100)});
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/large", "")));
@@ -480,7 +487,7 @@ TEST_F(HttpServerTest, Returns500WhenHandlerThrowsOrDropsRequest) {
   EXPECT_EQ(client->Do("GET", "/ok").status, 200);
 }
 
-TEST_F(HttpServerTest, AcceptsResponsesFromOtherThreads) {
+TEST_F(HttpServerTest, RespondWorksFromAnotherThreadAndIgnoresSecondCall) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/defer", "")));
@@ -545,9 +552,10 @@ TEST_F(HttpServerTest, StopLetsRequestsFinish) {
   stopper.Join();
 }
 
-TEST_F(HttpServerTest, StopWaitsOnlyForCompleteRequests) {
+TEST_F(HttpServerTest, StopDoesNotWaitForStalledClients) {
   Start({.drain_io_timeout = milliseconds(100)});
-  const std::vector<std::string> partial_requests = {
+  // Each client stalls: it either leaves a request incomplete or does not read a large response.
+  const std::vector<std::string> stalled_requests = {
       "GET / HT",
       "PUT / HTTP/1.1\r\nHost: x\r\n",
       "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nabc",
@@ -556,7 +564,7 @@ TEST_F(HttpServerTest, StopWaitsOnlyForCompleteRequests) {
       MakeRequest("GET", "/large", ""),
       MakeRequest("PUT", "/", "abc") + "GET /"};
   std::vector<std::unique_ptr<TestClient>> clients;
-  for (const std::string& bytes : partial_requests) {
+  for (const std::string& bytes : stalled_requests) {
     clients.push_back(Connect());
     ASSERT_TRUE(clients.back()->Send(bytes));
   }

@@ -10,8 +10,8 @@ namespace vectron::api::rest {
 class TestClient {
  public:
   struct Response {
-    int status = 0;  // 0 if the server closed without sending a complete response.
-    std::string head;
+    int status = 0;    // 0 if the server closed without sending a complete response.
+    std::string head;  // The status line and the headers.
     std::string body;
 
     // Returns the value of a header, or "" if it is absent.
@@ -39,6 +39,7 @@ class TestClient {
   bool IsClosed();
 
  private:
+  // Reads more bytes from the socket into `buffer_`. Returns false if none could be read.
   bool Fill();
 
   int socket_ = -1;

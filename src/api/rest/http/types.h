@@ -20,7 +20,7 @@ class Session;
 namespace vectron::api::rest {
 
 // The parts of a request that are needed to authenticate it before its body is read.
-struct HttpHead {
+struct HttpRequestHead {
   std::string_view method;
   std::string_view target;
   std::string_view api_key;        // The api-key header.
@@ -33,11 +33,12 @@ struct HttpRequest {
   std::string method;  // As sent, such as "GET".
   std::string target;  // Path and query, as sent.
   std::string content_type;
-  std::string session_token;  // The Vectron-Session header.
+  std::string session_token;  // The Vectron-Session header, for read-your-writes consistency.
   std::string origin;         // The Origin header.
   std::string body;
-  TimePoint received_at;                             // When the header was fully received.
-  std::shared_ptr<auth::Session> session = nullptr;  // See HttpServerOptions::authenticate.
+  TimePoint received_at;  // When all headers had been received.
+  // The authenticated client (see HttpServerOptions::authenticate). Unrelated to `session_token`.
+  std::shared_ptr<auth::Session> session = nullptr;
   // If `body` arrived compressed, the limit on its decompressed size. Otherwise 0.
   size_t decompressed_bytes_max = 0;
   bool accepts_gzip = false;
@@ -69,8 +70,9 @@ class HttpExchange {
   const std::atomic<bool>* client_gone() const { return &client_gone_; }
   void MarkClientGone() { client_gone_.store(true, std::memory_order_relaxed); }
 
-  // Runs `task` on the connection's thread, immediately if called on it. Use it to move work off
-  // the thread that delivered a result. The task is dropped if the server has stopped.
+  // Runs `task` on the connection's thread, immediately if the caller is on that thread. A callback
+  // that runs on another thread can use this to avoid building the response there. The task is
+  // dropped if the server has stopped.
   virtual void Run(absl::AnyInvocable<void()> task) = 0;
 
   // Sends the response. Does nothing if a response was already sent or the client has disconnected.

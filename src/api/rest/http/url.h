@@ -14,9 +14,9 @@ struct Target {
   std::vector<std::pair<std::string, std::string>> query;  // Decoded parameters, in order.
 };
 
-// Parses a request target, such as "/a/b%20c?x=1" or "http://host/a", whose host is ignored. Extra
-// leading slashes and all trailing slashes are ignored, because clients produce them when joining a
-// base URL and a path. Returns INVALID_ARGUMENT for a bad percent escape, a path that does not
+// Parses an HTTP request target, such as "/a/b%20c?x=1" or "http://host/a". Ignores the host. Also
+// ignores extra leading slashes and all trailing slashes, because clients produce them when joining
+// a base URL and a path. Returns INVALID_ARGUMENT for a bad percent escape, a path that does not
 // begin with '/', or invalid UTF-8.
 StatusOr<Target> ParseTarget(std::string_view target);
 

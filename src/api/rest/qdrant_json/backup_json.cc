@@ -74,7 +74,7 @@ StatusOr<backup::CreateOptions> ParseCreateBackup(std::string_view body) {
     if (key != "collections") return json->UnknownField(key);
     if (json->TryNull()) return OkStatus();
     return json->ReadArray([&]() -> Status {
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(std::string)));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(std::string)));
       return json->ReadString(&options.collections.emplace_back());
     });
   }));
@@ -114,7 +114,7 @@ StatusOr<RecoverSnapshotRequest> ParseRecoverSnapshot(std::string_view body) {
 }
 
 Status CheckSnapshotPriority(std::string_view priority) {
-  // Qdrant's Python client puts the name of its enum constant in the query string.
+  // In query strings, Qdrant's Python client sends the enum constant's name instead of its value.
   if (priority == "snapshot" || priority == "SnapshotPriority.SNAPSHOT") return OkStatus();
   return MakeError(Reason::kUnsupported, "the only supported priority is 'snapshot'");
 }

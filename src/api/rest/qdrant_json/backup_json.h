@@ -15,13 +15,15 @@ namespace vectron::api::rest {
 StatusOr<backup::CreateOptions> ParseCreateBackup(std::string_view body);
 StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body);
 
+// Qdrant's request to restore ("recover") a collection from a snapshot.
 struct RecoverSnapshotRequest {
-  std::string location;
-  std::string checksum;
+  std::string location;  // A URL or path. Only its last component, the snapshot's name, is used.
+  std::string checksum;  // The expected SHA-256 of the snapshot, or empty to skip the check.
 };
 StatusOr<RecoverSnapshotRequest> ParseRecoverSnapshot(std::string_view body);
-// Returns UNSUPPORTED unless `priority` is "snapshot", because a recovery always replaces all
-// replicas.
+// In Qdrant, `priority` selects whether the snapshot or the existing replicas win if their data
+// differs. Vectron always overwrites all replicas with the snapshot, so this returns UNSUPPORTED
+// unless `priority` is "snapshot".
 Status CheckSnapshotPriority(std::string_view priority);
 
 std::string WriteBackupJob(const backup::JobInfo& job);

@@ -34,8 +34,8 @@ void WriteNodeIdOrNull(std::optional<NodeId> node, JsonWriter* json) {
   node.has_value() ? json->Value(node->value()) : json->Null();
 }
 
-// Writes the Raft state of the placement driver's group. Reports the leader's applied index as the
-// commit index, with no pending operations, because the progress of the other members is not known.
+// Writes the Raft state of the placement driver's group. The cluster status has no commit index, so
+// "commit" is the leader's applied index and "pending_operations" is always 0.
 void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
   const Replica* leader =
       placement.leader.has_value() ? ReplicaOn(placement, *placement.leader) : nullptr;
@@ -167,8 +167,9 @@ StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& s
   return out;
 }
 
-// Looks `name` up in the cluster status first, and resolves it as an alias only if that fails.
-// Resolving an alias needs a quorum, and this request must work without one.
+// Treats `name` as an alias only if the cluster status has no collection of that name. Resolving an
+// alias needs a quorum of the placement group, and a request by collection name must work even when
+// that quorum is lost.
 void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
                                Callback<std::string> done) {
   auto write = [gateway, name = std::move(name), deadline,

@@ -9,13 +9,14 @@
 #include "cluster/placement_api.h"
 #include "gateway/gateway.h"
 
-// Formats the cluster status in Qdrant's format. Qdrant's peers correspond to nodes, and its
-// consensus state to the Raft state of the placement driver. `self` is the local node.
+// Converts the cluster status to Qdrant's JSON format. Nodes are reported as Qdrant's "peers". The
+// Raft state of the placement driver, which stores the cluster metadata, is reported as Qdrant's
+// consensus state. In all functions, `self` is the local node.
 
 namespace vectron::api::rest {
 
-// Returns the result of GET /cluster. The status is "disabled" if no node has an internal address.
-// `wall_ms` is the time at which the placement driver's leader reported `status`.
+// Returns the result of GET /cluster. Its "status" field is "disabled" if no node has an address
+// for node-to-node traffic. `wall_ms` is the wall-clock time at which `status` was received.
 std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms);
 
 // Returns the result of GET /telemetry. `started_at_ms` is the wall-clock time at which this node

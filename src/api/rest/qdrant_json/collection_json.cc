@@ -49,7 +49,8 @@ Status ReadDatatype(JsonReader* json, Datatype* datatype) {
   if (json->TryNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  // A lossy Qdrant storage format. It is only recorded as a tuning hint; values stay float32.
+  // "turbo4" is a lossy Qdrant storage format. Vectron stores the vectors as float32, and keeps the
+  // setting only as a tuning hint: a value that is reported back to clients but has no effect.
   if (name == "turbo4") return OkStatus();
   const auto* found = std::find(std::begin(kDatatypeNames), std::end(kDatatypeNames), name);
   if (found == std::end(kDatatypeNames)) {
@@ -121,7 +122,8 @@ bool IsUnnamedVectorSetting(JsonReader* json, std::string_view name) {
 // Reads "vectors": {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
   if (json->TryNull()) return OkStatus();
-  vectors->reserve(kVectorFieldsMax);  // `unnamed` keeps a pointer into `vectors`.
+  // Prevent reallocation, because the parser below keeps a pointer into `vectors`.
+  vectors->reserve(kVectorFieldsMax);
   std::optional<VectorSettingsParser> unnamed;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
     if (vectors->empty() && IsUnnamedVectorSetting(json, name))
@@ -239,8 +241,8 @@ void WriteQuantization(Quantization quantization, JsonWriter* json) {
     json->Null();
     return;
   }
-  // This output is usually replaced by the stored tuning hint, which has the client's original
-  // setting.
+  // Write the closest Qdrant equivalent. If the client's original quantization_config was stored as
+  // a tuning hint, TuningHints::Overlay later replaces this output with the original.
   if (quantization == Quantization::kRabitq4) {
     json->Raw(R"({"product":{"compression":"x8"}})");
     return;
@@ -387,8 +389,8 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
 }
 
 // Hides each stored quantization_config (a tuning hint) that does not match the actual
-// quantization. They can differ if a later request changed the quantization, or because earlier
-// releases used 8-bit codes regardless of the requested quantization.
+// quantization. A hint is stale if a later request changed the quantization, or if it was stored by
+// an earlier release, which used 8-bit codes regardless of the requested quantization.
 void HideStaleQuantizationHints(const CollectionConfig& config, TuningHints* hints) {
   const auto hide_unless_matches = [hints](const std::string& path, Quantization actual) {
     JsonReader json(hints->Get(path));
@@ -439,7 +441,7 @@ StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
     }
   }
   CollectionConfig& config = request.config;
-  // If the request has no replication factor, the collection may end up with one replica.
+  // An omitted replication factor is 0, and the cluster chooses it later. Assume the minimum of 1.
   VECTRON_RETURN_IF_ERROR(CheckWriteConsistency(request.write_consistency_factor,
                                                 std::max(config.replication_factor, 1u)));
   config.name = std::move(name);

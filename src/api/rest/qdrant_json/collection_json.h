@@ -12,9 +12,10 @@
 
 namespace vectron::api::rest {
 
-// Parses the body of PUT /collections/{name}. Qdrant settings that Vectron does not implement are
-// rejected if they would change the collection's behavior. The others are tuning hints, which are
-// stored and reported back but have no effect. docs/reference/qdrant-compatibility.md lists both.
+// Parses the body of PUT /collections/{name}. Vectron does not implement every Qdrant setting. An
+// unimplemented setting is rejected if it would change the collection's behavior. If it would only
+// affect performance, it is stored and reported back to clients, but has no effect.
+// docs/reference/qdrant-compatibility.md lists the settings of both kinds.
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body);
 
@@ -26,7 +27,8 @@ StatusOr<VectorConfig> ParseCreateVectorField(std::string name, std::string_view
 // Maps the path of an indexed payload field to the number of points that have a value in it.
 using IndexedPointCounts = std::map<std::string, uint64_t, std::less<>>;
 
-// Returns the result of GET /collections/{name}. Fields missing from `counts` show 0 points.
+// Returns the JSON result of GET /collections/{name}. An indexed payload field that is not in
+// `counts` is reported as having 0 points.
 std::string WriteCollectionInfo(const gateway::CollectionReport& report,
                                 const IndexedPointCounts& counts);
 

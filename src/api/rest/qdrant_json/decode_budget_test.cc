@@ -9,8 +9,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// Deadlines and cancellation are checked at the same points as the work limit, so this test covers
-// them too.
+// The parser must stop soon after it exceeds the request's limit on CPU work (`work_max`). It
+// checks for timeouts and cancellation whenever it checks that limit, so those stop it early too.
 TEST(DecodeBudgetTest, StopsParsingLargeBodyEarly) {
   std::string numbers = "0";
   for (int i = 0; i < 200'000; ++i) numbers += ",0";
@@ -21,10 +21,10 @@ TEST(DecodeBudgetTest, StopsParsingLargeBodyEarly) {
            R"({"query":{"model":"qdrant/bm25","text":")" + text + R"("}})",
        }) {
     const auto work_used_with_limit = [&body](uint64_t work_max, Reason expected) {
-      const auto memory = gateway::MakeDecodeCharge({.work_max = work_max}, kNoDeadline, nullptr);
-      const gateway::DecodeScope scope(memory.get());
+      const auto charge = gateway::MakeDecodeCharge({.work_max = work_max}, kNoDeadline, nullptr);
+      const gateway::DecodeScope scope(charge.get());
       EXPECT_EQ(ReasonOf(ParseQuery(body).status()), expected);
-      return memory->budget()->work_used();
+      return charge->budget()->work_used();
     };
     const uint64_t total_work = work_used_with_limit(UINT64_MAX, Reason::kNone);
     EXPECT_LT(work_used_with_limit(1'000, Reason::kLimitExceeded), total_work / 4)

@@ -17,8 +17,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// The number of with_payload paths is limited because they are applied to each payload in a
-// response.
+// Limits the number of paths in with_payload, because every path is evaluated for every point in
+// the response.
 constexpr size_t kSelectedPathsMax = 1'000;
 
 template <typename T>
@@ -68,7 +68,8 @@ void WriteVectors(const std::vector<NamedVector>& vectors, const VectorSelector&
 }  // namespace
 
 StatusOr<PointId> PointIdFromText(std::string_view text) {
-  // Try UUID first, because that is how request bodies and gRPC interpret such a string.
+  // A string of 32 digits can be both a UUID and a number. Try UUID first, because JSON request
+  // bodies and the gRPC API treat such a string as a UUID.
   if (auto uuid = CanonicalUuid(text)) return PointId(*std::move(uuid));
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -77,7 +78,7 @@ StatusOr<PointId> PointIdFromText(std::string_view text) {
 }
 
 Status ReadPointId(JsonReader* json, PointId* id) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(PointId)));
   switch (json->Peek()) {
     case JsonReader::Kind::kNumber: {
       uint64_t number = 0;
@@ -220,8 +221,8 @@ Status ReadFilter(JsonReader* json, FilterRef* filter) {
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
   StatusOr<FilterRef> parsed = gateway::DecodeFilterJson(raw, FilterSyntax::kFilter);
   if (!parsed.ok()) {
-    // An INVALID_ARGUMENT status that carries error details is reported as a validation error (HTTP
-    // 422) rather than a syntax error.
+    // Convert an INVALID_ARGUMENT error that has error details to a validation error (HTTP 422).
+    // Return all other errors unchanged.
     return ReasonOf(parsed.status()) != Reason::kInvalidArgument ||
                    DetailsOf(parsed.status()).empty()
                ? parsed.status()

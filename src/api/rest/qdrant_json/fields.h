@@ -15,19 +15,21 @@
 #include "model/payload/path.h"
 #include "model/point.h"
 
-// Parsers for fields that several requests share, and serializers for records.
+// Parsers for the JSON members that several requests share, and JSON writers for records (points
+// in a response).
 
 namespace vectron::api::rest {
 
 inline constexpr std::string_view kInvalidPointIdMessage =
     "a point id is an unsigned 64-bit integer or a UUID";
 
-// Parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in any common form
-// (with or without hyphens, either case, braces, urn:uuid:). UUIDs are normalized to the lower-case
-// hyphenated form.
+// These two functions parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in
+// any common form (with or without hyphens, either case, braces, urn:uuid:). UUIDs are normalized
+// to the lower-case hyphenated form.
 //
-// PointIdFromText parses a URL segment, where a string of digits is ambiguous. Exactly 32 digits
-// are a UUID without hyphens. Any other length is an integer, and leading zeros are ignored.
+// PointIdFromText parses a URL segment, where a string of digits is ambiguous. It reads exactly 32
+// digits as a UUID without hyphens, and any other number of digits as an integer, which may have
+// leading zeros.
 StatusOr<PointId> PointIdFromText(std::string_view text);
 Status ReadPointId(JsonReader* json, PointId* id);
 // Reads a pagination cursor: an integer or any valid string id, which is not normalized. Points
@@ -50,7 +52,7 @@ struct VectorSelector {
   bool enabled = false;
   std::vector<std::string> names;  // Sorted and unique. Empty selects all vector fields.
 
-  // Selects another vector field. Returns false if that would exceed kVectorFieldsMax names.
+  // Adds `name` to `names`. Returns false if there would be more than kVectorFieldsMax names.
   bool Add(const std::string& name);
   bool Includes(const std::string& name) const;
   static VectorSelector All() { return {true, {}}; }
@@ -60,6 +62,7 @@ struct VectorSelector {
 Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
 // Reads "with_vector": a boolean or [name ...].
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
+// Combines the two selectors into a Select, which tells shards what parts of a point to return.
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
 // Returns LIMIT_EXCEEDED if `selector` has too many paths.
 Status CheckSelectorPathCount(const PayloadSelector& selector);
@@ -72,7 +75,7 @@ StatusOr<PayloadPath> PayloadPathFromText(std::string text);
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 
-// Reads and validates a filter. `filter` is empty for null or an object without conditions.
+// Reads and validates a filter. JSON null and an object without conditions give an empty filter.
 Status ReadFilter(JsonReader* json, FilterRef* filter);
 // Reads a member that is unsupported unless it is null. The error message is `message_prefix`
 // followed by " not supported".
@@ -83,7 +86,8 @@ Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
 
-// Parses a whole request body with `read`(reader). Stops early on cancellation or timeout.
+// Parses a whole request body by calling `read(json_reader)`. Stops early if the request is
+// cancelled or times out.
 template <typename Read>
 Status ReadJson(std::string_view body, Read read) {
   return gateway::RunDecoder([&]() -> Status {
@@ -94,7 +98,7 @@ Status ReadJson(std::string_view body, Read read) {
   });
 }
 
-// Like ReadJson for an object, calling `visit`(reader, key) for each top-level member.
+// Like ReadJson, but the body must be an object. Calls `visit(json_reader, key)` for each member.
 template <typename Visit>
 Status ReadBody(std::string_view body, Visit visit) {
   return ReadJson(body, [&](JsonReader* json) {

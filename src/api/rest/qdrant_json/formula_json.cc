@@ -47,7 +47,8 @@ const Op* FindOp(const std::array<std::pair<std::string_view, Op>, kCount>& ops,
   return nullptr;
 }
 
-// Parses "$score" or "$score[N]" and returns the prefetch index.
+// Parses "$score[N]", the score from the query's Nth prefetch (subquery), and returns N. "$score"
+// means "$score[0]".
 StatusOr<uint32_t> ParseScoreName(std::string_view name) {
   constexpr std::string_view kScore = "$score";
   if (name == kScore) return 0;
@@ -229,7 +230,7 @@ Status ChargeFormulaTerm(size_t term_count, size_t depth) {
                      fmt::format("more than {} terms, or nested more than {} deep",
                                  gateway::kFormulaTermsMax, gateway::kFormulaDepthMax));
   }
-  return gateway::ChargeDecoded(sizeof(gateway::Expression));
+  return gateway::ChargeDecodedBytes(sizeof(gateway::Expression));
 }
 
 Status SetFormulaVariable(std::string_view name, gateway::Expression* term) {

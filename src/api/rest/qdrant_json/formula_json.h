@@ -10,8 +10,12 @@
 
 namespace vectron::api::rest {
 
-// Checks the limits on a formula's size and counts its next term against the memory limit for
-// decoding the request. `term_count` includes that term, and the root has `depth` 1.
+// A formula is an expression that computes a new score for each search hit. Each node of its
+// expression tree is called a term.
+
+// Call once for each term while parsing a formula. Checks the limits on the number of terms and on
+// nesting, and charges the term to the request's memory budget. `term_count` is the number of terms
+// so far, including this one. `depth` is this term's nesting depth, 1 for the root.
 Status ChargeFormulaTerm(size_t term_count, size_t depth);
 // Makes `term` a reference to the variable `name`, which is a field path, "$score" or "$score[N]".
 Status SetFormulaVariable(std::string_view name, gateway::Expression* term);

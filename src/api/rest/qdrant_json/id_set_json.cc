@@ -9,15 +9,15 @@ namespace vectron::api::rest {
 
 StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body) {
   ChangeIdSet change{.name = std::move(name), .kind = ChangeIdSet::Kind::kReplace};
-  int member_count = 0;
+  int key_count = 0;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key != "ids" && key != "rename_from") return json->UnknownField(key);
-    ++member_count;
+    ++key_count;
     if (key == "ids") return ReadPointIds(json, &change.ids);
     change.kind = ChangeIdSet::Kind::kRename;
     return json->ReadString(&change.source);
   }));
-  if (member_count == 1) return change;
+  if (key_count == 1) return change;
   return InvalidArgument("expected 'ids', or 'rename_from' with the name of another set");
 }
 
@@ -36,7 +36,7 @@ StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,
 
 StatusOr<ScrollQuery> ParseIdSetScroll(std::string name, std::string_view body) {
   constexpr uint32_t kDefaultLimit = 1'000;
-  // An empty name would scroll through points instead.
+  // The name must not be empty: a ScrollQuery with an empty `id_set` lists the collection's points.
   VECTRON_RETURN_IF_ERROR(ValidateIdSetName(name));
   ScrollQuery query{.limit = kDefaultLimit, .id_set = std::move(name)};
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {

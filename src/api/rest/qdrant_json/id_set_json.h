@@ -6,7 +6,8 @@
 #include "base/error.h"
 #include "model/data_ops.h"
 
-// Parsers for id set requests, which are a Vectron extension to Qdrant's API.
+// Parsers for requests on id sets. An id set is a named, stored set of point ids that filters can
+// refer to. Id sets are a Vectron extension to Qdrant's API. `name` is the name of the set.
 
 namespace vectron::api::rest {
 
@@ -15,7 +16,7 @@ StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body);
 // Parses {"ids":[...]}, the ids to add or remove.
 StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,
                                        std::string_view body);
-// Parses {"offset","limit"}.
+// Parses {"offset":ID,"limit":N}, a request for one page of the set's ids. Both are optional.
 StatusOr<ScrollQuery> ParseIdSetScroll(std::string name, std::string_view body);
 
 }  // namespace vectron::api::rest

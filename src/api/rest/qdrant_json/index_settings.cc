@@ -90,7 +90,8 @@ Status ReadNonScalarQuantization(JsonReader* json, std::string_view kind, Quanti
   return has_required_members ? OkStatus() : json->Error("'compression' is missing");
 }
 
-// Ignores all members, except that it rejects the datatypes that Qdrant also rejects.
+// Reads a sparse vector field's "index" object, whose settings have no effect. Only "datatype" is
+// validated, so that values that Qdrant rejects are rejected here too.
 Status ReadSparseIndex(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {

@@ -22,7 +22,7 @@ struct IndexSettings {
   std::optional<Quantization> quantization;
 };
 
-// Overwrites the settings of `vector` that `index` specifies.
+// Copies each setting that is present in `index` to the vector field's configuration.
 inline void ApplyIndexSettings(const IndexSettings& index, VectorConfig* vector) {
   vector->hnsw.m = index.m.value_or(vector->hnsw.m);
   vector->hnsw.ef_construction = index.ef_construct.value_or(vector->hnsw.ef_construction);
@@ -33,12 +33,15 @@ inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view
   return std::find(names.begin(), names.end(), key) != names.end();
 }
 
-// Reads "hnsw_config". Null, and an `m` of 0, leave a setting unchanged. Values outside
+// Reads "hnsw_config". A null value is treated as not specified, and so is m = 0. Values outside
 // Vectron's limits are clamped.
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
-// Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats (Qdrant accepts this
-// value in updates). Null keeps the default. Qdrant's other quantization kinds map to the supported
-// quantization with the nearest number of bits per dimension.
+// Reads "quantization_config", which is one of:
+// - null: not specified.
+// - "Disabled": no quantization, so the index uses 32-bit floats.
+// - {"scalar":{"type":"int8"}}: 8-bit scalar quantization.
+// - Another of Qdrant's quantization kinds, such as product or binary. It is mapped to the Vectron
+//   quantization with the nearest number of bits per dimension.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
 // Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
 Status ReadSparseVectorParams(JsonReader* json, std::optional<bool>* idf_weighting);

@@ -14,7 +14,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// Maximum nesting depth of a request: that of a payload plus the enclosing levels.
+// Maximum nesting depth of a request. It allows for a point's payload of maximum depth, plus the
+// objects and arrays that enclose the payload.
 constexpr size_t kDepthMax = kPayloadDepthMax + 16;
 // Maximum number of members in an object read by ReadObject. No request schema has this many.
 constexpr size_t kMembersMax = 64;
@@ -191,7 +192,8 @@ Status JsonReader::ReadFloat(float* value) {
     scanner_.Advance(static_cast<size_t>(end - begin));
     return OkStatus();
   }
-  // The value is not a number, overflows or underflows to zero. The slow path finds out which.
+  // The text is not a valid number, or the number is too large or too close to zero for a float.
+  // Parse it as a double to tell these cases apart. Only the last case is accepted.
   double wide = 0;
   VECTRON_RETURN_IF_ERROR(ReadDouble(&wide));
   *value = static_cast<float>(wide);
@@ -237,7 +239,8 @@ Status JsonReader::ReadRaw(std::string_view* value) {
   const size_t begin = scanner_.offset();
   const Status status = scanner_.SkipValue(path_.size());
   if (!status.ok()) {
-    VECTRON_RETURN_IF_ERROR(CheckBudget());  // Locating the error would scan the value again.
+    // JsonPathTo scans the value again, so skip it if the request has used up its work budget.
+    VECTRON_RETURN_IF_ERROR(CheckBudget());
     const std::string outer = CurrentPath();
     const std::string inner = JsonPathTo(text_.substr(begin), scanner_.offset() - begin);
     const bool needs_dot = !outer.empty() && !inner.empty() && inner[0] != '[';

@@ -36,15 +36,17 @@ class JsonReader {
   Status ReadBool(bool* value);
   Status ReadUint(uint64_t* value);
   Status ReadDouble(double* value);
-  // Fails unless the number is finite as a float.
+  // Fails if the number is too large for a float.
   Status ReadFloat(float* value);
   Status ReadString(std::string* value);
   // Validates the next value, of any type, and sets `value` to its JSON text.
   Status ReadRaw(std::string_view* value);
-  // Reads an array of numbers, each of which must be finite as a float.
+  // Reads an array of numbers. Fails if any of them is too large for a float.
   Status ReadFloats(std::vector<float>* values);
-  // Reads a flat array of numbers and sets `count` to 0, or reads an array of equal-length arrays,
-  // concatenates them and sets `count` to the number of arrays.
+  // Accepts two forms:
+  // - A flat array of numbers. Stores them in `values` and sets `count` to 0.
+  // - An array of equal-length arrays of numbers. Concatenates the inner arrays in `values` and
+  //   sets `count` to the number of inner arrays.
   Status ReadFloatArrays(std::vector<float>* values, uint32_t* count);
 
   // Calls `visit`(key) for each member. `visit` must read the value and return a Status.
@@ -60,8 +62,8 @@ class JsonReader {
   // Returns an error located at the current or most recently read value.
   Status Error(std::string_view message) const;
   // Returns a validation error (HTTP 422, as in Qdrant) for a value that has the right type but
-  // violates a constraint. `member`, if given, is appended to the path. `message` states the
-  // constraint.
+  // violates a constraint. `message` states the constraint. `member`, if given, is appended to the
+  // JSON path in the error's location.
   Status Invalid(std::string_view message, std::string_view member = {}) const;
   // Returns the error for an unrecognized member.
   Status UnknownField(std::string_view key) const;
@@ -79,7 +81,8 @@ class JsonReader {
   Status AnnotateWithPath(const Status& status) const;
   std::string CurrentPath() const;
   Status TakeKey(std::string_view* raw, std::vector<std::string_view>* seen);
-  // Enters a nested value and enforces the depth limit. The scanner enforces it for raw values.
+  // Adds a level to `path_` for an object or array, or fails if the nesting is too deep. ReadRaw
+  // does not call this, because the scanner checks the depth of the values that it skips.
   Status Enter();
 
   const std::string_view text_;

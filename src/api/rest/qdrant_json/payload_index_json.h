@@ -21,7 +21,8 @@ struct FieldIndexRequest {
 StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body);
 
 // Writes one member of "payload_schema": {"data_type":"integer","params":{...},"points":0}.
-// "params" is omitted if no option was set. `indexed_count` is the number of points in the index.
+// "params" is omitted if no option was set. `indexed_count`, the number of points in the index, is
+// written as "points".
 void WritePayloadIndex(const PayloadIndex& index, uint64_t indexed_count, JsonWriter* json);
 
 }  // namespace vectron::api::rest

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "model/data_ops.h"
 
-// Parsers for the bodies of point reads other than searches.
+// Parsers for the JSON bodies of retrieve, scroll, facet and count requests.
 
 namespace vectron::api::rest {
 
@@ -26,7 +26,8 @@ struct ScrollRequestBody {
 };
 StatusOr<ScrollRequestBody> ParseScroll(std::string_view body);
 
-// Parses {"key","limit","filter"}. Counts are always exact.
+// Parses a facet request, which counts the points for each value of the payload field "key". It may
+// also have a "limit" and a "filter". Counts are always exact.
 StatusOr<AggregationQuery> ParseFacet(std::string_view body);
 
 // Parses a count request and returns its filter. "exact" is ignored because counts are always

@@ -44,7 +44,8 @@ Status ReadIdf(JsonReader* json, FilterRef* corpus) {
   if (json->Peek() == Kind::kString) {
     std::string name;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-    return name == "global" ? OkStatus() : json->Error("expected global or a 'corpus'");
+    if (name == "global") return OkStatus();
+    return json->Error("expected 'global' or an object with a 'corpus' filter");
   }
   return json->ReadObject([&](std::string_view key) {
     return key == "corpus" ? ReadFilter(json, corpus) : json->UnknownField(key);
@@ -105,7 +106,8 @@ Status ReadAfter(JsonReader* json, gateway::QueryTree* tree) {
                              : json->Error("expected the 'score' and the 'id' of a hit");
 }
 
-// Reads the "vector" of a legacy search: an array or a sparse vector, optionally with a name.
+// Reads the "vector" of a /points/search request: a dense or sparse query vector, optionally with
+// the name of the vector field to search.
 Status ReadSearchVector(JsonReader* json, gateway::QueryTree* tree) {
   gateway::VectorInput& input = tree->query.emplace<gateway::NearestQuery>().vector;
   if (json->Peek() != Kind::kObject) {
@@ -131,7 +133,7 @@ Status ReadSearchVector(JsonReader* json, gateway::QueryTree* tree) {
 // Reads the queries of one request.
 class QueryReader {
  public:
-  // Reads a member that is specific to one endpoint. Returns false if `key` is not such a member.
+  // Reads the value of a JSON key that is specific to one endpoint. Returns false for other keys.
   using TryReadExtra = std::function<bool(std::string_view key, Status* status)>;
 
   QueryReader(JsonReader* json, TryReadExtra try_read_extra = nullptr)
@@ -141,7 +143,7 @@ class QueryReader {
   Status ReadQuery(ParsedQuery* query) {
     prefetch_count_ = 0;
     return ReadRequest(query, [&](std::string_view key, Status* status) {
-      return TryReadTreeMember(key, &query->tree, status);
+      return TryReadQueryTreeKey(key, &query->tree, status);
     });
   }
 
@@ -193,7 +195,7 @@ class QueryReader {
     return OkStatus();
   }
 
-  // Reads a member that all top-level requests accept. Returns false if `key` is not one.
+  // Reads the value of a key that all top-level requests accept. Returns false for other keys.
   bool TryReadCommon(std::string_view key, ParsedQuery* query, Status* status) {
     gateway::QueryTree& tree = query->tree;
     if (key == "limit") {
@@ -217,7 +219,7 @@ class QueryReader {
   }
 
  private:
-  // Reads a request object, whose members are handled by `try_read` or by TryReadCommon.
+  // Reads a request object, whose keys are handled by `try_read` or by TryReadCommon.
   template <typename TryRead>
   Status ReadRequest(ParsedQuery* query, const TryRead& try_read) {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
@@ -257,7 +259,7 @@ class QueryReader {
     return true;
   }
 
-  bool TryReadTreeMember(std::string_view key, gateway::QueryTree* tree, Status* status) {
+  bool TryReadQueryTreeKey(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "query") {
       *status = json_->TryNull() ? OkStatus() : ReadQueryValue(json_, tree);
     } else if (key == "prefetch") {
@@ -290,10 +292,10 @@ class QueryReader {
         return json_->Error(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
       }
       gateway::QueryTree prefetch;
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(prefetch)));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(prefetch)));
       VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
         Status status;
-        if (TryReadTreeMember(key, &prefetch, &status)) return status;
+        if (TryReadQueryTreeKey(key, &prefetch, &status)) return status;
         if (key == "limit") return ReadUint32(json_, 1, UINT32_MAX, &prefetch.limit);
         return TryReadSearchOption(key, &prefetch, &status) ? status : json_->UnknownField(key);
       }));

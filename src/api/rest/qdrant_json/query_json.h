@@ -20,9 +20,10 @@ struct ParsedQuery {
   VectorSelector vectors;
 };
 
-// Returns a selection that covers the payloads and vectors requested by all queries.
+// Returns a Select that includes every payload field and vector that any of the queries requests.
 Select UnionOfSelects(const std::vector<ParsedQuery>& queries);
-// If the tree's lookup_from names no vector field, makes it use the vector field being searched.
+// If `tree->lookup_from` is set but names no vector field, sets its vector field to the one that
+// the query searches.
 void SetDefaultLookupVectorField(gateway::QueryTree* tree);
 
 // Parse the bodies of …/points/query and …/points/query/batch.
@@ -38,8 +39,8 @@ StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body, co
 StatusOr<ParsedQuery> ParseDiscover(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits);
 
-// A grouped query. If `lookup` is set, each group in the response also includes the point in
-// `lookup->collection` whose id equals the group's value.
+// A query whose hits are grouped by the value of a payload field. If `lookup` is set, each group in
+// the response also includes the point in `lookup->collection` whose id equals that value.
 struct ParsedGroupQuery {
   struct Lookup {
     std::string collection;
@@ -56,8 +57,8 @@ StatusOr<ParsedGroupQuery> ParseQueryGroups(std::string_view body);
 StatusOr<ParsedGroupQuery> ParseSearchGroups(std::string_view body);
 StatusOr<ParsedGroupQuery> ParseRecommendGroups(std::string_view body);
 
-// Parses the body of …/points/search/matrix/…, which finds the nearest neighbors of each sampled
-// point within the sample.
+// Parses the body of …/points/search/matrix/…. That endpoint takes a sample of the points and, for
+// each one, finds its nearest neighbors among the other sampled points.
 StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body);
 
 }  // namespace vectron::api::rest

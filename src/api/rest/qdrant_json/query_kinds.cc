@@ -120,7 +120,7 @@ Status ReadFeedback(JsonReader* json, gateway::FeedbackQuery* query) {
     if (key != "feedback") return json->UnknownField(key);
     return json->ReadArray([&]() -> Status {
       gateway::FeedbackQuery::Example& example = query->examples.emplace_back();
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(example)));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(example)));
       return json->ReadObject([&](std::string_view member) -> Status {
         if (member == "example") return ReadVectorInput(json, &example.vector);
         if (member == "score") return json->ReadFloat(&example.score);
@@ -191,7 +191,7 @@ class QueryObjectParser {
  private:
   JsonReader* const json_;
   gateway::QueryTree* const tree_;
-  int kind_count_ = 0;
+  int kind_count_ = 0;  // Number of query types found in the object. Exactly one is required.
   VectorObjectParser vector_{Bm25Role::kQuery};
   std::optional<gateway::Mmr> mmr_;
   std::map<std::string, std::string> defaults_;

@@ -12,12 +12,12 @@ namespace vectron::api::rest {
 // selects the query type.
 Status ReadQueryValue(JsonReader* json, gateway::QueryTree* tree);
 
-// Reads one member of a recommend query, either nested under "query" or at the top level of a
-// legacy request. Returns false if `key` is not such a member. Otherwise stores the outcome in
-// `status`.
+// If `key` is a JSON key of a recommend query, reads its value into `query`, sets `status` to OK or
+// the parse error, and returns true. Returns false for any other key. These keys are nested under
+// "query", except in Qdrant's older recommend endpoints, where they are at the top level.
 bool TryReadRecommend(JsonReader* json, std::string_view key, gateway::RecommendQuery* query,
                       Status* status);
-// Fails unless the query has at least one example.
+// Fails unless the query has at least one positive or negative example.
 Status CheckExamples(const JsonReader& json, const gateway::RecommendQuery& query);
 // Reads {"positive":...,"negative":...}, an array of such pairs, or null.
 Status ReadContext(JsonReader* json, std::vector<gateway::ContextPair>* pairs);

@@ -9,11 +9,13 @@
 namespace vectron::api::rest {
 
 Status ReadVectorInput(JsonReader* json, gateway::VectorInput* input) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(gateway::VectorInput)));
+  // Count the decoded input toward the request's memory budget.
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(gateway::VectorInput)));
   switch (json->Peek()) {
     case JsonReader::Kind::kArray: {
       gateway::VectorList list;
       VECTRON_RETURN_IF_ERROR(json->ReadFloatArrays(&list.values, &list.count));
+      // `count` is the number of nested arrays, so it is 0 for a flat array of numbers.
       if (list.count > 0) {
         *input = std::move(list);
       } else {

@@ -9,12 +9,10 @@
 #include "gateway/query/query_tree.h"
 #include "model/data_ops.h"
 
-// Parser for the vector inputs of queries.
-
 namespace vectron::api::rest {
 
-// Reads an array of numbers, a vector object (see VectorObjectParser), or the id of a point whose
-// vector is to be used.
+// Parses a query vector. It is given as an array of numbers, as a JSON object such as a sparse
+// vector (see VectorObjectParser), or as the id of a stored point whose vector is to be used.
 Status ReadVectorInput(JsonReader* json, gateway::VectorInput* input);
 
 }  // namespace vectron::api::rest

@@ -24,7 +24,8 @@ struct SettingsPatch {
   std::map<std::string, std::optional<bool>> idf_weighting;  // Keyed by sparse vector field name.
   std::optional<uint32_t> replication_factor;
   uint32_t write_consistency_factor = 1;
-  // Merged key by key. A null value removes a metadata key or a tuning hint (see tuning_hints.h).
+  // Merged key by key into the collection's existing attributes. A null value removes a metadata
+  // key or a tuning hint (see tuning_hints.h).
   cluster::CollectionAttributes attributes;
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
@@ -33,7 +34,7 @@ StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 // unknown vector field.
 Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSettings* settings);
 
-// Reads a JSON object and stores its text in `text`. Null leaves `text` unchanged.
+// Reads a JSON object and stores its text in `text`. A JSON null leaves `text` unchanged.
 Status ReadMetadata(JsonReader* json, std::string* text);
 // Like ReadMetadata, but validates the object as a strict mode config (gateway/strict_mode.h).
 Status ReadStrictMode(JsonReader* json, std::string* text);

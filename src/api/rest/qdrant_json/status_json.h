@@ -7,8 +7,9 @@
 
 namespace vectron::api::rest {
 
-// Returns the result of GET /cluster/status. `self` is the local node. Unlike Qdrant's format in
-// cluster_json.h, this format includes the leader of every shard and the lag of every replica.
+// Formats `status` as JSON for GET /cluster/status. Unlike the Qdrant-compatible GET /cluster (see
+// cluster_json.h), this endpoint reports the leader of every shard and the lag of every replica.
+// `self` is the local node.
 std::string WriteClusterStatus(const cluster::ClusterStatus& status, NodeId self);
 
 }  // namespace vectron::api::rest

@@ -14,21 +14,23 @@
 #include "model/collection.h"
 #include "model/payload/json_writer.h"
 
+// A tuning hint is a Qdrant collection setting that has no effect in Vectron. It is stored only so
+// that clients can read back what they set.
+
 namespace vectron::api::rest {
 namespace {
 
 using RawMembers = std::vector<std::pair<std::string, std::string_view>>;
 
 // Returns the name and JSON text of each member of `json`, or an empty list if it is not an object.
-// Null members are omitted unless `nulls` is kSets.
-StatusOr<RawMembers> RawMembersOf(std::string_view json, NullMember nulls = NullMember::kRemoves) {
+StatusOr<RawMembers> RawMembersOf(std::string_view json, bool include_nulls = false) {
   RawMembers members;
   JsonReader reader(json);
   if (reader.Peek() != JsonReader::Kind::kObject) return members;
   VECTRON_RETURN_IF_ERROR(reader.ReadObject([&](std::string_view key) -> Status {
     std::string_view value;
     VECTRON_RETURN_IF_ERROR(reader.ReadRaw(&value));
-    if (value != "null" || nulls == NullMember::kSets) members.emplace_back(key, value);
+    if (value != "null" || include_nulls) members.emplace_back(key, value);
     return OkStatus();
   }));
   return members;
@@ -62,8 +64,8 @@ const HintGroup kHintGroups[] = {
     {"index", {"full_scan_threshold", "on_disk", "memory", "datatype"}},
 };
 
-// Checks that `value` has the JSON type that the hint `name` requires. The type is the same in
-// every group.
+// Checks that `value` has the JSON type that the hint `name` requires. The type depends only on the
+// name, not on the HintGroup that contains the hint.
 Status CheckHintType(std::string_view name, std::string_view value) {
   const auto expect = [&](bool is_valid, std::string_view type) {
     return is_valid ? OkStatus() : InvalidArgument(fmt::format("{}: expected {}", name, type));
@@ -89,8 +91,9 @@ Status CheckHintType(std::string_view name, std::string_view value) {
   return expect(ParseRawUint(value).has_value(), "a non-negative integer");
 }
 
-// Whether responses report this value even without a stored hint. If so, the value is not stored,
-// and any previously stored hint for it is removed.
+// Whether responses report this value even without a stored hint, because Vectron keeps the value
+// in its own config or because it is the default. If so, no hint is stored for the setting, and any
+// earlier hint for the setting is removed.
 bool IsReportedWithoutHint(std::string_view name, std::string_view value) {
   const uint64_t number = ParseRawUint(value).value_or(0);
   if (name == "m") return number >= kHnswMMin && number <= kHnswMMax;
@@ -131,6 +134,8 @@ class HintCollector {
 
   Status CollectVectorFields(std::string_view json) {
     VECTRON_ASSIGN_OR_RETURN(RawMembers vectors, RawMembersOf(json));
+    // `json` either maps vector field names to their settings, or is itself the settings of one
+    // unnamed field. Only the second form has an integer member, such as "size".
     const auto is_size = [](const auto& member) { return ParseRawUint(member.second).has_value(); };
     if (std::any_of(vectors.begin(), vectors.end(), is_size)) vectors = {{"", json}};
     for (const auto& [vector, settings] : vectors) {
@@ -176,8 +181,8 @@ class HintCollector {
     return OkStatus();
   }
 
-  // Stores the whole quantization config as a single hint, because a new kind of quantization
-  // replaces the old one.
+  // Stores the whole quantization config as a single hint, so that an update replaces the old
+  // config instead of being merged with it. A config has only one kind, such as "scalar".
   Status AddQuantizationHint(const std::string& path, std::string_view json) {
     VECTRON_ASSIGN_OR_RETURN(const RawMembers kinds, RawMembersOf(json));
     for (const auto& kind : kinds) {
@@ -227,7 +232,7 @@ std::string_view TuningHints::Get(const std::string& path) const {
 
 std::string TuningHints::Overlay(const std::string& prefix, std::string_view object) const {
   if (!HasAny(prefix)) return std::string(object);
-  StatusOr<RawMembers> members = RawMembersOf(object, NullMember::kSets);
+  StatusOr<RawMembers> members = RawMembersOf(object, /*include_nulls=*/true);
   if (!members.ok()) return std::string(object);
   for (auto hint = values_.lower_bound(prefix);
        hint != values_.end() && hint->first.starts_with(prefix); ++hint) {

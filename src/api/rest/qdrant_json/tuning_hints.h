@@ -9,18 +9,19 @@
 // Tuning hints are the collection settings that only tune Qdrant's engine. They have no effect in
 // Vectron, but clients expect to read back what they set (ADR 66).
 //
-// CollectionAttributes::tuning_hints holds them as a flat JSON object, whose keys are paths in the
-// response: "config/hnsw_config/payload_m" or "vectors/NAME/memory". These paths are unambiguous
-// because the name of a vector field cannot contain '/'.
+// CollectionAttributes::tuning_hints holds them as a flat JSON object. Each key is a path that says
+// where the hint appears in the response to GET /collections/{name}, for example
+// "config/hnsw_config/payload_m" or "vectors/NAME/memory". NAME is the name of a vector field. It
+// cannot contain '/', so the paths are unambiguous.
 
 namespace vectron::api::rest {
 
 // Extracts the hints from the body of a request that creates or updates a collection. Returns a
-// patch for MergeTuningHints, or INVALID_ARGUMENT for a value of the wrong type, which clients
-// would fail to parse in a later response.
+// patch for MergeTuningHints. Returns INVALID_ARGUMENT if a hint has the wrong type, because
+// clients could not parse a later response that contained it.
 StatusOr<std::string> ReadTuningHints(std::string_view body);
 
-// Applies `patch` to `stored`. Each is an empty string if it has no hints.
+// Applies `patch` to `stored`. In both, an empty string means no hints.
 Status MergeTuningHints(std::string_view patch, std::string* stored);
 
 // The stored hints of a collection, parsed for a response.

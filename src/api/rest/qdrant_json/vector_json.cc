@@ -18,7 +18,7 @@ Status ReadIndices(JsonReader* json, std::vector<uint32_t>* indices) {
     uint64_t index = 0;
     VECTRON_RETURN_IF_ERROR(json->ReadUint(&index));
     if (index > std::numeric_limits<uint32_t>::max()) {
-      return json->Error("a sparse vector index must have at most 32 bits");
+      return json->Error("each index of a sparse vector must fit in 32 bits");
     }
     indices->push_back(static_cast<uint32_t>(index));
     return OkStatus();
@@ -107,7 +107,7 @@ StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role) {
 }
 
 Status ReadVector(JsonReader* json, size_t expected_size, NamedVector* vector) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(*vector)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(*vector)));
   if (json->Peek() == JsonReader::Kind::kObject) {
     VECTRON_ASSIGN_OR_RETURN(QueryVector sparse, ReadVectorObject(json, Bm25Role::kDocument));
     vector->values = std::move(sparse.values);

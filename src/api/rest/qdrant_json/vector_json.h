@@ -22,8 +22,8 @@ inline constexpr std::string_view kOnlyTextEmbeddingMessage =
 
 // Sorts the components of a sparse vector by index. Both lists must have the same length.
 void SortByIndex(std::vector<float>* values, std::vector<uint32_t>* indices);
-// Embeds `text` as a sparse vector. `options` is a JSON object, or empty. Returns UNSUPPORTED for
-// any model but qdrant/bm25.
+// Embeds `text` as a sparse vector. `options` is a JSON object, or empty. `role` says whether the
+// text is a document or a query. Returns UNSUPPORTED for any model other than qdrant/bm25.
 StatusOr<QueryVector> EmbedText(const std::string& text, const std::string& model,
                                 const std::string& options, Bm25Role role);
 
@@ -34,11 +34,11 @@ class VectorObjectParser {
  public:
   explicit VectorObjectParser(Bm25Role role) : role_(role) {}
 
-  // Returns false if `key` is not a member of a vector object. Otherwise reads the value and stores
-  // the outcome in `status`.
+  // Returns false if `key` is not a valid key for a vector object. Otherwise reads the key's value,
+  // sets `status` to OK or the parse error, and returns true.
   bool TryRead(JsonReader* json, std::string_view key, Status* status);
   bool empty() const { return !has_indices_ && !has_values_ && model_.empty() && !text_; }
-  // Returns the vector, sorted by index. Call after all members have been read.
+  // Returns the vector, sorted by index. Call after all of the object's keys have been read.
   StatusOr<QueryVector> Finish(JsonReader* json);
 
  private:
@@ -57,7 +57,7 @@ class VectorObjectParser {
 StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role);
 
 // Reads a dense vector ([0.5, 1]), a multivector ([[0.5, 1], [1, 0]]) or a vector object (see
-// VectorObjectParser). `expected_size` is a capacity hint.
+// VectorObjectParser). `expected_size` is the number of floats to reserve memory for.
 Status ReadVector(JsonReader* json, size_t expected_size, NamedVector* vector);
 
 // Reads the vectors of a point: a single unnamed vector, or an object that maps names to vectors.

@@ -4,8 +4,8 @@
 
 namespace vectron::api::rest {
 
-// The Qdrant API version that is implemented. Clients compare it with their own and warn if the
-// minor versions differ by more than one.
+// The version of the Qdrant API that Vectron implements. Qdrant clients compare it with their own
+// version, and warn if the minor versions differ by more than one.
 inline constexpr std::string_view kQdrantApiVersion = "1.20.0";
 
 }  // namespace vectron::api::rest

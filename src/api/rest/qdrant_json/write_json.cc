@@ -38,8 +38,8 @@ Status ReadPayload(JsonReader* json, std::string* payload) {
   return OkStatus();
 }
 
-// Returns the capacity to reserve for the first vector of the last point, which is about to be
-// read. This is the size of the previous point's first vector.
+// Returns the expected dimension of the first vector of points.back(), which has not been read yet.
+// Assumes that it equals the dimension of the previous point's first vector.
 size_t SizeHint(const std::vector<Point>& points) {
   if (points.size() < 2) return 0;
   const auto& vectors = points[points.size() - 2].vectors;
@@ -74,7 +74,7 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
 
 Status ReadPointList(JsonReader* json, PointParts parts, std::vector<Point>* points) {
   return json->ReadArray([&]() -> Status {
-    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(Point)));
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(Point)));
     Point& point = points->emplace_back();
     return ReadPoint(json, parts, SizeHint(*points), &point);
   });
@@ -95,9 +95,9 @@ Status ReadColumn(JsonReader* json, std::string_view name, std::vector<NamedVect
     const size_t hint = column->empty() ? 0 : column->back().values.size();
     NamedVector& vector = column->emplace_back();
     vector.name = name;
-    // Count two allocations against the request's memory limit: the copy of the name, and the
-    // NamedVector in the Point that ReadBatch later moves `vector` into.
-    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(name.size() + sizeof(vector)));
+    // Count the copy of the name against the request's memory limit. Also count one NamedVector,
+    // which ReadBatch allocates later when it moves `vector` into a Point.
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(name.size() + sizeof(vector)));
     return ReadVector(json, hint, &vector);
   });
 }
@@ -117,7 +117,7 @@ Status ReadBatchMember(JsonReader* json, std::string_view key, Batch* batch) {
     if (json->TryNull()) return OkStatus();
     batch->has_payloads = true;
     return json->ReadArray([&]() -> Status {
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(std::string)));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(std::string)));
       return ReadPayload(json, &batch->payloads.emplace_back());
     });
   }
@@ -139,7 +139,7 @@ Status ReadBatch(JsonReader* json, std::vector<Point>* points) {
   if (batch.has_payloads && batch.payloads.size() != count) {
     return json->Error(fmt::format("{} payloads for {} ids", batch.payloads.size(), count));
   }
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(count * sizeof(Point)));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(count * sizeof(Point)));
   points->resize(count);
   for (size_t i = 0; i < count; ++i) {
     Point& point = (*points)[i];

@@ -18,7 +18,7 @@ namespace vectron::api::rest {
 inline constexpr std::string_view kKeyInOverwriteMessage =
     "'key' is not supported when overwriting payloads: the whole payload is replaced";
 
-// Moves single-component paths from `op->paths` to `op->keys`.
+// Moves the paths that name a top-level key ("a", but not "a.b") from `op->paths` to `op->keys`.
 void MoveTopLevelKeys(DeletePayloadKeys* op);
 
 // Parses one write from the next JSON object.
@@ -29,22 +29,23 @@ using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json);
 StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json);
 // Reads {"points":[{"id","vector"} ...]}, with an optional "update_filter".
 StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json);
-// ReadDelete and the Read functions below it expect the points to be selected with {"points":[ids]}
-// or {"filter":...}.
+
+// Each of the following Read functions expects a point selection: "points":[ids] or "filter":{...}.
 StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json);
-// Also reads "vector":[names].
+// Reads the point selection and "vector":[names].
 StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json);
-// Also reads "payload":{...}. The optional "key":"a.b" is the path at which to set it.
+// Reads the point selection, "payload":{...} and an optional "key":"a.b". If "key" is given, the
+// new values are set at that path in each point's payload instead of at the top level.
 StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json);
 StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json);
-// Also reads "keys":["a","b.c" ...].
+// Reads the point selection and "keys":["a","b.c" ...].
 StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json);
 StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json);
 
 // Parses a body that contains a single write.
 StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read);
 // Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
-// as the body of its own route.
+// as the request body of the REST endpoint for that kind of write.
 StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,
                                                              const Limits& limits);
 

@@ -54,7 +54,7 @@ struct FakeGateway::CollectionIdSets final : IdSets {
 
 FakeGateway::FakeGateway() : pool_({.name = "fake", .thread_count = 1}) {}
 
-FakeGateway::~FakeGateway() { Release(); }
+FakeGateway::~FakeGateway() { UnblockResponses(); }
 
 template <typename T, typename MakeResult>
 void FakeGateway::Respond(Callback<T> done, MakeResult make_result) {
@@ -68,7 +68,7 @@ void FakeGateway::Respond(Callback<T> done, MakeResult make_result) {
   VECTRON_CHECK(pool_.TrySubmit([this, shared] {
     {
       MutexLock lock(mutex_);
-      while (is_blocked_) released_.Wait(mutex_);
+      while (is_blocked_) unblocked_.Wait(mutex_);
     }
     shared->first(std::move(shared->second));
   }));
@@ -79,7 +79,7 @@ void FakeGateway::FailWith(Status status) {
   failure_ = std::move(status);
 }
 
-void FakeGateway::SetExtraGetToken(SessionToken token) {
+void FakeGateway::AddToSessionTokenOfGet(SessionToken token) {
   MutexLock lock(mutex_);
   extra_get_token_ = std::move(token);
 }
@@ -94,15 +94,15 @@ void FakeGateway::SetWriteReport(gateway::WriteReport report) {
   write_report_ = std::move(report);
 }
 
-void FakeGateway::Hold() {
+void FakeGateway::BlockResponses() {
   MutexLock lock(mutex_);
   is_blocked_ = true;
 }
 
-void FakeGateway::Release() {
+void FakeGateway::UnblockResponses() {
   MutexLock lock(mutex_);
   is_blocked_ = false;
-  released_.NotifyAll();
+  unblocked_.NotifyAll();
 }
 
 gateway::RequestOptions FakeGateway::last_options() {
@@ -452,7 +452,8 @@ void FakeGateway::QueryGroups(std::string collection, gateway::GroupQuery query,
 
 void FakeGateway::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                               gateway::RequestOptions options, Callback<gateway::Matrix> done) {
-  gateway::RunMatrix(this, Limits{}, collection, query, std::move(options), std::move(done));
+  gateway::ComputeDistanceMatrix(this, Limits{}, collection, query, std::move(options),
+                                 std::move(done));
 }
 
 void FakeGateway::ClusterStatus(Deadline, Callback<cluster::ClusterStatus> done) {

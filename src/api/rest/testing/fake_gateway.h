@@ -39,7 +39,8 @@ class FakeGateway final : public gateway::Gateway {
               gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
   void Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
              Callback<gateway::CountReport> done) override;
-  // Supports only IdSetAggregation, which counts the ids in each named id set.
+  // Supports only IdSetAggregation, which returns the size of each id set (a named set of point ids
+  // that is stored in the collection).
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
                  Callback<gateway::AggregationReport> done) override;
   // Runs the production query executor, which reads through this fake's Search, Get and Scroll.
@@ -70,17 +71,17 @@ class FakeGateway final : public gateway::Gateway {
   }
   NodeId node() const override { return NodeId(1); }
 
-  // Fails all requests with `status` until it is called again with OK.
+  // Makes all later requests fail with `status`. Passing OK restores normal behavior.
   void FailWith(Status status);
   // Sets extra session token entries to return from Get.
-  void SetExtraGetToken(SessionToken token);
+  void AddToSessionTokenOfGet(SessionToken token);
   // Makes all writes return `report`.
   void SetWriteReport(gateway::WriteReport report);
   // Sets the result of ClusterStatus.
   void SetClusterStatus(cluster::ClusterStatus status);
-  // Hold delays all callbacks until Release is called.
-  void Hold();
-  void Release();
+  // BlockResponses delays all callbacks until UnblockResponses is called.
+  void BlockResponses();
+  void UnblockResponses();
   // The arguments of the most recent request.
   gateway::RequestOptions last_options();
   std::vector<SearchQuery> last_queries();
@@ -108,7 +109,7 @@ class FakeGateway final : public gateway::Gateway {
   SessionToken Token() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Mutex mutex_;
-  CondVar released_;
+  CondVar unblocked_;
   bool is_blocked_ ABSL_GUARDED_BY(mutex_) = false;
   Status failure_ ABSL_GUARDED_BY(mutex_);
   SessionToken extra_get_token_ ABSL_GUARDED_BY(mutex_);

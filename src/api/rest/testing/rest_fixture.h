@@ -33,7 +33,7 @@ class RestFixture : public ::testing::Test {
   }
 
   void TearDown() override {
-    gateway_.Release();
+    gateway_.UnblockResponses();
     server_->Stop();
   }
 

@@ -9,7 +9,8 @@
 
 namespace vectron::cli {
 
-// Node ids with their replica state: (m)ember, (j)oining or (l)eaving. The first is the leader.
+// The replicas of a Raft group, as pairs of node id and state: 'm' for member, 'j' for joining or
+// 'l' for leaving. The first replica is the leader.
 using Replicas = std::vector<std::pair<uint64_t, char>>;
 
 inline void FillGroup(const Replicas& replicas, v1::GroupStatus* group) {
@@ -27,7 +28,8 @@ inline void FillGroup(const Replicas& replicas, v1::GroupStatus* group) {
   }
 }
 
-// A status with five live nodes and the given placement group.
+// Returns a cluster status with five live nodes. `placement` lists the replicas of the placement
+// driver's Raft group.
 inline v1::ClusterStatusResponse MakeClusterStatus(const Replicas& placement) {
   v1::ClusterStatusResponse status;
   status.set_cluster_id("test");

@@ -102,7 +102,8 @@ class ValueFiller {
     const char* const kPaths[] = {"a", "a.b[]", "\"first name\"[3].c"};
     *path = *PayloadPath::Parse(kPaths[random_.Below(std::size(kPaths))]);
   }
-  // Produces a point that is valid in a write. See EncodeWriteOp.
+  // Produces a point that is unchanged by an EncodeWriteOp round trip: only its first vector may be
+  // unnamed, and `vector_count`, which is not encoded, is 0.
   void Fill(Point* point) {
     FillFields(point);
     for (NamedVector& vector : point->vectors) {
@@ -140,7 +141,7 @@ class ValueFiller {
   // The following overloads keep the default values of fields that are not serialized.
   void Fill(consensus::GroupMessage* message) {
     FillFields(message);
-    message->is_urgent = false;
+    message->is_high_priority = false;
   }
   void Fill(Deadline*) {}
   void Fill(const std::atomic<bool>**) {}

@@ -23,11 +23,12 @@ class RecordingReceiver final : public consensus::TransportReceiver {
  public:
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages) override {
     MutexLock lock(mutex_);
-    ++(messages.empty() ? fragment_count_ : call_count_);
+    ++(messages.empty() ? empty_batch_count_ : batch_count_);
     for (auto& message : messages) messages_[from].push_back(std::move(message));
     changed_.NotifyAll();
   }
-  // Returns a path under `dir`, or `rejection` if that is an error.
+  // Accepts the snapshot by returning a path for it under `dir`. If `rejection` is set to an error,
+  // returns that error instead.
   StatusOr<std::string> OnSnapshotOffered(NodeId from, GroupId, const std::string& name,
                                           uint64_t) override {
     MutexLock lock(mutex_);
@@ -45,18 +46,19 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     changed_.NotifyAll();
   }
 
-  // These methods block until at least `count` events have been recorded, and return the current
-  // state.
+  // Waits for at least `count` messages from node `from`, and returns all of its messages so far.
   std::vector<consensus::GroupMessage> WaitForMessages(NodeId from, size_t count) {
     MutexLock lock(mutex_);
     while (messages_[from].size() < count) changed_.Wait(mutex_);
     return messages_[from];
   }
+  // Waits for at least `count` OnPeerLost calls for `peer`, and returns the number of calls so far.
   int WaitForLoss(NodeId peer, int count = 1) {
     MutexLock lock(mutex_);
     while (losses_[peer] < count) changed_.Wait(mutex_);
     return losses_[peer];
   }
+  // Waits until a snapshot has arrived, and returns the latest one with its sender.
   std::pair<NodeId, consensus::SnapshotTransfer> WaitForSnapshot() {
     MutexLock lock(mutex_);
     while (snapshots_.empty()) changed_.Wait(mutex_);
@@ -66,13 +68,16 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     MutexLock lock(mutex_);
     return losses_[peer];
   }
-  int fragment_count() {
+  // The number of OnMessages calls without messages. The transport makes such a call whenever part
+  // of a large message arrives.
+  int empty_batch_count() {
     MutexLock lock(mutex_);
-    return fragment_count_;
+    return empty_batch_count_;
   }
-  int call_count() {
+  // The number of OnMessages calls with at least one message.
+  int batch_count() {
     MutexLock lock(mutex_);
-    return call_count_;
+    return batch_count_;
   }
   size_t snapshot_count() {
     MutexLock lock(mutex_);
@@ -86,15 +91,16 @@ class RecordingReceiver final : public consensus::TransportReceiver {
  private:
   Mutex mutex_;
   CondVar changed_;
-  int fragment_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of empty OnMessages calls.
-  int call_count_ ABSL_GUARDED_BY(mutex_) = 0;      // Number of non-empty OnMessages calls.
+  int empty_batch_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  int batch_count_ ABSL_GUARDED_BY(mutex_) = 0;
   std::map<NodeId, std::vector<consensus::GroupMessage>> messages_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, int> losses_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::pair<NodeId, consensus::SnapshotTransfer>> snapshots_ ABSL_GUARDED_BY(mutex_);
 };
 
-// The Raft transport of one test node. The constructor binds its port, Start starts the transport,
-// and the destructor stops it.
+// Stands in for one server process, inside the test's own process. It consists of a gRPC server and
+// a Raft transport. The constructor starts the gRPC server, Start starts the transport, and the
+// destructor stops both.
 class TestProcess {
  public:
   explicit TestProcess(uint64_t node, const std::string& listen = "127.0.0.1:0") {
@@ -123,7 +129,8 @@ class TestProcess {
     server_.reset();
     transport.reset();
   }
-  // Returns this node's directory entry. If `address` is set, it replaces the listen address.
+  // Returns this node's entry for a PeerDirectory. The entry's address is `address`, or the listen
+  // address if `address` is empty.
   cluster::NodeInfo Info(const std::string& address = "") const {
     return {.node = options.self.id.node,
             .store = options.self.id.store,

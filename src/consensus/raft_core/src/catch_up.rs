@@ -1,10 +1,12 @@
 //! Sends entries from the on-disk log to followers that lag behind the in-memory cache.
 //!
-//! raft-rs would request these entries on every response and heartbeat, even while a read is
-//! already in flight. The cache therefore returns none, and raft-rs sends an empty append, which
-//! checks whether the follower received the earlier entries. This module does the flow control
-//! instead. Each follower has at most one log read (a `Fetch`) in flight and two unacknowledged
-//! blocks. A block is the range of entries that one read returns.
+//! raft-rs asks `LogCache` for these entries on every append response and heartbeat response, even
+//! while a disk read for them is in flight. To avoid duplicate reads, `LogCache` returns no
+//! entries, and this module decides when to read and send them. When raft-rs gets no entries, it
+//! sends an empty append, which checks whether the follower received the earlier entries.
+//!
+//! A `Fetch` is one read of the on-disk log, and a block is the range of entries that it returns.
+//! Each follower has at most one `Fetch` in flight and at most two unacknowledged blocks.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +26,7 @@ struct Follower {
     matched: u64,
     /// Number of times the block that starts at `matched + 1` was sent.
     sent_count: u32,
-    /// Number of times that block was requested since it was last sent.
+    /// Number of times raft-rs has asked for that block since it was last sent.
     request_count: u32,
 }
 
@@ -39,13 +41,15 @@ impl Follower {
             return false;
         }
         if first > self.matched + 1 {
-            // Do not pipeline while probing for the end of the follower's log, or after a loss.
+            // An earlier block is unacknowledged. Send a second one, unless the leader is still
+            // probing for the end of the follower's log or the earlier block had to be resent.
             return progress.state == ProgressState::Replicate
                 && self.sent_first <= self.matched + 1
                 && self.sent_count <= 1;
         }
-        // Resend immediately after the first loss. Repeated losses may mean that the follower is
-        // overloaded and drops entries, so back off exponentially, up to about 32 heartbeats.
+        // If the block was lost once, resend it immediately. Repeated losses may mean that the
+        // follower is overloaded and drops entries, so back off exponentially, up to about 32
+        // heartbeat intervals.
         self.request_count += 1;
         self.request_count >= (1 << self.sent_count.min(6)) >> 1
     }
@@ -67,8 +71,8 @@ pub struct CatchUp {
     next_fetch: u64,
 }
 
-/// Drops unsent empty appends to `to`. Their previous index may be stale, and raft-rs would batch
-/// the next entries onto them regardless.
+/// Drops the unsent empty appends for follower `to`. raft-rs would otherwise add the next entries
+/// to such a message, even if its `index` (prevLogIndex) no longer precedes those entries.
 pub fn drop_empty_appends(raft: &mut Raft<LogCache>, to: u64) {
     raft.msgs.retain(|m| {
         m.to != to || m.get_msg_type() != MessageType::MsgAppend || !m.entries.is_empty()
@@ -126,8 +130,9 @@ impl CatchUp {
         raft.mut_store().set_fetched(entries);
         while let Some(progress) = raft.mut_prs().get_mut(*id) {
             let next = progress.next_idx;
-            // The end of the follower's log is known, so stop probing. The next empty append
-            // detects any loss, which avoids resending the entries with every heartbeat.
+            // The end of the follower's log is known, so leave the Probe state, in which raft-rs
+            // would resend the entries after every heartbeat. If the entries are lost, the follower
+            // rejects the next empty append.
             if progress.state == ProgressState::Probe && next == progress.matched + 1 {
                 progress.become_replicate();
             }
@@ -220,10 +225,7 @@ mod tests {
         assert_eq!(first_indexes(&fetch), [6]);
         fetched(&mut node, &fetch[0], 7);
         assert_eq!(sent(&mut node), [6, 7]);
-        assert!(
-            node.take_fetches().is_empty(),
-            "two blocks are in flight"
-        );
+        assert!(node.take_fetches().is_empty(), "two blocks are in flight");
         acknowledge(&mut node, 5);
         assert_eq!(first_indexes(&node.take_fetches()), [8]);
     }

@@ -36,7 +36,8 @@ pub fn is_valid_conf_state(cs: &ConfState) -> bool {
 fn is_allowed(raft: &Raft<impl Storage>, m: &Message) -> bool {
     use MessageType::*;
     match m.get_msg_type() {
-        // Local message types. Proposals and transfers start on the leader and are never forwarded.
+        // These types must never come from a peer. That includes proposals and leadership
+        // transfers, which Vectron starts on the leader and never forwards.
         MsgHup | MsgBeat | MsgPropose | MsgUnreachable | MsgSnapStatus | MsgCheckQuorum
         | MsgTransferLeader => false,
         // Read index requests are forwarded without a term.
@@ -130,12 +131,22 @@ pub mod tests {
     fn follower() -> Box<Node> {
         let config = config(6);
         let state = LogState {
-            hard_state: HardState { term: 1, vote: 0, commit: 6 },
-            membership: Membership { voters: vec![1, 2, 3], ..Default::default() },
+            hard_state: HardState {
+                term: 1,
+                vote: 0,
+                commit: 6,
+            },
+            membership: Membership {
+                voters: vec![1, 2, 3],
+                ..Default::default()
+            },
             truncated_index: 0,
             truncated_term: 0,
             last_index: 10,
-            term_runs: vec![TermRun { first_index: 1, term: 1 }],
+            term_runs: vec![TermRun {
+                first_index: 1,
+                term: 1,
+            }],
             conf_change_indexes: vec![],
         };
         new_node(&config, &state).ok().unwrap()
@@ -224,7 +235,10 @@ pub mod tests {
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.from = 1;
         assert_rejected(&mut follower(), m);
-        assert_rejected(&mut follower(), message(MessageType::MsgHeartbeat, TERM_MAX + 1));
+        assert_rejected(
+            &mut follower(),
+            message(MessageType::MsgHeartbeat, TERM_MAX + 1),
+        );
     }
 
     #[test]
@@ -250,8 +264,14 @@ pub mod tests {
         non_member.term = 0;
         non_member.from = 9;
         assert_rejected(&mut node, non_member);
-        assert_eq!(step(&mut node, append(10, 1, vec![entry(11, 2)])), Outcome::Ok);
-        assert_eq!(step(&mut node, append(6, 1, vec![entry(7, 2)])), Outcome::Ok);
+        assert_eq!(
+            step(&mut node, append(10, 1, vec![entry(11, 2)])),
+            Outcome::Ok
+        );
+        assert_eq!(
+            step(&mut node, append(6, 1, vec![entry(7, 2)])),
+            Outcome::Ok
+        );
     }
 
     #[test]
@@ -331,7 +351,10 @@ pub mod tests {
         let mut ready = Ready::default();
         node.take_ready_to(&mut ready, &mut Vec::new(), &mut Vec::new());
         assert!(ready.has_snapshot);
-        assert_eq!(step(&mut node, message(MessageType::MsgTimeoutNow, 2)), Outcome::Dropped);
+        assert_eq!(
+            step(&mut node, message(MessageType::MsgTimeoutNow, 2)),
+            Outcome::Dropped
+        );
         assert_eq!(node.campaign(), Outcome::Dropped);
         for _ in 0..200 {
             assert_eq!(node.tick(), Outcome::Ok);
@@ -345,7 +368,10 @@ pub mod tests {
 
     #[test]
     fn proposals_without_a_leader_are_dropped() {
-        let proposal = ProposalRef { context: &[], data: &[1] };
+        let proposal = ProposalRef {
+            context: &[],
+            data: &[1],
+        };
         assert_eq!(follower().propose(&[proposal]), Outcome::Dropped);
         assert_eq!(follower().propose(&[]), Outcome::Ok);
     }
@@ -353,7 +379,7 @@ pub mod tests {
     #[test]
     fn panic_poisons_only_the_affected_node() {
         let mut node = follower();
-        assert_eq!(node.advance_apply(10), Outcome::Poisoned);  // Entry 10 is not committed.
+        assert_eq!(node.advance_apply(10), Outcome::Poisoned); // Entry 10 is not committed.
         assert!(node.error().contains("applied(10)"), "{}", node.error());
         assert_eq!(node.tick(), Outcome::Poisoned);
         assert_eq!(follower().tick(), Outcome::Ok);

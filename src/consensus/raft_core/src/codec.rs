@@ -1,6 +1,6 @@
-//! Entry encoding. Each entry is its term (u64), type (u8), context length (u32), data length
-//! (u32), context and data. Integers are little-endian. Indexes are implied by the first entry's
-//! index.
+//! Encoding of consecutive Raft log entries. Each entry is encoded as its term (u64), type (u8),
+//! context length (u32), data length (u32), context and data. Integers are little-endian. Log
+//! indexes are not encoded: the caller passes the first entry's index to `decode`.
 
 use std::pin::Pin;
 

@@ -4,8 +4,9 @@
 //! - `log_cache` implements the raft-rs `Storage`.
 //! - `catch_up` sends on-disk entries to lagging followers.
 //! - `checks` rejects messages that would make raft-rs panic or misbehave.
-//! - `read_index` confirms a follower's read without heartbeats when that is safe.
-//! - `codec` defines the entry encoding used by the bridge and the log.
+//! - `read_index` lets the leader respond to a follower's ReadIndex request without a round of
+//!   heartbeats, in the cases where that is safe.
+//! - `codec` defines how entries are encoded, both in this interface and in the on-disk log.
 
 mod catch_up;
 mod checks;
@@ -70,7 +71,7 @@ mod ffi {
         auto_leave: bool,
     }
 
-    /// Entries from `first_index` up to the next run have term `term`.
+    /// A run of consecutive log entries with the same term. It ends where the next run starts.
     #[derive(Debug, Clone)]
     struct TermRun {
         first_index: u64,
@@ -98,7 +99,7 @@ mod ffi {
         /// Index of the attached snapshot, or 0 if there is none.
         snapshot_index: u64,
         /// True for heartbeat and election messages.
-        is_urgent: bool,
+        is_high_priority: bool,
         bytes: Vec<u8>,
     }
 
@@ -115,7 +116,7 @@ mod ffi {
         bytes_max: u64,
     }
 
-    /// raft-rs's Ready; see `raw_node.h`.
+    /// The contents of a raft-rs `Ready`. The fields are documented in `src/consensus/raw_node.h`.
     #[derive(Default)]
     struct Ready {
         number: u64,

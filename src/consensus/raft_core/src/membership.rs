@@ -1,4 +1,5 @@
-//! Converts memberships between the bridge and raft-rs types, and builds configuration changes.
+//! Converts between `Membership`, the type shared with C++, and raft-rs's `ConfState`. Also builds
+//! Raft configuration changes.
 
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
@@ -58,7 +59,11 @@ pub fn changes_to(current: &Membership, target: &Membership) -> Vec<ConfChangeSi
 }
 
 pub fn encode_addition(id: u64, learner: bool, context: &[u8]) -> Vec<u8> {
-    let kind = if learner { ConfChangeType::AddLearnerNode } else { ConfChangeType::AddNode };
+    let kind = if learner {
+        ConfChangeType::AddLearnerNode
+    } else {
+        ConfChangeType::AddNode
+    };
     encode_one(id, kind, context)
 }
 
@@ -73,5 +78,7 @@ fn encode_one(id: u64, kind: ConfChangeType, context: &[u8]) -> Vec<u8> {
     let mut change = ConfChangeV2::default();
     change.mut_changes().push(single);
     change.set_context(context.to_vec().into());
-    change.write_to_bytes().expect("failed to encode a membership change")
+    change
+        .write_to_bytes()
+        .expect("failed to encode a membership change")
 }

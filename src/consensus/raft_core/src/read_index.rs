@@ -1,16 +1,17 @@
 //! Lets a follower obtain a read index in one round trip (ADR 68).
 //!
 //! A read index is valid if a quorum was still in the leader's term after the read began (Raft
-//! thesis section 6.4). raft-rs always establishes that with a round of heartbeats. But a request
-//! that carries the follower's term is equivalent to that follower's heartbeat response, and
-//! in a group of three, the follower and the leader are a quorum.
+//! thesis section 6.4). raft-rs always checks this with a round of heartbeats. But if a follower's
+//! request carries its current term, the request proves the same as a heartbeat response from that
+//! follower. In a group of three, the follower and the leader are a quorum, so the leader can
+//! respond without sending heartbeats.
 
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Raft, StateRole, Storage};
 
-/// Returns a read index request for this replica to step. The replica's term is in `log_term`,
-/// because raft-rs requires `term` to be 0. A leader that does not check `log_term` falls back to
-/// a round of heartbeats.
+/// Returns a read index request to pass to this replica's `step`. The replica's term is sent in
+/// `log_term`, because raft-rs requires `term` to be 0 in this message type. A leader that runs an
+/// older version ignores `log_term` and sends a round of heartbeats as usual.
 pub fn request(raft: &Raft<impl Storage>, context: &[u8]) -> Message {
     let mut entry = Entry::default();
     entry.data = context.to_vec().into();
@@ -54,12 +55,16 @@ mod tests {
     use raft::eraftpb::ConfChangeV2;
     use MessageType::*;
 
-    /// Returns the messages that `node` sends without waiting for its disk.
+    /// Returns the messages that `node` sends immediately, before its Raft state is persisted.
     fn sent(node: &mut Node) -> Vec<Message> {
         let mut ready = Ready::default();
         node.take_ready_to(&mut ready, &mut Vec::new(), &mut Vec::new());
         node.on_persisted(ready.number);
-        ready.messages.iter().map(|m| Message::parse_from_bytes(&m.bytes).unwrap()).collect()
+        ready
+            .messages
+            .iter()
+            .map(|m| Message::parse_from_bytes(&m.bytes).unwrap())
+            .collect()
     }
 
     /// Returns the leader of {1, 2, 3} in term 2, with entry 11 of that term committed.
@@ -98,13 +103,19 @@ mod tests {
 
     #[test]
     fn voter_in_the_same_term_gets_an_immediate_response() {
-        assert_eq!(send_request(&mut established_leader(), 2, 2), [MsgReadIndexResp]);
+        assert_eq!(
+            send_request(&mut established_leader(), 2, 2),
+            [MsgReadIndexResp]
+        );
     }
 
     #[test]
-    fn request_with_another_term_or_none_needs_heartbeats() {
+    fn request_with_a_different_or_missing_term_needs_heartbeats() {
         for term in [0, 1, 3] {
-            assert_eq!(send_request(&mut established_leader(), 2, term), [MsgHeartbeat; 2]);
+            assert_eq!(
+                send_request(&mut established_leader(), 2, term),
+                [MsgHeartbeat; 2]
+            );
         }
     }
 
@@ -131,8 +142,9 @@ mod tests {
     }
 
     #[test]
-    fn follower_sends_its_term_without_waiting_for_its_disk() {
+    fn follower_sends_its_term_before_the_term_is_persisted() {
         let mut node = established_leader();
+        // An append from term 3 turns the node into a follower.
         let mut append = message(MsgAppend, 3);
         (append.index, append.log_term, append.commit) = (11, 2, 12);
         append.mut_entries().push(entry(12, 3));
@@ -141,6 +153,9 @@ mod tests {
         let requests = sent(&mut node);
         assert_eq!(requests.len(), 1);
         let request = &requests[0];
-        assert_eq!((request.get_msg_type(), request.to, request.log_term), (MsgReadIndex, 2, 3));
+        assert_eq!(
+            (request.get_msg_type(), request.to, request.log_term),
+            (MsgReadIndex, 2, 3)
+        );
     }
 }

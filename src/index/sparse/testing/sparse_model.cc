@@ -14,13 +14,14 @@ SparseVector RandomSparse(const SparseShape& shape, Random* random) {
   std::map<uint32_t, float> weights;
   const size_t count = random->Below(shape.terms_max + 1);
   for (size_t i = 0; i < count; ++i) {
-    const double rank = random->Uniform() * random->Uniform() * random->Uniform();
-    const auto term = static_cast<uint32_t>(rank * shape.vocabulary);
+    // The product is skewed toward 0, so a few terms are frequent and most are rare.
+    const double fraction = random->Uniform() * random->Uniform() * random->Uniform();
+    const auto term = static_cast<uint32_t>(fraction * shape.vocabulary);
     float weight = shape.integer_weights
                        ? static_cast<float>(random->Below(3))
                        : static_cast<float>(random->Uniform() * random->Uniform() * 5);
     if (shape.negative && random->Below(3) == 0) weight = -weight;
-    // Mix small consecutive term ids with hash-like ones.
+    // Even term ids stay small. Odd ones are spread over the 32-bit range, like hashes.
     weights[term % 2 == 0 ? term : term * 2'654'435'761u] = weight;
   }
   SparseVector vector;

@@ -32,7 +32,7 @@ class ClientCall {
   struct Options {
     std::string_view method;  // "/package.Service/Method". Must outlive the call.
     Deadline deadline = kNoDeadline;
-    // The value sent to the server as grpc-timeout.
+    // The value sent to the server as grpc-timeout. The client itself enforces only `deadline`.
     std::optional<Duration> timeout = std::nullopt;
     // Optional flag that the caller sets to cancel the call. Must stay valid until OnEnd.
     const std::atomic<bool>* cancelled = nullptr;
@@ -47,8 +47,9 @@ class ClientCall {
   ClientCall(const ClientCall&) = delete;
   ClientCall& operator=(const ClientCall&) = delete;
 
-  // Makes the connection call TakeNextMessage again after it returned kNothing. Call this when
-  // there is a new message to send or the request has ended. May be called from any thread.
+  // After TakeNextMessage returns kNothing, the connection stops calling it until Resume is called.
+  // Call Resume when there is a new message to send, or when no more messages will follow. May be
+  // called from any thread.
   void Resume();
 
  protected:
@@ -59,13 +60,15 @@ class ClientCall {
     kLastMessage,  // The final request message.
     kEnd,          // No message: the previous message was the last one.
   };
-  // Stores the next request message in `*message`, once the previous one has been sent. Called on
-  // the loop thread in the middle of a write, so it must not call back into the client.
+  // Stores the next request message in `*message`. Called on the event loop thread after the
+  // previous message has been sent. The connection is in the middle of a write at that time, so
+  // this method must not call into the connection or its ClientChannel.
   virtual Next TakeNextMessage(std::string* message) = 0;
 
-  // Called on the loop thread for each response message.
+  // Called on the event loop thread for each response message.
   virtual void OnMessage(std::string message) = 0;
-  // The last callback. Called exactly once, on the loop thread or from within ClientChannel::Start.
+  // The last callback. Called exactly once, either on the event loop thread or from within
+  // ClientChannel::Start.
   virtual void OnEnd(CallOutcome outcome) = 0;
 
  private:
@@ -88,9 +91,9 @@ class ClientCall {
   int32_t id_ = 0;
   std::atomic<bool> has_connection_{false};
 
-  // Accessed by the session, on the loop thread.
+  // Accessed by ClientSession, on the event loop thread.
   OutgoingMessage outgoing_;
-  bool request_ended_ = false;  // TakeNextMessage has returned the end of the request.
+  bool request_ended_ = false;  // TakeNextMessage has returned kLastMessage or kEnd.
   bool request_sent_ = false;   // The whole request has been sent.
   MessageAssembler assembler_;
   int http_status_ = 0;

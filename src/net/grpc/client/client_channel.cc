@@ -114,9 +114,9 @@ void ClientChannel::AdvanceAttempt() {
   }
   if (!attempt_->pending.empty()) return;
   std::vector<std::string>& errors = attempt_->errors;
-  // Wait for a pending DNS lookup only if there was no known address to dial, because slow DNS must
-  // not delay failover from a server that is down. If all known addresses failed, this attempt
-  // fails now, and the next attempt uses the lookup's result.
+  // If there was no known address to dial, wait for the pending DNS lookup. If all known addresses
+  // failed, fail this attempt without waiting, so that slow DNS does not delay failover to another
+  // server. The next attempt will use the lookup's result.
   if (errors.empty() && candidates.is_lookup_pending && now < attempt_->lookup_deadline) return;
   if (!candidates.lookup_status.ok()) errors.emplace_back(candidates.lookup_status.message());
   if (errors.empty()) errors.emplace_back("DNS lookup timed out");
@@ -196,8 +196,9 @@ void ClientChannel::OnClosed(const ConnectionPtr& connection, const Status& caus
   }
   if (connection_ != connection) return;
   connection_ = nullptr;
-  // The kernel of a hung server still accepts connections. Fail calls immediately, so that they can
-  // be retried elsewhere, until the server responds on a new connection.
+  // A failed keepalive means that the server may be hung. Its kernel would still accept a new
+  // connection, and calls would wait for a response that never comes. Record the failure, so that
+  // new calls fail immediately and can be retried on another server.
   if (!connection->keepalive_failed()) return;
   MutexLock lock(mutex_);
   failure_ = cause;
@@ -230,8 +231,9 @@ void ClientChannel::SweepWaitingCalls() {
     return true;
   });
   for (auto& [call, cause] : expired) call->OnEnd({std::move(cause), /*maybe_processed=*/false});
-  // An event loop drops its delayed tasks when it stops. A Responder that is dropped runs its
-  // callback with an error, so the waiting calls are failed in that case too.
+  // Schedule the next sweep. If the event loop stops first, it destroys the task without running
+  // it. The Responder's destructor then runs the callback with an error, which fails the waiting
+  // calls.
   auto next = std::make_shared<Responder<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
     if (fired.ok()) return self->SweepWaitingCalls();
     self->is_sweeping_ = false;

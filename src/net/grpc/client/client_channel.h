@@ -27,7 +27,8 @@ class ClientHandshake {
 
   virtual std::string_view method() const = 0;
   virtual std::string Request(const std::string& local_ip) const = 0;
-  // An error rejects the server at `ip`; the channel then tries the host's other addresses.
+  // Returns an error to reject the server at `ip`. The channel then tries the host's other
+  // addresses.
   virtual Status Verify(const std::string& ip, const StatusOr<std::string>& response) const = 0;
 };
 
@@ -54,8 +55,8 @@ class ClientChannel final : public ClientConnection::Owner,
 
   // Starts a call. Its OnEnd is always invoked eventually.
   void Start(std::shared_ptr<ClientCall> call);
-  // Returns false after a failed connect or keepalive, until the next successful connect. In that
-  // state it also starts a reconnect in the background.
+  // Returns false after a failed connect or keepalive, until the next successful connect. When it
+  // returns false, it also starts a reconnect in the background.
   bool CheckHealth();
   // Closes the connection, fails its calls, and rejects new calls.
   void Close();
@@ -81,7 +82,8 @@ class ClientChannel final : public ClientConnection::Owner,
 
   void StartOnLoop(std::shared_ptr<ClientCall> call);
   // Starts a connection attempt unless one is running or the retry delay has not elapsed. Returns
-  // an error if calls must not wait for the connection.
+  // an error if the call must fail immediately instead of waiting for the connection (see
+  // `fail_fast_duration` and `waiting_calls_max`).
   Status ConnectForCall();
   void PostConnect();
 
@@ -96,7 +98,8 @@ class ClientChannel final : public ClientConnection::Owner,
   void EndAttempt();
   void CloseLater(const ConnectionPtr& connection);
   void OnFailed(const Status& cause);
-  // Runs periodically while connecting. Fails expired waiting calls and advances the attempt.
+  // Runs periodically while connecting. Fails the waiting calls whose deadline has passed, and
+  // advances the connection attempt.
   void SweepWaitingCalls();
 
   const ClientChannelOptions options_;

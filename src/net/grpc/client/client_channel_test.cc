@@ -196,6 +196,7 @@ TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   const std::atomic<bool> cancelled{true};
   result = Call(channel, "hold", {.cancelled = &cancelled});
   EXPECT_EQ(result.outcome.status.error_code(), grpc::StatusCode::CANCELLED);
+  // Wait until the server has seen the cancellation of every "hold" call that it received.
   while (echo_.cancelled_count_ < echo_.held_count_) Call(channel, "another");
 }
 
@@ -277,12 +278,13 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   }
 }
 
-// An urgent client is one that the server handles on a dedicated high-priority thread. The test
+// The server handles high-priority clients on a dedicated thread. The test
 // parameter is whether to use TLS.
-class UrgentClientTest : public ClientChannelTest, public ::testing::WithParamInterface<bool> {};
-INSTANTIATE_TEST_SUITE_P(, UrgentClientTest, ::testing::Bool());
+class HighPriorityClientTest : public ClientChannelTest,
+                               public ::testing::WithParamInterface<bool> {};
+INSTANTIATE_TEST_SUITE_P(, HighPriorityClientTest, ::testing::Bool());
 
-TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
+TEST_P(HighPriorityClientTest, DoesNotQueueBehindOtherCalls) {
   ClientChannelOptions options = OptionsWithLongTimeouts();
   if (GetParam())
     options.connection.tls = *TlsContext::Make(CertificateAuthority().Issue("IP:127.0.0.1"));
@@ -313,7 +315,7 @@ TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
   });
   const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0",
                                           .thread_count = 1,
-                                          .urgent_services = {&echo_},
+                                          .high_priority_services = {&echo_},
                                           .tls = options.connection.tls},
                                          {&echo_, &busy});
   Thread other("other", ThreadPriority::kNormal, [&] {
@@ -325,12 +327,13 @@ TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
     MutexLock lock(mutex);
     while (!is_busy) changed.Wait(mutex);
   }
-  ClientChannelOptions urgent_options = options;
-  urgent_options.connection.is_urgent = true;
-  const auto urgent = MakeChannel(server->address(), urgent_options);
-  EXPECT_EQ(Call(urgent, "now").response, "now");
-  // The urgent thread serves only the urgent services.
-  EXPECT_EQ(Call(urgent, "x", {.method = "/test.BlockingService/Work"}).outcome.status.error_code(),
+  ClientChannelOptions high_priority_options = options;
+  high_priority_options.connection.is_high_priority = true;
+  const auto priority_channel = MakeChannel(server->address(), high_priority_options);
+  EXPECT_EQ(Call(priority_channel, "now").response, "now");
+  // The high-priority thread serves only the high-priority services.
+  EXPECT_EQ(Call(priority_channel, "x", {.method = "/test.BlockingService/Work"})
+                .outcome.status.error_code(),
             grpc::StatusCode::UNIMPLEMENTED);
   {
     MutexLock lock(mutex);
@@ -423,9 +426,9 @@ TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
 
 TEST_F(TlsChannelTest, ServerClosesConnectionAfterHandshakeTimeout) {
   StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"), milliseconds(50));
-  const OwnedFd silent = vectron::testing::Connect(PortOf(server_->address()));
+  const OwnedFd idle_socket = vectron::testing::Connect(PortOf(server_->address()));
   char byte = 0;
-  EXPECT_EQ(recv(silent.get(), &byte, 1, 0), 0);
+  EXPECT_EQ(recv(idle_socket.get(), &byte, 1, 0), 0);
 }
 
 // A streaming call that sends queued messages in order and collects the responses.

@@ -19,9 +19,9 @@ constexpr std::chrono::milliseconds kStallThreshold{200};
 // The keepalive timeout is extended by this many round-trip times, so that TCP can retransmit a
 // lost ping.
 constexpr int kPingRoundTrips = 4;
-// Limit on unsent data in the kernel's send buffer, where heartbeats and pings cannot overtake bulk
-// data. By default the buffer holds megabytes, which can take longer than an election timeout to
-// drain on a slow link.
+// Limit on unsent data in the kernel's send buffer. Raft heartbeats and pings must wait behind any
+// bulk data in that buffer. By default the buffer holds megabytes, which can take longer than a
+// Raft election timeout to drain on a slow link.
 constexpr int kUnsentBytesMax = 64 << 10;
 
 }  // namespace
@@ -33,7 +33,7 @@ ClientConnection::ClientConnection(const ClientConnectionOptions& options, Event
       owner_(std::move(owner)),
       opened_at_(SystemClock().Now()),
       session_(options.address,
-               {.is_urgent = options.is_urgent, .uses_tls = options.tls != nullptr}),
+               {.is_high_priority = options.is_high_priority, .uses_tls = options.tls != nullptr}),
       last_received_at_(opened_at_),
       pinged_at_(opened_at_) {}
 
@@ -59,10 +59,10 @@ void ClientConnection::OnConnected(const std::string& server_name) {
 bool ClientConnection::Start(const std::shared_ptr<ClientCall>& call) {
   if (!session_.Start(call)) return false;
   call->connection_ = SharedFromThis(this);
-  // ClientCall::Resume does nothing until this flag is set. Set it before the first call to
-  // TakeNextMessage, so that a message that is queued after that call is not missed.
+  // ClientCall::Resume, which signals that a new request message is queued, does nothing until this
+  // flag is set. Set it before the session first checks the queue, so that no message is missed.
   call->has_connection_.store(true, std::memory_order_release);
-  if (call->NeedsPolling() && !std::exchange(polls_calls_, true)) ScheduleTick(kPollPeriod);
+  if (call->NeedsPolling() && !std::exchange(is_poll_scheduled_, true)) ScheduleTick(kPollPeriod);
   ScheduleFlush();
   return true;
 }
@@ -103,8 +103,8 @@ void ClientConnection::OnTick(TimePoint now) {
     if (now - opened_at_ >= options_.connect_timeout) Fail("timed out while connecting");
     return;
   }
-  polls_calls_ = session_.AbortExpiredCalls(now);
-  if (polls_calls_) ScheduleTick(kPollPeriod);
+  is_poll_scheduled_ = session_.AbortExpiredCalls(now);
+  if (is_poll_scheduled_) ScheduleTick(kPollPeriod);
   if (!session_.has_calls()) {
     if (owner_.expired()) return Fail("the connection is no longer in use");
     if (!session_.AcceptsCalls()) {
@@ -131,8 +131,8 @@ bool ClientConnection::CheckKeepalive(TimePoint now) {
   if (!session_.has_calls() && !options_.keepalive_without_calls) return true;
   if (ping_outstanding_) return !IsPingOverdue(now);
   if (now - pinged_at_ >= options_.keepalive_interval) {
-    // Ping even while data is arriving, because the server's own ping may be stuck behind a large
-    // response.
+    // Ping even while data is arriving, so that the server knows that this client is alive. The
+    // server's own keepalive ping may be stuck behind a large response, and so go unanswered.
     session_.Ping();
     ping_outstanding_ = true;
     pinged_at_ = actual_now;
@@ -146,7 +146,7 @@ bool ClientConnection::IsPingOverdue(TimePoint now) {
   getsockopt(stream().native_handle(), IPPROTO_TCP, TCP_INFO, &info, &length);
   const uint64_t before = std::exchange(acknowledged_bytes_, info.tcpi_bytes_acked);
   // Restart the timeout while the ping may be queued behind data that is still being acknowledged.
-  // The kernel of a hung server acknowledges data too, but only until its buffer is full.
+  // A hung server is still detected: its kernel stops acknowledging data once its buffer is full.
   if (info.tcpi_notsent_bytes > 0 && info.tcpi_bytes_acked > before) pinged_at_ = now;
   const std::chrono::microseconds round_trip(info.tcpi_rtt);
   return now - pinged_at_ >= options_.keepalive_timeout + kPingRoundTrips * round_trip;

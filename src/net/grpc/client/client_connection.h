@@ -22,21 +22,23 @@ struct ClientConnectionOptions {
   // Time allowed from the start of the connect until the server's SETTINGS frame arrives. This
   // includes the TLS handshake.
   std::chrono::milliseconds connect_timeout{1'000};
-  // The server is pinged at this interval, and considered dead if nothing arrives within the
-  // timeout. Time that a ping spends behind data on a slow link does not count.
+  // The server is pinged every `keepalive_interval`. It is considered dead if nothing arrives
+  // within `keepalive_timeout` of a ping. The timeout does not run while the ping is queued behind
+  // other outgoing data that is still being delivered.
   std::chrono::milliseconds keepalive_interval{1'000};
   std::chrono::milliseconds keepalive_timeout{2'000};
   // Send keepalive pings even when no calls are in flight.
   bool keepalive_without_calls = false;
   // Asks the server to handle this connection on its high-priority thread, so that the requests do
-  // not queue behind those of other clients. See GrpcServerOptions::urgent_services.
-  bool is_urgent = false;
+  // not queue behind those of other clients. See GrpcServerOptions::high_priority_services.
+  bool is_high_priority = false;
   std::shared_ptr<TlsContext> tls = nullptr;  // Null means plaintext.
   // The name that the server's certificate must have. If empty, the host of `address`.
   std::string tls_server_name = {};
 };
 
-// The client side of one connection. Loop thread only, except where noted.
+// The client side of one gRPC connection. Call its methods only on the event loop's thread, except
+// where noted.
 class ClientConnection final : public Http2Transport {
  public:
   // Receives connection state changes on the loop thread.
@@ -53,16 +55,17 @@ class ClientConnection final : public Http2Transport {
   ClientConnection(const ClientConnectionOptions& options, EventLoop* loop,
                    std::weak_ptr<Owner> owner);
 
-  // Connects to `server` at one of its IP addresses. Never calls the owner inline.
+  // Starts connecting to `ip`, which is one of the addresses of `server`. The owner's callbacks run
+  // only after this method has returned.
   void Connect(const HostPort& server, const std::string& ip);
   // Returns false if the connection no longer accepts calls, in which case the caller must use
   // another one.
   bool Start(const std::shared_ptr<ClientCall>& call);
-  // Resumes the call with that stream id. Thread-safe.
+  // Resumes sending the messages of the call with HTTP/2 stream `id`. Thread-safe.
   void Resume(int32_t id);
 
   std::string LocalIp() const { return is_open() ? stream().LocalIp() : ""; }
-  // True if the connection ended with a keepalive timeout. A new one is unlikely to work either.
+  // True if the connection was closed by a keepalive timeout. Reconnecting is then likely to fail.
   bool keepalive_failed() const { return keepalive_failed_; }
   const std::string& close_reason() const { return close_reason_; }
 
@@ -88,11 +91,12 @@ class ClientConnection final : public Http2Transport {
   std::string close_reason_;
   bool keepalive_failed_ = false;
   bool is_ready_ = false;
-  bool polls_calls_ = false;    // The next tick comes early, to check deadlines and cancellation.
-  TimePoint last_received_at_;  // Time of the last tick that saw new data.
+  // Whether OnTick is scheduled earlier than usual, to check calls for deadlines and cancellation.
+  bool is_poll_scheduled_ = false;
+  TimePoint last_received_at_;  // When OnTick last found that new data had arrived.
   TimePoint pinged_at_;
   uint64_t acknowledged_bytes_ = 0;  // Bytes acknowledged by TCP as of the last keepalive check.
-  bool ping_outstanding_ = false;    // A ping was sent after data last arrived.
+  bool ping_outstanding_ = false;    // A ping was sent, and nothing has arrived since.
 };
 
 }  // namespace vectron::net

@@ -79,9 +79,10 @@ ClientSession::ClientSession(std::string authority, const Options& options)
       {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, kFrameBytesMax},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderListBytesMax},
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
-      {kUrgentSetting, 1},
+      {kHighPrioritySetting, 1},
   }};
-  const size_t count = settings.size() - (options.is_urgent ? 0 : 1);
+  // The last entry is a Vectron extension, which only high-priority connections send.
+  const size_t count = settings.size() - (options.is_high_priority ? 0 : 1);
   VECTRON_CHECK(nghttp2_submit_settings(created, NGHTTP2_FLAG_NONE, settings.data(), count) == 0);
   VECTRON_CHECK(nghttp2_session_set_local_window_size(created, NGHTTP2_FLAG_NONE, 0,
                                                       kConnectionWindowBytes) == 0);
@@ -117,7 +118,7 @@ void ClientSession::Ping() {
 bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   if (!AcceptsCalls()) return false;
   constexpr uint8_t kNoCopyName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
-  // For headers whose value, like the name, outlives the frame and need not be copied.
+  // Use this flag only if both the name and the value stay valid until the frame has been sent.
   constexpr uint8_t kNoCopy = kNoCopyName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
   const ClientCall::Options& options = call->options_;
   absl::InlinedVector<nghttp2_nv, 8> headers = {
@@ -202,7 +203,7 @@ void ClientSession::OnHeader(int32_t id, std::string_view name, std::string_view
     const bool is_valid_code = code >= 0 && code <= grpc::StatusCode::UNAUTHENTICATED;
     call->code_ = is_valid_code ? static_cast<grpc::StatusCode>(code) : grpc::StatusCode::UNKNOWN;
   } else if (name == "grpc-message") {
-    call->error_ = DecodeGrpcMessage(value);
+    call->error_ = DecodeStatusMessage(value);
   } else if (name == "grpc-status-details-bin") {
     call->details_ = DecodeBinaryHeader(value);
   }

@@ -22,13 +22,13 @@ struct ClientEvent {
 };
 using ClientEvents = absl::InlinedVector<ClientEvent, 2>;
 
-// The client side of an HTTP/2 connection that carries gRPC calls, and the counterpart of
-// Http2Session. It does no I/O: the owner passes bytes in and takes bytes out. Notifications for
+// The client side of an HTTP/2 connection that carries gRPC calls (Http2Session is the server
+// side). It does no I/O: the owner passes bytes in and takes bytes out. Notifications for
 // calls are collected as events, which the owner dispatches later. Not thread-safe.
 class ClientSession {
  public:
   struct Options {
-    bool is_urgent;  // Asks the server to use its high-priority thread for this connection.
+    bool is_high_priority;  // Asks the server to use its high-priority thread for this connection.
     bool uses_tls;
   };
 

@@ -38,6 +38,8 @@ Resolver::Candidates Resolver::Find(const std::string& host) const {
   const auto found = hosts_.find(host);
   if (found == hosts_.end()) return {};
   Candidates candidates = found->second.dns;
+  // In order of preference: the IP seen on a connection with the host, the IPs from DNS, and the IP
+  // that another node reported for the host.
   candidates.ips.insert(candidates.ips.begin(), found->second.observed_ip);
   candidates.ips.push_back(found->second.reported_ip);
   std::erase(candidates.ips, "");

@@ -41,7 +41,8 @@ class Resolver : public std::enable_shared_from_this<Resolver> {
   void Refresh(const std::string& host);
   Candidates Find(const std::string& host) const;
 
-  // Replaces the IP address of `host` from that source. Ignores malformed input.
+  // Records `ip` as an address of `host`. One address is kept per host and source, so this replaces
+  // the previous one. Ignores malformed input.
   void RecordIp(const std::string& host, const std::string& ip, Source source);
   // Returns the kObserved addresses, sorted by host.
   HostIps ObservedIps() const;

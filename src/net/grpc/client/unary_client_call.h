@@ -9,7 +9,7 @@
 
 namespace vectron::net {
 
-// A call with one request and one response, both serialized.
+// A unary gRPC call. The request and the response are passed as serialized protobuf messages.
 class UnaryClientCall final : public ClientCall {
  public:
   // Called exactly once. `response` is valid only if the status is OK.

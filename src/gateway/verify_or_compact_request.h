@@ -10,9 +10,10 @@
 
 namespace vectron::gateway {
 
-// Verifies or compacts every replica of a shard (see FanOut). The leader first appends a marker
-// entry (the "mark") to the Raft log, and each replica then does the work as of that log index.
-class MarkOperation : public OperationBase {
+// Verifies or compacts every replica of a shard. The leader first appends a marker entry (the
+// "mark") to the Raft log. Each replica then verifies or compacts its data as of that log index.
+// FanOut (fan_out.h) runs the operation and documents the methods below.
+class VerifyOrCompactOperation : public OperationBase {
  public:
   using Input = ShardId;
   using Response = cluster::MarkResult;
@@ -24,7 +25,7 @@ class MarkOperation : public OperationBase {
 
   // `options.deadline` applies to writing the mark, and `replica_deadline` applies to the replicas'
   // work.
-  MarkOperation(std::string collection, ShardId shard, Deadline replica_deadline,
+  VerifyOrCompactOperation(std::string collection, ShardId shard, Deadline replica_deadline,
                 RequestOptions options, AnyReply reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
@@ -32,9 +33,9 @@ class MarkOperation : public OperationBase {
   ShardId TakeInput() const { return shard_; }
   std::vector<std::pair<const cluster::ShardInfo*, ShardId>> Split(
       ShardId shard_id, const ShardPointers& shards) const;
-  void Send(cluster::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
+  void Send(cluster::WorkerApi& worker, const Part<VerifyOrCompactOperation>& part, Deadline deadline,
             Callback<cluster::MarkResult> done) const;
-  void Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts);
+  void Finish(Core& core, const std::vector<Part<VerifyOrCompactOperation>*>& parts);
   void Fail(Core&, Status status) {
     std::visit([&](auto& reply) { reply(std::move(status)); }, reply_);
   }

@@ -1,4 +1,4 @@
-#include "gateway/mark_request.h"
+#include "gateway/verify_or_compact_request.h"
 
 #include <fmt/format.h>
 
@@ -8,8 +8,8 @@
 namespace vectron::gateway {
 namespace {
 
-// How long to retry a compaction request. This node may still be reconnecting to a replica that has
-// just restarted.
+// How long to retry a compaction request. Retries are needed because this node may still be
+// reconnecting to a replica that has just restarted.
 constexpr std::chrono::seconds kCompactRetryTime{3};
 constexpr std::chrono::milliseconds kReplicaRetryDelay{100};
 
@@ -59,8 +59,8 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
   }
 }
 
-// Adds a failure for each current or former replica of the shard in `map` that the compaction did
-// not reach.
+// Adds a failure to `report` for each replica of `shard` that is in `map` but was not sent the
+// compaction request. This includes removed replicas whose data has not been deleted yet.
 void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactReport* report) {
   const auto add = [&](ReplicaId replica, NodeId node, std::string_view message) {
     for (const CompactReport::Replica& reported_replica : report->replicas) {
@@ -87,14 +87,14 @@ void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactRep
 
 }  // namespace
 
-MarkOperation::MarkOperation(std::string collection, ShardId shard, Deadline replica_deadline,
+VerifyOrCompactOperation::VerifyOrCompactOperation(std::string collection, ShardId shard, Deadline replica_deadline,
                              RequestOptions options, AnyReply reply)
     : OperationBase{std::move(collection), std::move(options)},
       shard_(shard),
       replica_deadline_(replica_deadline),
       reply_(std::move(reply)) {}
 
-Status MarkOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
+Status VerifyOrCompactOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   const bool has_shard =
       std::any_of(info.shards.begin(), info.shards.end(),
                   [this](const cluster::ShardInfo& shard) { return shard.id == shard_; });
@@ -105,20 +105,22 @@ Status MarkOperation::Validate(const cluster::CollectionInfo& info, const Limits
 
 // Routes the operation to shard `shard_id`. If that shard no longer exists because it was split,
 // routes it to one of the resulting shards.
-std::vector<std::pair<const cluster::ShardInfo*, ShardId>> MarkOperation::Split(
+std::vector<std::pair<const cluster::ShardInfo*, ShardId>> VerifyOrCompactOperation::Split(
     ShardId shard_id, const ShardPointers& shards) const {
   const auto it = std::find_if(shards.begin(), shards.end(),
                                [shard_id](const auto* shard) { return shard->id == shard_id; });
   return {{it == shards.end() ? shards.front() : *it, shard_id}};
 }
 
-void MarkOperation::Send(cluster::WorkerApi& worker, const Part<MarkOperation>& part,
+void VerifyOrCompactOperation::Send(cluster::WorkerApi& worker, const Part<VerifyOrCompactOperation>& part,
                          Deadline deadline, Callback<cluster::MarkResult> done) const {
+  // Append a marker entry to the shard's Raft log. Finish then asks every replica to verify or
+  // compact its data at the log index of that entry.
   worker.Mark({part.Route(), deadline}, std::move(done));
 }
 
-void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts) {
-  const Part<MarkOperation>& part = *parts.front();
+void VerifyOrCompactOperation::Finish(Core& core, const std::vector<Part<VerifyOrCompactOperation>*>& parts) {
+  const Part<VerifyOrCompactOperation>& part = *parts.front();
   if (!part.outcome.ok()) return Fail(core, part.outcome.status());
   cluster::ReadOptions read;
   read.deadline = replica_deadline_;
