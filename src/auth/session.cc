@@ -38,20 +38,21 @@ size_t RequiredChangeCount(const WriteOp& op) {
 // A tenant's requests carry a tenant filter, which matches only that tenant's points. A shard
 // silently skips the points of a write that do not match this filter. This function wraps `done` so
 // that a write that changed fewer than `required_count` points fails with PERMISSION_DENIED.
-Callback<gateway::WriteReport> FailOnSkippedPoints(size_t required_count,
-                                                   Callback<gateway::WriteReport> done) {
-  return [required_count, done = std::move(done)](StatusOr<gateway::WriteReport> report) mutable {
-    if (!report.ok() || !report->status.ok() || report->changed_count >= required_count) {
-      return done(std::move(report));
+Callback<gateway::MergedWriteResult> FailOnSkippedPoints(
+    size_t required_count, Callback<gateway::MergedWriteResult> done) {
+  return [required_count,
+          done = std::move(done)](StatusOr<gateway::MergedWriteResult> result) mutable {
+    if (!result.ok() || !result->status.ok() || result->changed_count >= required_count) {
+      return done(std::move(result));
     }
     const Status denial = MakeError(
         Reason::kPermissionDenied,
         fmt::format("{} of the ids are in use by points that do not belong to this tenant",
-                    required_count - report->changed_count));
-    if (report->changed_count == 0) return done(denial);
-    report->status =
-        gateway::PartialWriteError(denial, "the other points were written", report->changed_count);
-    done(std::move(report));
+                    required_count - result->changed_count));
+    if (result->changed_count == 0) return done(denial);
+    result->status =
+        gateway::PartialWriteError(denial, "the other points were written", result->changed_count);
+    done(std::move(result));
   };
 }
 
@@ -77,7 +78,7 @@ void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(St
       {.limit = 1, .filter = principal_.required_point->filter}, {},
       {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
       [self = shared_from_this(),
-       done = std::move(done)](const StatusOr<gateway::RecordsReport>& page) mutable {
+       done = std::move(done)](const StatusOr<gateway::RecordsResult>& page) mutable {
         Status status = page.status();
         if (page.ok() ? page->records.empty() : ReasonOf(status) == Reason::kCollectionNotFound) {
           status = ValueExistsClaimError();
@@ -286,9 +287,9 @@ void Session::CountTenantPoints(gateway::CollectionReport report, Deadline deadl
       .deadline = deadline, .origin = RequestOptions::Origin::kQuery, .catalog = report.catalog};
   Count(std::move(name), {}, std::move(options),
         [report = std::move(report),
-         done = std::move(done)](const StatusOr<gateway::CountReport>& count_report) mutable {
-          if (!count_report.ok()) return done(count_report.status());
-          report.stats = {.point_count = count_report->count};
+         done = std::move(done)](const StatusOr<gateway::CountResult>& count_result) mutable {
+          if (!count_result.ok()) return done(count_result.status());
+          report.stats = {.point_count = count_result->count};
           done(std::move(report));
         });
 }
@@ -302,7 +303,7 @@ void Session::FindCollection(std::string name, RequestOptions options,
 // Writes --------------------------------------------------------------------
 
 void Session::Write(std::string collection, WriteOp op, RequestOptions options,
-                    Callback<gateway::WriteReport> done) {
+                    Callback<gateway::MergedWriteResult> done) {
   AttachGuard(Access::kWrite, collection, &options, &done);
   // Deny a caller that cannot write to any collection right away. Guard::Admit would deny it too,
   // but only after the collection lookup, which may need a request to the placement driver.
@@ -316,7 +317,7 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
 }
 
 void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions options,
-                            Callback<gateway::WriteReport> done) {
+                            Callback<gateway::MergedWriteResult> done) {
   const size_t required_count = RequiredChangeCount(op);
   if (Status status = tenant_->RestrictWrite(&op); !status.ok()) return done(status);
   const bool supports_condition =
@@ -339,7 +340,7 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
 // Converts a write by id into a write by filter, so that the tenant filter applies to it. Other
 // tenants' points are treated as missing: a delete ignores them, and the other operations fail.
 void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
-                                RequestOptions options, Callback<gateway::WriteReport> done) {
+                                RequestOptions options, Callback<gateway::MergedWriteResult> done) {
   if (options.write_session.session != 0) {
     return done(InvalidArgument(
         "a tenant credential can use a write session only to upsert points or update vectors"));
@@ -347,16 +348,16 @@ void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::v
   options.origin = RequestOptions::Origin::kFilteredWrite;
   gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   auto write = [self = shared_from_this(), collection, op = std::move(op), ids, options,
-                done = std::move(done)](const StatusOr<gateway::RecordsReport>& report) mutable {
-    if (!report.ok()) return done(report.status());
+                done = std::move(done)](const StatusOr<gateway::RecordsResult>& result) mutable {
+    if (!result.ok()) return done(result.status());
     std::vector<PointId> found;
-    for (const Record& record : report->records) found.push_back(record.id);
+    for (const Record& record : result->records) found.push_back(record.id);
     std::sort(found.begin(), found.end());
     for (const PointId& id : ids) {
       if (std::holds_alternative<DeletePoints>(op)) break;
       if (!std::binary_search(found.begin(), found.end(), id)) return done(PointNotFound(id));
     }
-    if (found.empty()) return done(gateway::WriteReport{.token = report->token});
+    if (found.empty()) return done(gateway::MergedWriteResult{.token = result->token});
     gateway::RunWrite(self.get(), std::move(collection), {std::move(op), WithIds(found)},
                       std::move(options), std::move(done));
   };
@@ -366,7 +367,7 @@ void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::v
 // Reads ---------------------------------------------------------------------
 
 void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-                     RequestOptions options, Callback<gateway::SearchReport> done) {
+                     RequestOptions options, Callback<gateway::SearchResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   for (SearchQuery& query : queries) query.filter = Restrict(std::move(query.filter));
   gateway_.Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
@@ -374,7 +375,7 @@ void Session::Search(std::string collection, std::vector<SearchQuery> queries, S
 }
 
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
-                  RequestOptions options, Callback<gateway::RecordsReport> done) {
+                  RequestOptions options, Callback<gateway::RecordsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   if (!tenant_.has_value()) {
     return gateway_.Get(std::move(collection), std::move(ids), std::move(select),
@@ -390,10 +391,10 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
   // size limit. A tenant could then request such a point together with its own points of known
   // size, and infer the length of any of its fields from whether the limit is exceeded.
   auto fetch = [self = shared_from_this(), collection, select = std::move(select), options,
-                done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
-    if (!report.ok() || report->records.empty()) return done(std::move(report));
+                done = std::move(done)](StatusOr<gateway::RecordsResult> result) mutable {
+    if (!result.ok() || result->records.empty()) return done(std::move(result));
     std::vector<PointId> found;
-    for (const Record& record : report->records) found.push_back(record.id);
+    for (const Record& record : result->records) found.push_back(record.id);
     options.must_offload = true;
     self->GetTenantPoints(std::move(collection), std::move(found), std::move(select),
                           std::move(options), std::move(done));
@@ -402,20 +403,20 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
 }
 
 void Session::GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
-                              RequestOptions options, Callback<gateway::RecordsReport> done) {
+                              RequestOptions options, Callback<gateway::RecordsResult> done) {
   auto drop_other_tenants = [self = shared_from_this(), select, done = std::move(done)](
-                                StatusOr<gateway::RecordsReport> report) mutable {
-    const Status status = report.ok()
-                              ? self->tenant_->DropOtherTenantsRecords(select, &report->records)
-                              : report.status();
-    status.ok() ? done(std::move(report)) : done(status);
+                                StatusOr<gateway::RecordsResult> result) mutable {
+    const Status status = result.ok()
+                              ? self->tenant_->DropOtherTenantsRecords(select, &result->records)
+                              : result.status();
+    status.ok() ? done(std::move(result)) : done(status);
   };
   gateway_.Get(std::move(collection), std::move(ids), tenant_->WithTenantField(std::move(select)),
                std::move(options), std::move(drop_other_tenants));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,
-                     RequestOptions options, Callback<gateway::RecordsReport> done) {
+                     RequestOptions options, Callback<gateway::RecordsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   if (tenant_.has_value() && !query.id_set.empty()) return done(IdSetAccessDenied());
   query.filter = Restrict(std::move(query.filter));
@@ -424,14 +425,14 @@ void Session::Scroll(std::string collection, ScrollQuery query, Select select,
 }
 
 void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
-                    Callback<gateway::CountReport> done) {
+                    Callback<gateway::CountResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.Count(std::move(collection), Restrict(std::move(filter)), std::move(options),
                  std::move(done));
 }
 
 void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                        Callback<gateway::AggregationReport> done) {
+                        Callback<gateway::MergedAggregationResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   if (tenant_.has_value() && std::holds_alternative<IdSetAggregation>(query.spec)) {
     return done(IdSetAccessDenied());
@@ -445,14 +446,14 @@ void Session::Aggregate(std::string collection, AggregationQuery query, RequestO
 // routes those calls back through this session, which restricts them to the tenant's points.
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
-                    RequestOptions options, Callback<gateway::SearchReport> done) {
+                    RequestOptions options, Callback<gateway::SearchResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
                  std::move(done));
 }
 
 void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
-                          RequestOptions options, Callback<gateway::GroupsReport> done) {
+                          RequestOptions options, Callback<gateway::GroupsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.QueryGroups(std::move(collection), std::move(query), std::move(select),
                        std::move(options), std::move(done));

@@ -53,21 +53,21 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void FindCollection(std::string name, gateway::RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
-             Callback<gateway::WriteReport> done) override;
+             Callback<gateway::MergedWriteResult> done) override;
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-              gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+              gateway::RequestOptions options, Callback<gateway::SearchResult> done) override;
   void Get(std::string collection, std::vector<PointId> ids, Select select,
-           gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+           gateway::RequestOptions options, Callback<gateway::RecordsResult> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select,
-              gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+              gateway::RequestOptions options, Callback<gateway::RecordsResult> done) override;
   void Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
-             Callback<gateway::CountReport> done) override;
+             Callback<gateway::CountResult> done) override;
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
-                 Callback<gateway::AggregationReport> done) override;
+                 Callback<gateway::MergedAggregationResult> done) override;
   void Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
-             gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+             gateway::RequestOptions options, Callback<gateway::SearchResult> done) override;
   void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
-                   gateway::RequestOptions options, Callback<gateway::GroupsReport> done) override;
+                   gateway::RequestOptions options, Callback<gateway::GroupsResult> done) override;
   void QueryMatrix(std::string collection, gateway::MatrixQuery query,
                    gateway::RequestOptions options, Callback<gateway::Matrix> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
@@ -121,11 +121,12 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   bool RecordDenial(std::string_view subject, const Status& status);
 
   void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,
-                     Callback<gateway::WriteReport> done);
+                     Callback<gateway::MergedWriteResult> done);
   void WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
-                         gateway::RequestOptions options, Callback<gateway::WriteReport> done);
+                         gateway::RequestOptions options,
+                         Callback<gateway::MergedWriteResult> done);
   void GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
-                       gateway::RequestOptions options, Callback<gateway::RecordsReport> done);
+                       gateway::RequestOptions options, Callback<gateway::RecordsResult> done);
   void GetCollectionReport(std::string name, Deadline deadline,
                            Callback<gateway::CollectionReport> done);
   void CountTenantPoints(gateway::CollectionReport report, Deadline deadline,

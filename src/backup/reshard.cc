@@ -91,11 +91,11 @@ class SnapshotLoader {
   Status Write(const WriteOp& op) {
     const Deadline retry_until = cluster_.clock->Now() + kOverloadRetryWindow;
     while (true) {
-      const auto report = job_.Await<gateway::WriteReport>(
+      const auto result = job_.Await<gateway::MergedWriteResult>(
           [&](auto done) { cluster_.gateway->Write(name_, op, {}, std::move(done)); });
-      const Status status = report.ok() ? report->status : report.status();
+      const Status status = result.ok() ? result->status : result.status();
       const bool may_retry =
-          ReasonOf(status) == Reason::kOverloaded && (!report.ok() || report->unknown.empty());
+          ReasonOf(status) == Reason::kOverloaded && (!result.ok() || result->unknown.empty());
       if (!may_retry || cluster_.clock->Now() >= retry_until) return status;
       VECTRON_RETURN_IF_ERROR(job_.Sleep(kOverloadRetryDelay));
     }

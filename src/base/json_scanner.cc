@@ -64,12 +64,12 @@ void AppendUtf8(unsigned code_point, std::string* out) {
 
 }  // namespace
 
-JsonScanner::JsonScanner(std::string_view text, size_t depth_max, Work cost)
+JsonScanner::JsonScanner(std::string_view text, size_t depth_max, WorkAccounting accounting)
     : begin_(text.data()),
       end_(begin_ + text.size()),
       position_(begin_),
       depth_max_(depth_max),
-      is_charged_(cost == Work::kCharged) {}
+      charges_work_budget_(accounting == WorkAccounting::kEnabled) {}
 
 Status JsonScanner::Error(std::string_view message) const {
   return InvalidArgument(fmt::format("{} at byte {}", message, offset()));
@@ -180,7 +180,7 @@ Status JsonScanner::SkipLiteral(std::string_view word) {
 }
 
 Status JsonScanner::SkipValue(size_t depth) {
-  if (is_charged_ && !ChargeWork(work::kStep)) return CheckBudget();
+  if (charges_work_budget_ && !ChargeWork(work::kStep)) return CheckBudget();
   SkipSpace();
   if (position_ == end_) return Error("unexpected end of input");
   std::string_view ignored;
@@ -286,7 +286,7 @@ std::string JsonPathTo(std::string_view text, size_t offset) {
     if (level.is_array) {
       path += fmt::format("[{}]", level.index);
     } else if (level.key.data() != nullptr) {
-      path += fmt::format("{}{}", path.empty() ? "" : ".", level.key.substr(0, 64));
+      path += fmt::format("{}{}", path.empty() ? "" : ".", level.key.substr(0, kPathBytesMax));
     }
   }
   return path;

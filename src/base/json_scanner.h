@@ -18,10 +18,11 @@ namespace vectron {
 // clients, whose parsers might otherwise reject it.
 class JsonScanner {
  public:
-  // With kCharged, every skipped value, including nested values, counts against the current
+  // With kEnabled, every skipped value, including nested values, counts against the current
   // request's work budget (see base/budget.h).
-  enum class Work { kFree, kCharged };
-  JsonScanner(std::string_view text, size_t depth_max, Work cost = Work::kFree);
+  enum class WorkAccounting { kDisabled, kEnabled };
+  JsonScanner(std::string_view text, size_t depth_max,
+              WorkAccounting accounting = WorkAccounting::kDisabled);
 
   void SkipSpace() {
     while (position_ != end_ &&
@@ -64,7 +65,7 @@ class JsonScanner {
   const char* const end_;
   const char* position_;
   const size_t depth_max_;
-  const bool is_charged_;
+  const bool charges_work_budget_;
 };
 
 // Returns the JSON path at `offset` in `text`, such as "a.b[3]", or "" for the root. `text` must be

@@ -45,12 +45,12 @@ void ReleaseFreeHeap() {
 
 MemoryLimit::MemoryLimit(uint64_t limit_bytes, std::function<uint64_t()> measure)
     : limit_bytes_(limit_bytes),
-      full_bytes_(limit_bytes - HeadroomOf(limit_bytes)),
+      high_watermark_bytes_(limit_bytes - HeadroomOf(limit_bytes)),
       critical_bytes_(limit_bytes - HeadroomOf(limit_bytes) / 2),
       measure_(std::move(measure)) {}
 
 bool MemoryLimit::IsFull(uint64_t used_bytes) const {
-  const bool is_full = used_bytes >= full_bytes_ - (was_full_ ? limit_bytes_ / 64 : 0);
+  const bool is_full = used_bytes >= high_watermark_bytes_ - (was_full_ ? limit_bytes_ / 64 : 0);
   was_full_ = is_full;
   return is_full;
 }
@@ -68,7 +68,7 @@ void MemoryLimit::Cap(size_t* bytes, uint64_t divisor) const {
 uint64_t MemoryLimit::GrowthBytesLeft() const {
   const uint64_t used = UsedBytes();
   const uint64_t needed = used + restart_bytes_;
-  return IsFull(used) || needed >= full_bytes_ ? 0 : critical_bytes_ - needed;
+  return IsFull(used) || needed >= high_watermark_bytes_ ? 0 : critical_bytes_ - needed;
 }
 
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {

@@ -35,8 +35,8 @@ class MemoryLimit {
   uint64_t limit_bytes() const { return limit_bytes_; }
   // The usage at which the pressure becomes kFull. The pressure becomes kCritical halfway between
   // this value and the limit. To avoid flapping, the pressure returns to kNormal only when the
-  // usage falls below full_bytes() - limit_bytes() / 64.
-  uint64_t full_bytes() const { return full_bytes_; }
+  // usage falls below high_watermark_bytes() - limit_bytes() / 64.
+  uint64_t high_watermark_bytes() const { return high_watermark_bytes_; }
   // UsedBytes and Pressure measure the usage on every call, which takes one system call.
   uint64_t UsedBytes() const { return measure_(); }
   MemoryPressure Pressure() const;
@@ -70,7 +70,7 @@ class MemoryLimit {
   bool IsFull(uint64_t used_bytes) const;
 
   const uint64_t limit_bytes_;
-  const uint64_t full_bytes_;
+  const uint64_t high_watermark_bytes_;
   const uint64_t critical_bytes_;
   const std::function<uint64_t()> measure_;
   mutable std::atomic<bool> was_full_{false};

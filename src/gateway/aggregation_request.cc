@@ -21,7 +21,8 @@ void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, ui
 }  // namespace
 
 AggregationOperation::AggregationOperation(std::string collection, AggregationQuery query,
-                                           RequestOptions options, Reply<AggregationReport> reply)
+                                           RequestOptions options,
+                                           Reply<MergedAggregationResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       query_(std::move(query)),
       reply_(std::move(reply)) {}
@@ -63,22 +64,22 @@ void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOpera
     if (parts.empty()) parts = all;
   }
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
-  AggregationReport report;
-  report.token = SessionTokenOf(parts);
+  MergedAggregationResult result;
+  result.token = SessionTokenOf(parts);
   if (parts.size() == 1) {
-    report.result = std::move(parts[0]->outcome->aggregation);
-    return reply_(std::move(report));
+    result.aggregation = std::move(parts[0]->outcome->aggregation);
+    return reply_(std::move(result));
   }
   std::map<AggregationValue, uint64_t> counts;
   for (const Part<AggregationOperation>* part : parts) {
-    report.result.point_count += part->outcome->aggregation.point_count;
+    result.aggregation.point_count += part->outcome->aggregation.point_count;
     for (const auto& [value, count] : part->outcome->aggregation.counts) counts[value] += count;
   }
-  report.result.counts.assign(counts.begin(), counts.end());
+  result.aggregation.counts.assign(counts.begin(), counts.end());
   if (std::holds_alternative<FieldAggregation>(query_.spec)) {
-    KeepMostFrequent(limit_, &report.result.counts);
+    KeepMostFrequent(limit_, &result.aggregation.counts);
   }
-  reply_(std::move(report));
+  reply_(std::move(result));
 }
 
 }  // namespace vectron::gateway

@@ -16,7 +16,7 @@ class AggregationOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   AggregationOperation(std::string collection, AggregationQuery query, RequestOptions options,
-                       Reply<AggregationReport> reply);
+                       Reply<MergedAggregationResult> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
@@ -34,7 +34,7 @@ class AggregationOperation : public OperationBase {
  private:
   AggregationQuery query_;
   AggregationQuery sent_query_;  // `query_` as sent to the shards in the current attempt.
-  Reply<AggregationReport> reply_;
+  Reply<MergedAggregationResult> reply_;
   // How many of the most frequent values to keep after merging the shards' counts. 0 means all.
   uint32_t limit_ = 0;
 };

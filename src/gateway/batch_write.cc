@@ -19,24 +19,24 @@ struct Batch {
   std::string collection;
   std::vector<WriteRequest> requests;
   RequestOptions options;
-  Callback<BatchReport> done;
+  Callback<BatchResult> done;
   CallbackWrapper wrap_callback;
-  BatchReport report = {};
+  BatchResult result = {};
   uint64_t changed_count = 0;
 
-  void RecordResult(StatusOr<WriteReport> written) {
-    report.status = written.ok() ? written->status : written.status();
+  void RecordResult(StatusOr<MergedWriteResult> written) {
+    result.status = written.ok() ? written->status : written.status();
     // Even if `written->status` is an error, part of the write may have been committed.
     if (written.ok()) {
-      MergeSessionToken(written->token, &report.token);
+      MergeSessionToken(written->token, &result.token);
       changed_count += written->changed_count;
     }
-    if (report.status.ok()) {
-      report.done.push_back(*std::move(written));
-    } else if (!report.done.empty()) {
-      report.status = PartialWriteError(
-          report.status,
-          fmt::format("operations[{}] (earlier operations were applied)", report.done.size()),
+    if (result.status.ok()) {
+      result.done.push_back(*std::move(written));
+    } else if (!result.done.empty()) {
+      result.status = PartialWriteError(
+          result.status,
+          fmt::format("operations[{}] (earlier operations were applied)", result.done.size()),
           changed_count);
     }
   }
@@ -47,26 +47,26 @@ struct Batch {
 // callback calls ContinueBatch again. The loop and the callback both set `returned_or_completed`,
 // and whichever sets it second continues the batch.
 void ContinueBatch(const std::shared_ptr<Batch>& batch) {
-  BatchReport& report = batch->report;
-  while (report.status.ok() && report.done.size() < batch->requests.size()) {
+  BatchResult& result = batch->result;
+  while (result.status.ok() && result.done.size() < batch->requests.size()) {
     const auto returned_or_completed = std::make_shared<std::atomic<bool>>(false);
-    Callback<WriteReport> on_written = [batch,
-                                        returned_or_completed](StatusOr<WriteReport> written) {
-      batch->RecordResult(std::move(written));
-      if (returned_or_completed->exchange(true)) ContinueBatch(batch);
-    };
+    Callback<MergedWriteResult> on_written =
+        [batch, returned_or_completed](StatusOr<MergedWriteResult> written) {
+          batch->RecordResult(std::move(written));
+          if (returned_or_completed->exchange(true)) ContinueBatch(batch);
+        };
     if (batch->wrap_callback) on_written = batch->wrap_callback(std::move(on_written));
-    RunWrite(batch->gateway, batch->collection, std::move(batch->requests[report.done.size()]),
+    RunWrite(batch->gateway, batch->collection, std::move(batch->requests[result.done.size()]),
              batch->options, std::move(on_written));
     if (!returned_or_completed->exchange(true)) return;
   }
-  batch->done(std::move(report));
+  batch->done(std::move(result));
 }
 
 }  // namespace
 
 void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
-              RequestOptions options, Callback<WriteReport> done) {
+              RequestOptions options, Callback<MergedWriteResult> done) {
   if (request.filter.empty()) {
     return gateway->Write(std::move(collection), std::move(request.op), std::move(options),
                           std::move(done));
@@ -80,7 +80,7 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 }
 
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
-               RequestOptions options, Callback<BatchReport> done, CallbackWrapper wrap_callback) {
+               RequestOptions options, Callback<BatchResult> done, CallbackWrapper wrap_callback) {
   options.write_session = {};
   // All writes of the batch use the same version of the collection's metadata. The version is fixed
   // once a shard or the placement driver has confirmed that it is current.

@@ -18,22 +18,22 @@ struct WriteRequest {
   FilterRef filter = {};
 };
 void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
-              RequestOptions options, Callback<WriteReport> done);
+              RequestOptions options, Callback<MergedWriteResult> done);
 
-struct BatchReport {
-  std::vector<WriteReport> done;  // The reports of the operations that succeeded, in order.
-  Status status;                  // The error of the first operation that failed, or OK.
+struct BatchResult {
+  std::vector<MergedWriteResult> done;  // The results of the operations that succeeded, in order.
+  Status status;                        // The error of the first operation that failed, or OK.
   // The read-your-writes token for all committed changes, including any that the failed operation
   // committed before it failed.
   SessionToken token;
 };
-using CallbackWrapper = std::function<Callback<WriteReport>(Callback<WriteReport>)>;
+using CallbackWrapper = std::function<Callback<MergedWriteResult>(Callback<MergedWriteResult>)>;
 // Runs `requests` in order and stops at the first failure. Each is a separate write that sees the
 // previous ones. `options.write_session`, which deduplicates a client's retries, is ignored. If
 // `wrap_callback` is not null, it wraps the callback of each write, for example to start the next
 // write on another thread.
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
-               RequestOptions options, Callback<BatchReport> done,
+               RequestOptions options, Callback<BatchResult> done,
                CallbackWrapper wrap_callback = nullptr);
 
 }  // namespace vectron::gateway

@@ -121,13 +121,13 @@ void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& op
       options.catalog->Confirm(name);
       return done(true);
     }
-    auto on_map = [core, name, options, deadline,
-                   done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+    auto on_map_received = [core, name, options, deadline,
+                            done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
       if (!map.ok()) return done(map.status());
       if (*map == nullptr) return RenewSnapshot(core, name, options, deadline, std::move(done));
       done(options.catalog->SetCurrentMap(*std::move(map)));
     };
-    std::make_shared<MapWaiter>(core, cached, std::move(on_map))->Start(deadline);
+    std::make_shared<MapWaiter>(core, cached, std::move(on_map_received))->Start(deadline);
   };
   const CollectionView view = FindCollectionInMap(cached.map, name);
   if (!cached.is_placement_down || !view ||

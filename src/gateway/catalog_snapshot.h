@@ -39,7 +39,10 @@ class CatalogSnapshot {
 
   struct Resolution {
     CollectionView collection;
-    CatalogStamp stamp;  // Sent with each shard request.
+    // The version of the cluster map that resolved the name, and whether the name is an alias. It
+    // is
+    // sent with each shard request, so that the shard can detect stale metadata.
+    CatalogStamp stamp;
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;

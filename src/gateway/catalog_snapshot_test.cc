@@ -35,10 +35,10 @@ class StaleGatewayTest : public GatewayFixture {
                [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); })
         .status();
   }
-  StatusOr<SearchReport> QueryNearPoint(uint64_t id) {
+  StatusOr<SearchResult> QueryNearPoint(uint64_t id) {
     QueryTree tree;
     tree.query = NearestQuery{PointId(id)};
-    return Await<SearchReport>(
+    return Await<SearchResult>(
         [&](auto done) { gateway_->Query(kName, {tree}, {}, {}, std::move(done)); });
   }
 
@@ -103,15 +103,15 @@ TEST_F(StaleGatewayTest, CachedMapWithPendingChangeIsRefreshedBeforeUse) {
 
 TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
   int step = 0;
-  const auto report = Await<BatchReport>([&](auto done) {
+  const auto result = Await<BatchResult>([&](auto done) {
     RunWrites(gateway_.get(), kName, {{PointsOnLine(0, 10)}, {PointsOnLine(10, 10)}}, {},
-              std::move(done), [&](Callback<WriteReport> on_written) {
+              std::move(done), [&](Callback<MergedWriteResult> on_written) {
                 if (++step == 2) FenceAndMoveAlias();
                 EXPECT_EQ(List(), OkStatus());
                 return on_written;
               });
   });
-  EXPECT_EQ(report->status, OkStatus());
+  EXPECT_EQ(result->status, OkStatus());
   EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 

@@ -31,7 +31,7 @@ void CountIndexedFields(Gateway* gateway, Deadline deadline,
   gateway->Count(report.info.config.name, WithField(field->first),
                  {.deadline = deadline, .catalog = report.catalog},
                  [gateway, deadline, details, field,
-                  done = std::move(done)](const StatusOr<CountReport>& counted) mutable {
+                  done = std::move(done)](const StatusOr<CountResult>& counted) mutable {
                    // Report the collection even if some shards are failing, but skip the remaining
                    // counts, which would each wait for those shards.
                    if (!counted.ok()) return done(std::move(*details));
@@ -82,7 +82,7 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
     if (!version.ok()) return done(version.status());
     gateway->Count(collection, filter,
                    {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
-                   [version, done = std::move(done)](const StatusOr<CountReport>& built) mutable {
+                   [version, done = std::move(done)](const StatusOr<CountResult>& built) mutable {
                      if (built.ok()) return done(version);
                      done(PartialWriteError(built.status(),
                                             "the index was created but is not fully built yet", 0));

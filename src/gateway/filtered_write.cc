@@ -30,7 +30,7 @@ constexpr int kConflictsMax = 100;
 class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
  public:
   FilteredWrite(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
-                RequestOptions options, Callback<WriteReport> done)
+                RequestOptions options, Callback<MergedWriteResult> done)
       : gateway_(*gateway),
         collection_(std::move(collection)),
         options_(std::move(options)),
@@ -58,7 +58,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
       query = {std::nullopt, kPagePoints, AllOf(WithIds({ids.begin(), ids.end()}), filter_)};
     }
     gateway_.Scroll(collection_, std::move(query), {}, options_,
-                    [self = shared_from_this()](StatusOr<RecordsReport> page) {
+                    [self = shared_from_this()](StatusOr<RecordsResult> page) {
                       if (!page.ok()) return self->Fail(page.status());
                       if (self->retry_ids_.empty()) {
                         self->next_page_start_ = page->next;
@@ -97,21 +97,21 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
         },
         op);
     gateway_.Write(collection_, std::move(op), std::move(options),
-                   [self = shared_from_this(), ids](StatusOr<WriteReport> report) {
-                     self->OnWritten(ids, std::move(report));
+                   [self = shared_from_this(), ids](StatusOr<MergedWriteResult> result) {
+                     self->OnWritten(ids, std::move(result));
                    });
   }
 
-  void OnWritten(const std::vector<PointId>& ids, StatusOr<WriteReport> report) {
-    const Status& status = report.ok() ? report->status : report.status();
-    if (report.ok()) {  // Some shards may have committed even if the page failed.
-      MergeSessionToken(report->token, &report_.token);
+  void OnWritten(const std::vector<PointId>& ids, StatusOr<MergedWriteResult> result) {
+    const Status& status = result.ok() ? result->status : result.status();
+    if (result.ok()) {  // Some shards may have committed even if the page failed.
+      MergeSessionToken(result->token, &result_.token);
       // If another client changes a point after our write, we cannot tell that our write succeeded,
       // and we write the point again. It would be counted twice, so cap the count at the page size.
-      const uint64_t newly_changed = std::min(report->changed_count, uncounted_points_);
-      report_.changed_count += newly_changed;
+      const uint64_t newly_changed = std::min(result->changed_count, uncounted_points_);
+      result_.changed_count += newly_changed;
       uncounted_points_ -= newly_changed;
-      for (const WriteReport::CommittedPart& part : report->committed_parts) {
+      for (const MergedWriteResult::CommittedPart& part : result->committed_parts) {
         if (part.result.changed_count >= part.ids.size()) {
           written_ids_.insert(part.ids.begin(), part.ids.end());
           continue;
@@ -123,7 +123,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     if (ReasonOf(status) == Reason::kLimitExceeded && ids.size() > 1)
       return RetryInSmallerBatches(ids);
     if (!status.ok()) return Fail(status);
-    report->changed_count >= ids.size() ? Advance() : RetryAfterConflict(ids);
+    result->changed_count >= ids.size() ? Advance() : RetryAfterConflict(ids);
   }
 
   // Called when a shard skipped points because they were modified after we read them. They may
@@ -134,14 +134,14 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   }
 
   void Fail(const Status& cause) {
-    if (report_.changed_count == 0) return done_(cause);
-    report_.status = PartialWriteError(
+    if (result_.changed_count == 0) return done_(cause);
+    result_.status = PartialWriteError(
         cause,
         fmt::format(
             "the write by filter is only partially done ({} points changed); retry it to finish",
-            report_.changed_count),
-        report_.changed_count);
-    done_(std::move(report_));
+            result_.changed_count),
+        result_.changed_count);
+    done_(std::move(result_));
   }
 
   void RetryInSmallerBatches(const std::vector<PointId>& ids) {
@@ -162,7 +162,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
       written_ids_.clear();
       write_index_.clear();
     }
-    if (retry_ids_.empty() && !next_page_start_.has_value()) return done_(std::move(report_));
+    if (retry_ids_.empty() && !next_page_start_.has_value()) return done_(std::move(result_));
     Run();
   }
 
@@ -171,10 +171,10 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   const RequestOptions options_;
   const WriteOp op_;
   const FilterRef filter_;
-  Callback<WriteReport> done_;
+  Callback<MergedWriteResult> done_;
   std::atomic<int> pending_calls_{0};  // Pending calls, including the one that Run is issuing.
   std::optional<PointId> next_page_start_;
-  RecordsReport page_;              // The page to write next.
+  RecordsResult page_;              // The page to write next.
   std::vector<PointId> retry_ids_;  // Ids from the last page that must be retried.
   size_t retry_batch_size_ = 0;     // How many of those ids to retry together.
   std::set<PointId> written_ids_;   // Points of the page that are known to be written.
@@ -184,13 +184,13 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   std::map<PointId, uint64_t> write_index_;
   uint64_t uncounted_points_ = 0;  // Points of the page not yet added to changed_count.
   int conflict_count_ = 0;
-  WriteReport report_;
+  MergedWriteResult result_;
 };
 
 }  // namespace
 
 void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
-                   RequestOptions options, Callback<WriteReport> done) {
+                   RequestOptions options, Callback<MergedWriteResult> done) {
   // The client's session deduplicates retries of one write. Each page is a separate write, so the
   // pages cannot use that session.
   options.write_session = {};

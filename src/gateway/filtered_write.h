@@ -12,9 +12,9 @@ namespace vectron::gateway {
 // The points are written in batches, so that no Raft log entry is larger than a client request may
 // be. A point that is modified concurrently is skipped if it no longer matches.
 //
-// If the write fails after changing some points, `done` receives a report whose status is a
-// PartialWriteError. The report says how many points changed, but not which.
+// If the write fails after changing some points, `done` receives a result whose status is a
+// PartialWriteError. The result says how many points changed, but not which.
 void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
-                   RequestOptions options, Callback<WriteReport> done);
+                   RequestOptions options, Callback<MergedWriteResult> done);
 
 }  // namespace vectron::gateway

@@ -19,8 +19,8 @@ void ExpectPartial(const Status& status, uint64_t changed_count) {
 
 class FilteredWriteTest : public GatewayFixture {
  protected:
-  StatusOr<WriteReport> WriteWhere(const FilterRef& filter, WriteOp op) {
-    return Await<WriteReport>([&](auto done) {
+  StatusOr<MergedWriteResult> WriteWhere(const FilterRef& filter, WriteOp op) {
+    return Await<MergedWriteResult>([&](auto done) {
       WriteByFilter(gateway_.get(), kName, std::move(op), filter, {}, std::move(done));
     });
   }
@@ -53,10 +53,10 @@ TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
     });
     // The write to point 3 above happens after the filter is evaluated, which forces a retry. The
     // payload written below also matches the filter, so the retry finds the updated points again.
-    const auto report = WriteWhere(JsonFilter(R"({"must":{"key":"n","range":{"lt":50}}})"),
+    const auto result = WriteWhere(JsonFilter(R"({"must":{"key":"n","range":{"lt":50}}})"),
                                    OverwritePayload{{}, R"({"n":1})"});
-    ASSERT_TRUE(report.ok()) << report.status();
-    EXPECT_EQ(report->changed_count, still_matches ? 10u : 9u);
+    ASSERT_TRUE(result.ok()) << result.status();
+    EXPECT_EQ(result->changed_count, still_matches ? 10u : 9u);
   }
 }
 
@@ -72,19 +72,20 @@ TEST_F(FilteredWriteTest, StopsAtFirstError) {
 
 TEST_F(FilteredWriteTest, FailedBatchCountsThePointsWrittenOnOtherShards) {
   const cluster::CollectionInfo info = Create(Config(2));
-  const auto fail_after_first = [&](Callback<WriteReport> next) -> Callback<WriteReport> {
-    return [&, next = std::move(next)](StatusOr<WriteReport> report) mutable {
-      if (report->status.ok()) cluster_.Inject(info.shards[1].id, {Internal("injected")});
-      next(std::move(report));
+  const auto fail_after_first =
+      [&](Callback<MergedWriteResult> next) -> Callback<MergedWriteResult> {
+    return [&, next = std::move(next)](StatusOr<MergedWriteResult> result) mutable {
+      if (result->status.ok()) cluster_.Inject(info.shards[1].id, {Internal("injected")});
+      next(std::move(result));
     };
   };
-  const auto report = Await<BatchReport>([&](auto done) {
+  const auto result = Await<BatchResult>([&](auto done) {
     RunWrites(gateway_.get(), kName, {{PointsOnLine(0, 10)}, {PointsOnLine(10, 50)}}, {},
               std::move(done), fail_after_first);
   });
-  ASSERT_TRUE(report.ok());
+  ASSERT_TRUE(result.ok());
   EXPECT_GT(Count(), 10u);
-  ExpectPartial(report->status, Count());
+  ExpectPartial(result->status, Count());
 }
 
 TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
@@ -99,11 +100,11 @@ TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
 // A write session deduplicates retries, which is not possible for a write by filter.
 TEST_F(FilteredWriteTest, RejectsWriteSession) {
   Create(Config(1));
-  const auto report = Await<WriteReport>([&](auto done) {
+  const auto result = Await<MergedWriteResult>([&](auto done) {
     RunWrite(gateway_.get(), kName, {DeletePoints{}, MatchAll()},
              {.write_session = {.session = 1, .sequence = 1}}, std::move(done));
   });
-  EXPECT_EQ(ReasonOf(report.status()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(result.status()), Reason::kInvalidArgument);
 }
 
 }  // namespace

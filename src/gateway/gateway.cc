@@ -44,21 +44,21 @@ class GatewayImpl final : public Gateway {
   void FindCollection(std::string name, RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
-             Callback<WriteReport> done) override;
+             Callback<MergedWriteResult> done) override;
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-              RequestOptions options, Callback<SearchReport> done) override;
+              RequestOptions options, Callback<SearchResult> done) override;
   void Get(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
-           Callback<RecordsReport> done) override;
+           Callback<RecordsResult> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-              Callback<RecordsReport> done) override;
+              Callback<RecordsResult> done) override;
   void Count(std::string collection, FilterRef filter, RequestOptions options,
-             Callback<CountReport> done) override;
+             Callback<CountResult> done) override;
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                 Callback<AggregationReport> done) override;
+                 Callback<MergedAggregationResult> done) override;
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
-             RequestOptions options, Callback<SearchReport> done) override;
+             RequestOptions options, Callback<SearchResult> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
-                   Callback<GroupsReport> done) override;
+                   Callback<GroupsResult> done) override;
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                    Callback<Matrix> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
@@ -86,19 +86,19 @@ class GatewayImpl final : public Gateway {
   // If `options` already has a budget, the read is a subrequest of a multi-stage query and uses the
   // query's budget. For a subrequest, `done` runs on a compute thread, so that the query's next
   // stage does not block the network thread.
-  template <typename Report>
-  Callback<Report> WithBudget(std::string_view collection, RequestOptions* options,
-                              Callback<Report> done) {
+  template <typename Result>
+  Callback<Result> WithBudget(std::string_view collection, RequestOptions* options,
+                              Callback<Result> done) {
     const bool is_subrequest = options->budget != nullptr;
     return [this, is_subrequest, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
-            done = std::move(done)](StatusOr<Report> report) mutable {
-      if (report.ok()) {
-        if (Status charge_status = ChargeReport(budget, &*report); !charge_status.ok())
-          report = std::move(charge_status);
+            done = std::move(done)](StatusOr<Result> result) mutable {
+      if (result.ok()) {
+        if (Status charge_status = ChargeResult(budget, &*result); !charge_status.ok())
+          result = std::move(charge_status);
       }
-      if (!is_subrequest) return done(std::move(report));
-      core_.Compute(tenant, budget, [done = std::move(done), report = std::move(report)]() mutable {
-        done(std::move(report));
+      if (!is_subrequest) return done(std::move(result));
+      core_.Compute(tenant, budget, [done = std::move(done), result = std::move(result)]() mutable {
+        done(std::move(result));
       });
     };
   }
@@ -356,7 +356,7 @@ void GatewayImpl::FindCollection(std::string name, RequestOptions options,
 }
 
 void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions options,
-                        Callback<WriteReport> done) {
+                        Callback<MergedWriteResult> done) {
   options.deadline = WriteDeadline(options.deadline);
   const bool needs_count = !WrittenPoints(op).empty() && HasSizeLimit(collection);
   const Deadline deadline = options.deadline;
@@ -378,7 +378,7 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
 }
 
 void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-                         RequestOptions options, Callback<SearchReport> done) {
+                         RequestOptions options, Callback<SearchResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = WithBudget(collection, &options, std::move(done));
   RunOperation(&core_, SearchOperation(std::move(collection), std::move(queries), std::move(select),
@@ -387,18 +387,18 @@ void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> querie
 }
 
 void GatewayImpl::Get(std::string collection, std::vector<PointId> ids, Select select,
-                      RequestOptions options, Callback<RecordsReport> done) {
+                      RequestOptions options, Callback<RecordsResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = WithBudget(collection, &options, std::move(done));
   RunOperation(
       &core_,
       GetOperation(std::move(collection), std::move(ids), std::move(select), std::move(options),
                    [reply = WithMetrics(Operation::kGet, std::move(done))](
-                       StatusOr<RecordsReport> report) mutable { reply(std::move(report)); }));
+                       StatusOr<RecordsResult> result) mutable { reply(std::move(result)); }));
 }
 
 void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select select,
-                         RequestOptions options, Callback<RecordsReport> done) {
+                         RequestOptions options, Callback<RecordsResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = WithBudget(collection, &options, std::move(done));
   RunOperation(&core_, ScrollOperation(std::move(collection), std::move(query), std::move(select),
@@ -407,7 +407,7 @@ void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select selec
 }
 
 void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions options,
-                        Callback<CountReport> done) {
+                        Callback<CountResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   RunOperation(
       &core_,
@@ -418,12 +418,12 @@ void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions
                        if (!report->failed_shards.empty()) {
                          return reply(report->failed_shards.front().second);
                        }
-                       reply(CountReport{report->stats.point_count, std::move(report->token)});
+                       reply(CountResult{report->stats.point_count, std::move(report->token)});
                      }));
 }
 
 void GatewayImpl::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                            Callback<AggregationReport> done) {
+                            Callback<MergedAggregationResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = WithBudget(collection, &options, std::move(done));
   RunOperation(&core_,
@@ -432,7 +432,7 @@ void GatewayImpl::Aggregate(std::string collection, AggregationQuery query, Requ
 }
 
 void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, Select select,
-                        RequestOptions options, Callback<SearchReport> done) {
+                        RequestOptions options, Callback<SearchResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   if (std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
     Gateway* const stages = GatewayForStages(options);
@@ -443,7 +443,7 @@ void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, 
   auto reply = WithMetrics(Operation::kQuery, WithBudget(collection, &options, std::move(done)));
   const auto run = [this, collection, select](std::vector<QueryTree> trees,
                                               const RequestOptions& stage,
-                                              Callback<SearchReport> finish) {
+                                              Callback<SearchResult> finish) {
     core_.Compute(TenantOf(collection), stage.budget,
                   [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
                     RunQueries(GatewayForStages(stage), core_.limits(), collection,
@@ -453,17 +453,17 @@ void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, 
   if (options.origin == RequestOptions::Origin::kQuery) {
     return run(std::move(queries), options, std::move(reply));
   }
-  RunStages<SearchReport>(collection, std::move(queries), std::move(options),
+  RunStages<SearchResult>(collection, std::move(queries), std::move(options),
                           std::mem_fn(&StrictModeChecker::CheckQueries), run, std::move(reply));
 }
 
 void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select select,
-                              RequestOptions options, Callback<GroupsReport> done) {
+                              RequestOptions options, Callback<GroupsResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = WithBudget(collection, &options, std::move(done));
   auto reply = WithMetrics(Operation::kQuery, std::move(done));
   const auto run = [this, collection, select](const GroupQuery& groups, const RequestOptions& stage,
-                                              Callback<GroupsReport> finish) {
+                                              Callback<GroupsResult> finish) {
     auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
       RunGroups(GatewayForStages(stage), core_.limits(), collection, groups, select, stage,
                 std::move(finish));
@@ -474,7 +474,7 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
     // cached metadata is current. If they cannot, RunStages asks the placement driver afterwards.
     ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
   };
-  RunStages<GroupsReport>(collection, std::move(query), std::move(options),
+  RunStages<GroupsResult>(collection, std::move(query), std::move(options),
                           std::mem_fn(&StrictModeChecker::CheckGroups), run, std::move(reply));
 }
 

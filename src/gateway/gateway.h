@@ -81,7 +81,7 @@ struct RequestOptions {
 
 // The result of a write. If every shard applied it, `status` is OK and the lists are empty.
 // Otherwise, every id in the request is in exactly one list.
-struct WriteReport {
+struct MergedWriteResult {
   Status status;
   std::vector<PointId> done;
   std::vector<PointId> not_done;
@@ -97,11 +97,11 @@ struct WriteReport {
   std::vector<CommittedPart> committed_parts = {};
 };
 
-// Counts a report (the result of a request) against the request's memory budget until the REST or
-// gRPC handler has encoded the report. May be null.
-using ReportMemory = std::shared_ptr<MemoryCharge>;
+// Counts a request's result against its memory budget until the REST or gRPC handler has encoded
+// the result. May be null.
+using ResultMemory = std::shared_ptr<MemoryCharge>;
 
-struct SearchReport {
+struct SearchResult {
   std::vector<std::vector<ScoredRecord>> results;  // One list per query, best first.
   std::vector<ShardId> missing_shards;             // Empty unless allow_partial is set.
   SessionToken token;
@@ -112,7 +112,7 @@ struct SearchReport {
     SearchExplanation search;
   };
   std::vector<Explanation> explanations = {};
-  ReportMemory memory = nullptr;
+  ResultMemory memory = nullptr;
 };
 
 // The result of a distance matrix query.
@@ -120,37 +120,37 @@ struct Matrix {
   std::vector<PointId> ids;                        // The sampled points, sorted.
   std::vector<std::vector<ScoredRecord>> nearest;  // The neighbors of each id, excluding itself.
   SessionToken token;
-  ReportMemory memory = nullptr;
+  ResultMemory memory = nullptr;
 };
 
-struct GroupsReport {
+struct GroupsResult {
   struct Group {
     AggregationValue value;
     std::vector<ScoredRecord> hits;  // Best first.
   };
   std::vector<Group> groups;  // Ordered by their best hit.
   SessionToken token;
-  std::vector<SearchReport::Explanation> explanations = {};
-  ReportMemory memory = nullptr;
+  std::vector<SearchResult::Explanation> explanations = {};
+  ResultMemory memory = nullptr;
 };
 
-struct AggregationReport {
-  AggregationResult result;  // Merged over all shards.
+struct MergedAggregationResult {
+  AggregationResult aggregation;  // Merged over all shards.
   SessionToken token;
-  ReportMemory memory = nullptr;
+  ResultMemory memory = nullptr;
 };
 
-struct CountReport {
+struct CountResult {
   uint64_t count = 0;
   SessionToken token;
 };
 
-struct RecordsReport {
+struct RecordsResult {
   std::vector<Record> records;
   std::optional<PointId> next;  // Scrolls only: the start of the next page.
   SessionToken token;
-  std::vector<SearchReport::Explanation> explanations = {};
-  ReportMemory memory = nullptr;
+  std::vector<SearchResult::Explanation> explanations = {};
+  ResultMemory memory = nullptr;
 };
 
 struct CollectionReport {
@@ -210,27 +210,27 @@ class Gateway {
                               Callback<cluster::CollectionInfo> done) = 0;
 
   // The callback receives an error only if the whole request was rejected before anything was sent,
-  // such as INVALID_ARGUMENT for an invalid point. Other errors are in WriteReport::status.
+  // such as INVALID_ARGUMENT for an invalid point. Other errors are in MergedWriteResult::status.
   virtual void Write(std::string collection, WriteOp op, RequestOptions options,
-                     Callback<WriteReport> done) = 0;
+                     Callback<MergedWriteResult> done) = 0;
 
   virtual void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-                      RequestOptions options, Callback<SearchReport> done) = 0;
+                      RequestOptions options, Callback<SearchResult> done) = 0;
   virtual void Get(std::string collection, std::vector<PointId> ids, Select select,
-                   RequestOptions options, Callback<RecordsReport> done) = 0;
+                   RequestOptions options, Callback<RecordsResult> done) = 0;
   virtual void Scroll(std::string collection, ScrollQuery query, Select select,
-                      RequestOptions options, Callback<RecordsReport> done) = 0;
+                      RequestOptions options, Callback<RecordsResult> done) = 0;
   virtual void Count(std::string collection, FilterRef filter, RequestOptions options,
-                     Callback<CountReport> done) = 0;
+                     Callback<CountResult> done) = 0;
 
   virtual void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                         Callback<AggregationReport> done) = 0;
+                         Callback<MergedAggregationResult> done) = 0;
 
-  // Runs query trees. The report's `results` has one list per query.
+  // Runs query trees. SearchResult::results has one list per query.
   virtual void Query(std::string collection, std::vector<QueryTree> queries, Select select,
-                     RequestOptions options, Callback<SearchReport> done) = 0;
+                     RequestOptions options, Callback<SearchResult> done) = 0;
   virtual void QueryGroups(std::string collection, GroupQuery query, Select select,
-                           RequestOptions options, Callback<GroupsReport> done) = 0;
+                           RequestOptions options, Callback<GroupsResult> done) = 0;
   virtual void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                            Callback<Matrix> done) = 0;
 

@@ -24,29 +24,29 @@ TEST_F(GatewayReadsTest, MergesSearchResultsAcrossShards) {
   for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
     Create(Config(5, metric));
     ASSERT_TRUE(Write(PointsOnLine(1, 200))->status.ok());
-    const auto report = Search({{.vector = {50.2f, 1}, .k = 7}, {.vector = {0, 1}, .k = 3}},
+    const auto result = Search({{.vector = {50.2f, 1}, .k = 7}, {.vector = {0, 1}, .k = 3}},
                                {.payload = true, .vectors = true});
-    ASSERT_TRUE(report.ok()) << report.status();
-    ASSERT_THAT(report->results, SizeIs(2));
-    ASSERT_THAT(report->results[0], SizeIs(7));
-    ASSERT_THAT(report->results[1], SizeIs(3));
+    ASSERT_TRUE(result.ok()) << result.status();
+    ASSERT_THAT(result->results, SizeIs(2));
+    ASSERT_THAT(result->results[0], SizeIs(7));
+    ASSERT_THAT(result->results[1], SizeIs(3));
     if (metric == Metric::kL2) {
       std::vector<uint64_t> ids;
-      for (const auto& hit : report->results[0]) ids.push_back(hit.record.id.number());
+      for (const auto& hit : result->results[0]) ids.push_back(hit.record.id.number());
       EXPECT_EQ(ids, (std::vector<uint64_t>{50, 51, 49, 52, 48, 53, 47}));
     } else if (metric == Metric::kDot) {
-      EXPECT_EQ(report->results[0][0].record.id, PointId(uint64_t{200}));
+      EXPECT_EQ(result->results[0][0].record.id, PointId(uint64_t{200}));
     } else {
-      EXPECT_EQ(report->results[1][0].record.id, PointId(uint64_t{1}));
+      EXPECT_EQ(result->results[1][0].record.id, PointId(uint64_t{1}));
     }
-    for (const auto& result : report->results) {
-      for (const ScoredRecord& hit : result) {
+    for (const auto& hits : result->results) {
+      for (const ScoredRecord& hit : hits) {
         const Point expected = PointsOnLine(hit.record.id.number(), 1).points[0];
         EXPECT_EQ(hit.record.payload, expected.payload);
         EXPECT_EQ(hit.record.vectors, expected.vectors);
       }
     }
-    EXPECT_THAT(report->token.seen, SizeIs(5));
+    EXPECT_THAT(result->token.seen, SizeIs(5));
     ASSERT_TRUE(*Await<bool>(
         [&](auto done) { gateway_->DropCollection(kName, kNoDeadline, std::move(done)); }));
   }
@@ -57,17 +57,17 @@ TEST_F(GatewayReadsTest, EqualScoresAreOrderedById) {
   UpsertPoints op;
   for (uint64_t id = 0; id < 50; ++id) op.points.push_back(MakePoint(id, {1, 1}));
   ASSERT_TRUE(Write(op)->status.ok());
-  const auto report = Search({{.vector = {0, 0}, .k = 20}});
+  const auto result = Search({{.vector = {0, 0}, .k = 20}});
   for (size_t i = 0; i < 20; ++i) {
-    EXPECT_EQ(report->results[0][i].record.id, PointId(static_cast<uint64_t>(i)));
+    EXPECT_EQ(result->results[0][i].record.id, PointId(static_cast<uint64_t>(i)));
   }
 }
 
 TEST_F(GatewayReadsTest, SingleShardSearchTakesOneRoundTrip) {
   Create(Config(1));
   ASSERT_TRUE(Write(PointsOnLine(0, 20))->status.ok());
-  const auto report = Search({{.vector = {3, 1}, .k = 2}}, {.payload = true});
-  EXPECT_EQ(report->results[0][0].record.payload, R"({"n":3})");
+  const auto result = Search({{.vector = {3, 1}, .k = 2}}, {.payload = true});
+  EXPECT_EQ(result->results[0][0].record.payload, R"({"n":3})");
   EXPECT_EQ(cluster_.search_count(), 1);
   EXPECT_THAT(cluster_.Reads(), SizeIs(1));
 }
@@ -79,10 +79,10 @@ TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
   cluster_.Inject(dead, {MakeError(Reason::kUnavailable, "gone")}, 1000);
   RequestOptions options = WithTimeout(milliseconds(2000));
   options.allow_partial = true;
-  const auto report = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
-  ASSERT_TRUE(report.ok()) << report.status();
-  EXPECT_EQ(report->missing_shards, std::vector<ShardId>{dead});
-  EXPECT_EQ(report->results[0].size(), 60 - cluster_.IdsOn(dead).size());
+  const auto result = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->missing_shards, std::vector<ShardId>{dead});
+  EXPECT_EQ(result->results[0].size(), 60 - cluster_.IdsOn(dead).size());
 
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50))).status()),
             Reason::kUnavailable);
@@ -101,9 +101,9 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardWithIncompatibleFormat) {
   cluster_.Inject(unreadable, {MakeError(Reason::kIncompatibleFormat, "newer format")}, 1000);
   RequestOptions options = WithTimeout(milliseconds(2000));
   options.allow_partial = true;
-  const auto report = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
-  ASSERT_TRUE(report.ok()) << report.status();
-  EXPECT_THAT(report->missing_shards, ElementsAre(unreadable));
+  const auto result = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_THAT(result->missing_shards, ElementsAre(unreadable));
 }
 
 TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
@@ -115,7 +115,7 @@ TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
   std::vector<PointId> seen;
   std::optional<PointId> next;
   do {
-    const auto page = Await<RecordsReport>([&](auto done) {
+    const auto page = Await<RecordsResult>([&](auto done) {
       gateway_->Scroll(kName, {.from = next, .limit = 60}, {.vectors = true}, {}, std::move(done));
     });
     ASSERT_TRUE(page.ok()) << page.status();
@@ -127,7 +127,7 @@ TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
   EXPECT_EQ(seen, Ids(0, 100));
 
   const auto get = [&](uint64_t count) {
-    return ReasonOf(Await<RecordsReport>([&](auto done) {
+    return ReasonOf(Await<RecordsResult>([&](auto done) {
                       gateway_->Get(kName, Ids(0, count), {.vectors = true}, {}, std::move(done));
                     }).status());
   };
@@ -135,7 +135,7 @@ TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
   EXPECT_EQ(get(11), Reason::kResponseTooLarge);
   const auto search = [&](uint32_t k, size_t times) {
     SearchQuery query{.vector = {1, 1}, .k = k};
-    return ReasonOf(Await<SearchReport>([&](auto done) {
+    return ReasonOf(Await<SearchResult>([&](auto done) {
                       gateway_->Search(kName, std::vector<SearchQuery>(times, query),
                                        {.vectors = true}, {}, std::move(done));
                     }).status());
@@ -240,7 +240,7 @@ TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
   const ShardId last = cluster_.Info(kName).shards.back().id;
   ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   cluster_.AfterRead(last, replace);
-  const auto page = Await<RecordsReport>([&](auto done) {
+  const auto page = Await<RecordsResult>([&](auto done) {
     gateway_->Scroll(kName, {.limit = 10}, {.vectors = true}, {}, std::move(done));
   });
   ASSERT_TRUE(page.ok()) << page.status();
@@ -437,9 +437,9 @@ TEST_F(GatewayReplicasTest, ReportsLeaderErrorInsteadOfRedirect) {
   cluster_.Inject(shard, {redirect}, 10'000);
   RequestOptions options;
   options.deadline = SystemClock().Now() + std::chrono::milliseconds(200);
-  const auto report = Write(DeletePoints{Ids(0, 1)}, options);
-  ASSERT_TRUE(report.ok()) << report.status();
-  EXPECT_THAT(std::string(report->status.message()), ::testing::HasSubstr("the disk is stalled"));
+  const auto result = Write(DeletePoints{Ids(0, 1)}, options);
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_THAT(std::string(result->status.message()), ::testing::HasSubstr("the disk is stalled"));
 }
 
 TEST_F(GatewayReplicasTest, CompactRetriesOnlyTheReplicaThatWasUnavailable) {
@@ -507,9 +507,9 @@ TEST_F(GatewayReadsTest, GetKeepsRequestOrderAndDeduplicates) {
   ASSERT_TRUE(Write(PointsOnLine(0, 20))->status.ok());
   std::vector<PointId> ids = {PointId(uint64_t{9}), PointId(uint64_t{500}), PointId(uint64_t{2}),
                               PointId(uint64_t{9}), PointId(uint64_t{17})};
-  const auto report = Get(ids);
+  const auto result = Get(ids);
   std::vector<uint64_t> found;
-  for (const Record& record : report->records) found.push_back(record.id.number());
+  for (const Record& record : result->records) found.push_back(record.id.number());
   EXPECT_EQ(found, (std::vector<uint64_t>{9, 2, 17}));
   EXPECT_EQ(ReasonOf(Get({}).status()), Reason::kInvalidArgument);
   EXPECT_TRUE(Get(Ids(0, 10'001)).ok());

@@ -26,12 +26,12 @@ using GatewayTest = GatewayFixture;
 
 TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
   const cluster::CollectionInfo info = Create(Config(4));
-  const auto report = Write(PointsOnLine(0, 1000));
-  ASSERT_TRUE(report.ok()) << report.status();
-  EXPECT_TRUE(report->status.ok()) << report->status;
-  EXPECT_EQ(report->changed_count, 1000u);
-  EXPECT_THAT(report->done, IsEmpty());
-  EXPECT_THAT(report->token.seen, SizeIs(4));
+  const auto result = Write(PointsOnLine(0, 1000));
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_TRUE(result->status.ok()) << result->status;
+  EXPECT_EQ(result->changed_count, 1000u);
+  EXPECT_THAT(result->done, IsEmpty());
+  EXPECT_THAT(result->token.seen, SizeIs(4));
   size_t total = 0;
   for (const cluster::ShardInfo& shard : info.shards) {
     const auto ids = cluster_.IdsOn(shard.id);
@@ -47,18 +47,18 @@ TEST_F(GatewayTest, InvalidPointRejectsWholeBatch) {
   Create(Config(4));
   UpsertPoints op = PointsOnLine(0, 100);
   op.points.back().vectors[0].values.push_back(3);
-  const auto report = Write(op);
-  EXPECT_EQ(ReasonOf(report.status()), Reason::kInvalidArgument);
-  EXPECT_EQ(report.status().message(), "point 99 (id 99): vector: dimension 3, expected 2");
+  const auto result = Write(op);
+  EXPECT_EQ(ReasonOf(result.status()), Reason::kInvalidArgument);
+  EXPECT_EQ(result.status().message(), "point 99 (id 99): vector: dimension 3, expected 2");
   EXPECT_THAT(cluster_.Writes(), IsEmpty());
 }
 
 TEST_F(GatewayTest, RejectsSmallRequestThatWouldWriteTooManyBytes) {
   Create(Config(4));
   const std::string payload = R"({"a":")" + std::string(1'000'000, 'x') + R"("})";
-  const auto report = Write(SetPayload{Ids(0, 100), payload});
-  EXPECT_EQ(ReasonOf(report.status()), Reason::kLimitExceeded);
-  EXPECT_EQ(report.status().message(),
+  const auto result = Write(SetPayload{Ids(0, 100), payload});
+  EXPECT_EQ(ReasonOf(result.status()), Reason::kLimitExceeded);
+  EXPECT_EQ(result.status().message(),
             "a payload of 1000008 bytes for 100 points would write 100000800 bytes, the limit is "
             "67108864; change fewer points per request");
   EXPECT_THAT(cluster_.Writes(), IsEmpty());
@@ -79,12 +79,12 @@ TEST_F(GatewayTest, RetriesUseSameSessionAndSequence) {
   cluster_.Inject(shard, {NotLeader(GroupOf(shard), std::nullopt)});
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "electing")});
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "connection lost"), true});
-  const auto report = Write(PointsOnLine(0, 5));
-  ASSERT_TRUE(report.ok()) << report.status();
-  EXPECT_TRUE(report->status.ok()) << report->status;
+  const auto result = Write(PointsOnLine(0, 5));
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_TRUE(result->status.ok()) << result->status;
   // The attempt whose response was lost applied the write, and the final retry did not apply it
   // again.
-  EXPECT_EQ(report->token.seen[0].second, LogIndex(1));
+  EXPECT_EQ(result->token.seen[0].second, LogIndex(1));
   const auto attempts = cluster_.Writes();
   ASSERT_THAT(attempts, SizeIs(4));
   for (const cluster::WriteRequest& attempt : attempts) {
@@ -148,30 +148,30 @@ TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   const cluster::CollectionInfo info = Create(Config(3));
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   cluster_.Inject(info.shards[2].id, {MakeError(Reason::kOutcomeUnknown, "lost")}, 1000);
-  const auto report = Write(PointsOnLine(0, 90), WithTimeout(milliseconds(150)));
-  ASSERT_TRUE(report.ok()) << report.status();
-  EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeUnknown);
-  EXPECT_EQ(report->done.size() + report->not_done.size() + report->unknown.size(), 90u);
-  EXPECT_EQ(report->changed_count, report->done.size());
+  const auto result = Write(PointsOnLine(0, 90), WithTimeout(milliseconds(150)));
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(ReasonOf(result->status), Reason::kOutcomeUnknown);
+  EXPECT_EQ(result->done.size() + result->not_done.size() + result->unknown.size(), 90u);
+  EXPECT_EQ(result->changed_count, result->done.size());
   const auto all_in = [&](const std::vector<PointId>& ids, const cluster::ShardInfo& shard) {
     return !ids.empty() && std::all_of(ids.begin(), ids.end(), [&](const PointId& id) {
       return shard.range.Contains(id.RingHash());
     });
   };
-  EXPECT_TRUE(all_in(report->done, info.shards[0]));
-  EXPECT_TRUE(all_in(report->not_done, info.shards[1]));
-  EXPECT_TRUE(all_in(report->unknown, info.shards[2]));
-  EXPECT_THAT(MessageOf(report->status), HasSubstr("of 90 points applied"));
+  EXPECT_TRUE(all_in(result->done, info.shards[0]));
+  EXPECT_TRUE(all_in(result->not_done, info.shards[1]));
+  EXPECT_TRUE(all_in(result->unknown, info.shards[2]));
+  EXPECT_THAT(MessageOf(result->status), HasSubstr("of 90 points applied"));
 }
 
 TEST_F(GatewayTest, OutcomeStaysUnknownIfRetryFails) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy")});
-  const auto report = Write(PointsOnLine(0, 3));
-  EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeUnknown);
-  EXPECT_EQ(report->unknown, Ids(0, 3));
-  EXPECT_THAT(report->not_done, IsEmpty());
+  const auto result = Write(PointsOnLine(0, 3));
+  EXPECT_EQ(ReasonOf(result->status), Reason::kOutcomeUnknown);
+  EXPECT_EQ(result->unknown, Ids(0, 3));
+  EXPECT_THAT(result->not_done, IsEmpty());
 }
 
 // kOutcomeForgotten means that an earlier attempt may have been applied, but the shard no longer
@@ -181,34 +181,34 @@ TEST_F(GatewayTest, DoesNotRetryAfterOutcomeForgottenError) {
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeForgotten, "its outcome is no longer kept")},
                   1000);
-  const auto report = Write(PointsOnLine(0, 3));
-  EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeForgotten) << report->status;
-  EXPECT_THAT(MessageOf(report->status), HasSubstr("no longer kept"));
-  EXPECT_EQ(report->unknown, Ids(0, 3));
+  const auto result = Write(PointsOnLine(0, 3));
+  EXPECT_EQ(ReasonOf(result->status), Reason::kOutcomeForgotten) << result->status;
+  EXPECT_THAT(MessageOf(result->status), HasSubstr("no longer kept"));
+  EXPECT_EQ(result->unknown, Ids(0, 3));
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));
 }
 
 TEST_F(GatewayTest, OutcomeStaysUnknownIfCollectionIsDropped) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true}, 100'000);
-  StatusOr<WriteReport> report = Internal("no response");
-  Thread writer("writer", ThreadPriority::kNormal, [&] { report = Write(PointsOnLine(0, 3)); });
+  StatusOr<MergedWriteResult> result = Internal("no response");
+  Thread writer("writer", ThreadPriority::kNormal, [&] { result = Write(PointsOnLine(0, 3)); });
   while (cluster_.Writes().empty()) std::this_thread::yield();
   ASSERT_TRUE(*Await<bool>(
       [&](auto done) { gateway_->DropCollection(kName, kNoDeadline, std::move(done)); }));
   writer.Join();
-  EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeUnknown);
-  EXPECT_EQ(report->unknown, Ids(0, 3));
-  EXPECT_THAT(MessageOf(report->status), HasSubstr("was dropped"));
+  EXPECT_EQ(ReasonOf(result->status), Reason::kOutcomeUnknown);
+  EXPECT_EQ(result->unknown, Ids(0, 3));
+  EXPECT_THAT(MessageOf(result->status), HasSubstr("was dropped"));
 }
 
 TEST_F(GatewayTest, ReturnsOverloadedAndNotFoundErrorsWithoutRetrying) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy", {{"retry_after_ms", "20"}})});
-  const auto report = Write(PointsOnLine(0, 3));
-  EXPECT_EQ(ReasonOf(report->status), Reason::kOverloaded);
-  EXPECT_EQ(DetailsOf(report->status), (ErrorDetails{{"retry_after_ms", "20"}}));
-  EXPECT_EQ(report->not_done, Ids(0, 3));
+  const auto result = Write(PointsOnLine(0, 3));
+  EXPECT_EQ(ReasonOf(result->status), Reason::kOverloaded);
+  EXPECT_EQ(DetailsOf(result->status), (ErrorDetails{{"retry_after_ms", "20"}}));
+  EXPECT_EQ(result->not_done, Ids(0, 3));
   EXPECT_THAT(cluster_.Writes(), SizeIs(1));
   EXPECT_EQ(ReasonOf(Write(OverwritePayload{Ids(0, 1), "{}"})->status), Reason::kPointNotFound);
 }
@@ -217,10 +217,10 @@ TEST_F(GatewayTest, StopsRetryingAtDeadline) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "no quorum")}, 1000);
   const TimePoint start = SystemClock().Now();
-  const auto report = Write(PointsOnLine(0, 3), WithTimeout(milliseconds(100)));
-  EXPECT_EQ(ReasonOf(report->status), Reason::kUnavailable);
-  EXPECT_THAT(MessageOf(report->status), HasSubstr("no quorum"));
-  EXPECT_EQ(report->not_done, Ids(0, 3));
+  const auto result = Write(PointsOnLine(0, 3), WithTimeout(milliseconds(100)));
+  EXPECT_EQ(ReasonOf(result->status), Reason::kUnavailable);
+  EXPECT_THAT(MessageOf(result->status), HasSubstr("no quorum"));
+  EXPECT_EQ(result->not_done, Ids(0, 3));
   EXPECT_LT(SystemClock().Now() - start, milliseconds(1000));
   const auto search = Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50)));
   EXPECT_EQ(ReasonOf(search.status()), Reason::kUnavailable);
@@ -282,7 +282,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   // Count fails instead of returning a total over the remaining shards.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is corrupt")});
   const auto count = [&](auto done) { gateway_->Count(kName, {}, {}, std::move(done)); };
-  EXPECT_EQ(ReasonOf(Await<CountReport>(count).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(Await<CountResult>(count).status()), Reason::kCorruption);
   // A transient error fails the request instead of being listed as a failed shard.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kOverloaded, "busy")});
   EXPECT_EQ(ReasonOf(get().status()), Reason::kOverloaded);
@@ -291,22 +291,22 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
 TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
   StartingGateway starting_gateway;
   const auto count = [&] {
-    return Await<CountReport>(
+    return Await<CountResult>(
         [&](auto done) { starting_gateway.Count(kName, {}, {}, std::move(done)); });
   };
   const Status early = count().status();
   EXPECT_EQ(ReasonOf(early), Reason::kStarting);
   EXPECT_EQ(DetailsOf(early), (ErrorDetails{{"retry_after_ms", "1000"}}));
   starting_gateway.SetProgress("shard 17 is being replayed");
-  const auto written = Await<WriteReport>(
+  const auto written = Await<MergedWriteResult>(
       [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
   EXPECT_EQ(MessageOf(written.status()), "the server is starting: shard 17 is being replayed");
 
   Create(Config(2));
   starting_gateway.Open(gateway_.get());
-  const auto report = Await<WriteReport>(
+  const auto result = Await<MergedWriteResult>(
       [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
-  EXPECT_TRUE(report->status.ok());
+  EXPECT_TRUE(result->status.ok());
   EXPECT_EQ(count()->count, 3u);
 }
 
@@ -352,9 +352,9 @@ TEST_F(GatewayTest, WriteDuringShardSplitIsAppliedOnce) {
   cluster_.Inject(shard, {.status = MakeError(Reason::kOutcomeUnknown, "lost"),
                           .after_applying = true,
                           .before_response = [&] { cluster_.Split(kName, shard); }});
-  const auto report = Write(PointsOnLine(0, 50));
-  ASSERT_TRUE(report->status.ok()) << report->status;
-  EXPECT_THAT(report->token.seen, SizeIs(2));
+  const auto result = Write(PointsOnLine(0, 50));
+  ASSERT_TRUE(result->status.ok()) << result->status;
+  EXPECT_THAT(result->token.seen, SizeIs(2));
   const auto records = Get(Ids(0, 50));
   for (const Record& record : records->records) EXPECT_EQ(record.version, 1u);
   EXPECT_EQ(Count(), 50u);

@@ -55,19 +55,19 @@ inline size_t MemoryBytes(const cluster::AggregationResponse& r) {
   return MemoryBytes(r.aggregation);
 }
 
-inline size_t MemoryBytes(const SearchReport& r) { return MemoryBytes(r.results); }
-inline size_t MemoryBytes(const RecordsReport& r) { return MemoryBytes(r.records); }
-inline size_t MemoryBytes(const AggregationReport& r) { return MemoryBytes(r.result); }
+inline size_t MemoryBytes(const SearchResult& r) { return MemoryBytes(r.results); }
+inline size_t MemoryBytes(const RecordsResult& r) { return MemoryBytes(r.records); }
+inline size_t MemoryBytes(const MergedAggregationResult& r) { return MemoryBytes(r.aggregation); }
 inline size_t MemoryBytes(const Matrix& r) { return MemoryBytes(r.nearest); }
-inline size_t MemoryBytes(const GroupsReport::Group& group) { return MemoryBytes(group.hits); }
-inline size_t MemoryBytes(const GroupsReport& r) { return MemoryBytes(r.groups); }
+inline size_t MemoryBytes(const GroupsResult::Group& group) { return MemoryBytes(group.hits); }
+inline size_t MemoryBytes(const GroupsResult& r) { return MemoryBytes(r.groups); }
 
-// Counts the memory of `report`, the result of a gateway request, against `budget` for as long as
-// the report exists. This replaces any earlier MemoryCharge in `report->memory`.
-template <typename Report>
-Status ChargeReport(std::shared_ptr<Budget> budget, Report* report) {
-  report->memory = std::make_shared<MemoryCharge>(std::move(budget));
-  return report->memory->Add(MemoryBytes(*report));
+// Counts the memory of `result`, returned by a gateway request, against `budget` for as long as
+// the result exists. This replaces any earlier MemoryCharge in `result->memory`.
+template <typename Result>
+Status ChargeResult(std::shared_ptr<Budget> budget, Result* result) {
+  result->memory = std::make_shared<MemoryCharge>(std::move(budget));
+  return result->memory->Add(MemoryBytes(*result));
 }
 
 }  // namespace vectron::gateway

@@ -57,7 +57,7 @@ ReadSources SourcesOf(const std::vector<Part<Op>*>& parts) {
 }
 
 void Fetch(Core& core, FetchTarget target, const Select& select, RequestOptions options,
-           Callback<RecordsReport> done) {
+           Callback<RecordsResult> done) {
   GetOperation get(std::move(target.collection), std::move(target.ids), select, std::move(options),
                    std::move(done));
   get.MarkAsFetchPhase(target.id, std::move(target.sources));
@@ -129,8 +129,8 @@ struct PageFetch {
   Select select;
   RequestOptions options;  // The scroll's options.
   int attempt = 1;         // The scroll's attempt number.
-  RecordsReport report;
-  Reply<RecordsReport> reply;
+  RecordsResult result;
+  Reply<RecordsResult> reply;
 };
 
 // Returns true if the scroll has an order other than the default order by id.
@@ -170,27 +170,27 @@ bool ExceedsMemoryBudget(const Status& status) {
 
 // Fetches the page's records, halving the page until it fits into one response.
 void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
-  Fetch(core, page->target, page->select, FetchPhaseOptions(page->report.token, page->options),
-        [&core, page](StatusOr<RecordsReport> fetched) {
+  Fetch(core, page->target, page->select, FetchPhaseOptions(page->result.token, page->options),
+        [&core, page](StatusOr<RecordsResult> fetched) {
           const bool is_ordered = IsOrdered(page->query);
           if (fetched.ok()) {
             if (is_ordered) {
               const StatusOr<bool> unchanged =
-                  FillOrderedRecords(fetched->records, core.limits(), &page->report.records);
+                  FillOrderedRecords(fetched->records, core.limits(), &page->result.records);
               if (!unchanged.ok()) return page->reply(unchanged.status());
               if (!*unchanged) return RestartScroll(core, page);
             } else {
-              page->report.records = std::move(fetched->records);
+              page->result.records = std::move(fetched->records);
             }
-            MergeSessionToken(fetched->token, &page->report.token);
-            return page->reply(std::move(page->report));
+            MergeSessionToken(fetched->token, &page->result.token);
+            return page->reply(std::move(page->result));
           }
           std::vector<PointId>& ids = page->target.ids;
           const bool is_too_large = ReasonOf(fetched.status()) == Reason::kResponseTooLarge ||
                                     ExceedsMemoryBudget(fetched.status());
           if (is_too_large && !is_ordered && ids.size() > 1) {
             const size_t half = ids.size() / 2;
-            page->report.next = ids[half];
+            page->result.next = ids[half];
             ids.resize(half);
             return FetchPage(core, page);
           }
@@ -242,7 +242,7 @@ cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& optio
 }
 
 SearchOperation::SearchOperation(std::string collection, std::vector<SearchQuery> queries,
-                                 Select select, RequestOptions options, Reply<SearchReport> reply)
+                                 Select select, RequestOptions options, Reply<SearchResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       queries_(std::move(queries)),
       select_(std::move(select)),
@@ -315,7 +315,7 @@ size_t SearchOperation::BytesPerRemoteShard() const {
 }
 
 void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>*>& parts) {
-  SearchReport report;
+  SearchResult result;
   const Part<SearchOperation>* succeeded = nullptr;
   const Part<SearchOperation>* failed = nullptr;
   for (const Part<SearchOperation>* part : parts) {
@@ -325,47 +325,47 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
     }
     const Status& status = part->outcome.status();
     if (!options.allow_partial || !IsShardFailure(status)) return reply_(status);
-    report.missing_shards.push_back(part->shard->id);
+    result.missing_shards.push_back(part->shard->id);
     failed = part;
   }
   if (succeeded == nullptr) return reply_(failed->outcome.status());
   if (failed != nullptr) core.metrics().RecordPartialSearch();
-  report.token = SessionTokenOf(parts);
-  const Status merged = MergeWithBudget(options, [&] { Merge(parts, &report); });
+  result.token = SessionTokenOf(parts);
+  const Status merged = MergeWithBudget(options, [&] { Merge(parts, &result); });
   if (!merged.ok()) return reply_(merged);
   if (fetch_top_hits_) {
-    return FetchTopHits(core, succeeded->collection->id, SourcesOf(parts), std::move(report));
+    return FetchTopHits(core, succeeded->collection->id, SourcesOf(parts), std::move(result));
   }
   // Each shard has checked only its own results against the response size limit.
   const Status size_status =
-      parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
+      parts.size() > 1 ? CheckResponseSize(result.results, core.limits()) : OkStatus();
   if (!size_status.ok()) return reply_(size_status);
-  reply_(std::move(report));
+  reply_(std::move(result));
 }
 
 void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
-                            SearchReport* report) const {
+                            SearchResult* result) const {
   for (Part<SearchOperation>* part : parts) {
     if (!part->outcome.ok()) continue;
     std::vector<SearchExplanation>& explanations = part->outcome->explanations;
     for (size_t i = 0; i < explanations.size() && i < queries_.size(); ++i) {
       if (!queries_[i].params.explain()) continue;
-      report->explanations.push_back({i, part->shard->id, std::move(explanations[i])});
+      result->explanations.push_back({i, part->shard->id, std::move(explanations[i])});
     }
   }
   if (parts.size() == 1) {
-    report->results = std::move(parts[0]->outcome->results);
+    result->results = std::move(parts[0]->outcome->results);
     return;
   }
   if (fetch_top_hits_) {
     for (Part<SearchOperation>* part : parts) {
       if (!part->outcome.ok()) continue;
-      for (auto& result : part->outcome->results) {
-        for (ScoredRecord& hit : result) hit.record.version = part->outcome->read_index.value();
+      for (auto& hits : part->outcome->results) {
+        for (ScoredRecord& hit : hits) hit.record.version = part->outcome->read_index.value();
       }
     }
   }
-  report->results.resize(queries_.size());
+  result->results.resize(queries_.size());
   const CollectionConfig& config = parts[0]->collection->config;
   std::vector<std::vector<ScoredRecord>*> lists;
   for (size_t i = 0; i < queries_.size(); ++i) {
@@ -374,21 +374,21 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
       if (part->outcome.ok()) lists.push_back(&part->outcome->results[i]);
     }
     const VectorConfig& vector = **FindVectorConfig(config, queries_[i].vector_name);
-    report->results[i] = MergeTopK(lists, queries_[i].k, ScoreOrderOf(queries_[i], vector.metric));
+    result->results[i] = MergeTopK(lists, queries_[i].k, ScoreOrderOf(queries_[i], vector.metric));
   }
 }
 
 void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources first_phase_sources,
-                                   SearchReport report) {
+                                   SearchResult result) {
   std::vector<PointId> ids;
-  for (const auto& result : report.results) {
-    for (const ScoredRecord& hit : result) ids.push_back(hit.record.id);
+  for (const auto& hits : result.results) {
+    for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
   }
   ids = DeduplicateIds(std::move(ids));
-  if (ids.empty()) return reply_(std::move(report));
-  if (Status charge_status = ChargeReport(options.budget, &report); !charge_status.ok())
+  if (ids.empty()) return reply_(std::move(result));
+  if (Status charge_status = ChargeResult(options.budget, &result); !charge_status.ok())
     return reply_(charge_status);
-  RequestOptions second = FetchPhaseOptions(report.token, options);
+  RequestOptions second = FetchPhaseOptions(result.token, options);
   if (options.allow_partial) {
     // If a shard does not respond, leave enough time to restart the search without that shard.
     const TimePoint now = core.clock().Now();
@@ -397,13 +397,13 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources firs
   FetchTarget target{collection, id, std::move(ids), std::move(first_phase_sources)};
   const Select select = select_;
   Fetch(core, std::move(target), select, std::move(second),
-        [&core, report = std::move(report),
-         self = std::move(*this)](StatusOr<RecordsReport> fetched) mutable {
-          self.OnFetched(core, std::move(report), std::move(fetched));
+        [&core, result = std::move(result),
+         self = std::move(*this)](StatusOr<RecordsResult> fetched) mutable {
+          self.OnFetched(core, std::move(result), std::move(fetched));
         });
 }
 
-void SearchOperation::OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched) {
+void SearchOperation::OnFetched(Core& core, SearchResult result, StatusOr<RecordsResult> fetched) {
   if (!fetched.ok()) {
     if (!ShouldRestartRead(fetched.status(), options, core.clock())) {
       return reply_(Annotate(fetched.status(), "fetching the hits"));
@@ -411,10 +411,10 @@ void SearchOperation::OnFetched(Core& core, SearchReport report, StatusOr<Record
     const bool is_overloaded = ReasonOf(fetched.status()) == Reason::kOverloaded;
     return is_overloaded ? RestartSearchAfterBackoff(core) : RestartSearch(core);
   }
-  const StatusOr<bool> unchanged = FillResults(fetched->records, core.limits(), &report.results);
+  const StatusOr<bool> unchanged = FillResults(fetched->records, core.limits(), &result.results);
   if (!unchanged.ok()) return reply_(unchanged.status());
   if (!*unchanged) return RestartSearch(core);
-  reply_(std::move(report));
+  reply_(std::move(result));
 }
 
 void SearchOperation::RestartSearch(Core& core) {
@@ -432,7 +432,7 @@ void SearchOperation::RestartSearchAfterBackoff(Core& core) {
 void SearchOperation::Fail(Core&, Status status) { reply_(std::move(status)); }
 
 GetOperation::GetOperation(std::string collection, std::vector<PointId> ids, Select select,
-                           RequestOptions options, Callback<RecordsReport> done)
+                           RequestOptions options, Callback<RecordsResult> done)
     : OperationBase{std::move(collection), std::move(options)},
       ids_(std::move(ids)),
       select_(std::move(select)),
@@ -473,10 +473,10 @@ void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& pa
 
 void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return done_(failed->outcome.status());
-  RecordsReport report;
-  report.token = SessionTokenOf(parts);
+  RecordsResult result;
+  result.token = SessionTokenOf(parts);
   if (parts.size() == 1) {
-    report.records = std::move(parts[0]->outcome->records);
+    result.records = std::move(parts[0]->outcome->records);
   } else {
     std::vector<Record> found;
     ResponseSizeLimiter limiter(core.limits());
@@ -488,13 +488,13 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
       }
       std::move(records.begin(), records.end(), std::back_inserter(found));
     }
-    report.records = OrderByIds(ids_, std::move(found));
+    result.records = OrderByIds(ids_, std::move(found));
   }
-  done_(std::move(report));
+  done_(std::move(result));
 }
 
 ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Select select,
-                                 RequestOptions options, Reply<RecordsReport> reply, int attempt)
+                                 RequestOptions options, Reply<RecordsResult> reply, int attempt)
     : OperationBase{std::move(collection), std::move(options)},
       query_(std::move(query)),
       select_(std::move(select)),
@@ -536,14 +536,14 @@ void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperatio
 
 void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
-  RecordsReport report;
-  report.token = SessionTokenOf(parts);
+  RecordsResult result;
+  result.token = SessionTokenOf(parts);
   std::vector<ScrollPage*> pages;
   for (Part<ScrollOperation>* part : parts) {
     const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
-    if (explanation.has_value()) report.explanations.push_back({0, part->shard->id, *explanation});
+    if (explanation.has_value()) result.explanations.push_back({0, part->shard->id, *explanation});
   }
-  if (IsOrdered(query_)) return FinishOrdered(core, parts, pages, std::move(report));
+  if (IsOrdered(query_)) return FinishOrdered(core, parts, pages, std::move(result));
   ScrollPage page;
   const Status merged = MergeWithBudget(options, [&] {
     page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
@@ -551,10 +551,10 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   if (!merged.ok()) return reply_(merged);
   // Each shard has checked only its own page against the response size limit.
   if (pages.size() > 1) TruncatePage(core.limits().response_bytes_max, &page);
-  report.next = std::move(page.next);
+  result.next = std::move(page.next);
   if (!fetch_records_ || page.records.empty()) {
-    report.records = std::move(page.records);
-    return reply_(std::move(report));
+    result.records = std::move(page.records);
+    return reply_(std::move(result));
   }
   std::vector<PointId> ids;
   ids.reserve(page.records.size());
@@ -562,34 +562,34 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   FetchTarget target{collection, parts[0]->collection->id, std::move(ids), SourcesOf(parts)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
-                                                  attempt_, std::move(report), std::move(reply_)}));
+                                                  attempt_, std::move(result), std::move(reply_)}));
 }
 
 void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
-                                    const std::vector<ScrollPage*>& pages, RecordsReport report) {
+                                    const std::vector<ScrollPage*>& pages, RecordsResult result) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
   const Status merged = MergeWithBudget(
-      options, [&] { report.records = MergeOrdered(pages, is_descending, query_.limit); });
+      options, [&] { result.records = MergeOrdered(pages, is_descending, query_.limit); });
   if (!merged.ok()) return reply_(merged);
   if (query_.sample_seed.has_value()) {
-    for (Record& record : report.records) record.order_value.reset();
+    for (Record& record : result.records) record.order_value.reset();
   }
-  if (!fetch_records_ || report.records.empty()) {
+  if (!fetch_records_ || result.records.empty()) {
     // Each shard has checked only its own page against the response size limit.
     ResponseSizeLimiter limiter(core.limits());
-    for (const Record& record : report.records) {
+    for (const Record& record : result.records) {
       Status size_status = limiter.Add(record);
       if (!size_status.ok()) return reply_(std::move(size_status));
     }
-    return reply_(std::move(report));
+    return reply_(std::move(result));
   }
   std::vector<PointId> ids;
-  for (const Record& record : report.records) ids.push_back(record.id);
+  for (const Record& record : result.records) ids.push_back(record.id);
   FetchTarget target{collection, parts[0]->collection->id, DeduplicateIds(std::move(ids)),
                      SourcesOf(parts)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
-                                                  attempt_, std::move(report), std::move(reply_)}));
+                                                  attempt_, std::move(result), std::move(reply_)}));
 }
 
 StatsOperation::StatsOperation(std::string collection, FilterRef filter, RequestOptions options,

@@ -66,7 +66,7 @@ class SearchOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   SearchOperation(std::string collection, std::vector<SearchQuery> queries, Select select,
-                  RequestOptions options, Reply<SearchReport> reply);
+                  RequestOptions options, Reply<SearchResult> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
@@ -83,10 +83,10 @@ class SearchOperation : public OperationBase {
   void Fail(Core& core, Status status);
 
  private:
-  void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchReport* report) const;
+  void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchResult* result) const;
   void FetchTopHits(Core& core, CollectionId id, ReadSources first_phase_sources,
-                    SearchReport report);
-  void OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched);
+                    SearchResult result);
+  void OnFetched(Core& core, SearchResult result, StatusOr<RecordsResult> fetched);
   void RestartSearch(Core& core);
   void RestartSearchAfterBackoff(Core& core);
 
@@ -95,7 +95,7 @@ class SearchOperation : public OperationBase {
   cluster::SharedQueries sent_queries_ = queries_;
   std::vector<uint32_t> ef_search_;  // One value per vector field of the collection.
   Select select_;
-  Reply<SearchReport> reply_;
+  Reply<SearchResult> reply_;
   int attempt_ = 1;
   bool fetch_top_hits_ = false;
 };
@@ -108,7 +108,7 @@ class GetOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   GetOperation(std::string collection, std::vector<PointId> ids, Select select,
-               RequestOptions options, Callback<RecordsReport> done);
+               RequestOptions options, Callback<RecordsResult> done);
   // Marks this as the fetch phase of a search or scroll on collection `collection_id`, so the point
   // ids are not validated or counted against the memory budget again. The fetch fails with
   // UNAVAILABLE if the collection name now refers to another collection.
@@ -132,7 +132,7 @@ class GetOperation : public OperationBase {
  private:
   std::vector<PointId> ids_;
   Select select_;
-  Callback<RecordsReport> done_;
+  Callback<RecordsResult> done_;
   std::optional<CollectionId> source_collection_;
 };
 
@@ -145,7 +145,7 @@ class ScrollOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-                  Reply<RecordsReport> reply, int attempt = 1);
+                  Reply<RecordsResult> reply, int attempt = 1);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
@@ -163,12 +163,12 @@ class ScrollOperation : public OperationBase {
  private:
   // Finishes a scroll whose results are sorted by something other than the point id.
   void FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
-                     const std::vector<ScrollPage*>& pages, RecordsReport report);
+                     const std::vector<ScrollPage*>& pages, RecordsResult result);
 
   ScrollQuery query_;
   ScrollQuery sent_query_;  // `query_` with the payload index options added to its filter.
   Select select_;
-  Reply<RecordsReport> reply_;
+  Reply<RecordsResult> reply_;
   int attempt_ = 1;
   bool fetch_records_ = false;
   std::optional<uint64_t> page_memory_bytes_max_;  // Per shard.

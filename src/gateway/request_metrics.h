@@ -65,7 +65,7 @@ class Reply {
       : metrics_(metrics), operation_(operation), start_(metrics->Now()), done_(std::move(done)) {}
 
   void operator()(StatusOr<T> result) { Respond(std::move(result), OkStatus()); }
-  // Like operator(), for a value that can itself report a failure, such as a WriteReport. If
+  // Like operator(), for a value that can itself report a failure, such as a MergedWriteResult. If
   // `result` holds a value, the metrics record `outcome` as the status of the request.
   void Respond(StatusOr<T> result, const Status& outcome) {
     metrics_->RecordRequest(operation_, start_, result.ok() ? outcome : result.status());

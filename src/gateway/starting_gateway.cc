@@ -64,14 +64,14 @@ void StartingGateway::FindCollection(std::string name, RequestOptions options,
 }
 
 void StartingGateway::Write(std::string collection, WriteOp op, RequestOptions options,
-                            Callback<WriteReport> done) {
+                            Callback<MergedWriteResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Write(std::move(collection), std::move(op), std::move(options), std::move(done));
   }
 }
 
 void StartingGateway::Search(std::string collection, std::vector<SearchQuery> queries,
-                             Select select, RequestOptions options, Callback<SearchReport> done) {
+                             Select select, RequestOptions options, Callback<SearchResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Search(std::move(collection), std::move(queries), std::move(select),
                     std::move(options), std::move(done));
@@ -79,7 +79,7 @@ void StartingGateway::Search(std::string collection, std::vector<SearchQuery> qu
 }
 
 void StartingGateway::Get(std::string collection, std::vector<PointId> ids, Select select,
-                          RequestOptions options, Callback<RecordsReport> done) {
+                          RequestOptions options, Callback<RecordsResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
                  std::move(done));
@@ -87,7 +87,7 @@ void StartingGateway::Get(std::string collection, std::vector<PointId> ids, Sele
 }
 
 void StartingGateway::Scroll(std::string collection, ScrollQuery query, Select select,
-                             RequestOptions options, Callback<RecordsReport> done) {
+                             RequestOptions options, Callback<RecordsResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
                     std::move(done));
@@ -95,14 +95,14 @@ void StartingGateway::Scroll(std::string collection, ScrollQuery query, Select s
 }
 
 void StartingGateway::Count(std::string collection, FilterRef filter, RequestOptions options,
-                            Callback<CountReport> done) {
+                            Callback<CountResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Count(std::move(collection), std::move(filter), std::move(options), std::move(done));
   }
 }
 
 void StartingGateway::Aggregate(std::string collection, AggregationQuery query,
-                                RequestOptions options, Callback<AggregationReport> done) {
+                                RequestOptions options, Callback<MergedAggregationResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Aggregate(std::move(collection), std::move(query), std::move(options),
                        std::move(done));
@@ -110,7 +110,7 @@ void StartingGateway::Aggregate(std::string collection, AggregationQuery query,
 }
 
 void StartingGateway::Query(std::string collection, std::vector<QueryTree> queries, Select select,
-                            RequestOptions options, Callback<SearchReport> done) {
+                            RequestOptions options, Callback<SearchResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
                    std::move(done));
@@ -118,7 +118,7 @@ void StartingGateway::Query(std::string collection, std::vector<QueryTree> queri
 }
 
 void StartingGateway::QueryGroups(std::string collection, GroupQuery query, Select select,
-                                  RequestOptions options, Callback<GroupsReport> done) {
+                                  RequestOptions options, Callback<GroupsResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->QueryGroups(std::move(collection), std::move(query), std::move(select),
                          std::move(options), std::move(done));

@@ -29,21 +29,21 @@ class StartingGateway final : public Gateway {
   void FindCollection(std::string name, RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
-             Callback<WriteReport> done) override;
+             Callback<MergedWriteResult> done) override;
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-              RequestOptions options, Callback<SearchReport> done) override;
+              RequestOptions options, Callback<SearchResult> done) override;
   void Get(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
-           Callback<RecordsReport> done) override;
+           Callback<RecordsResult> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-              Callback<RecordsReport> done) override;
+              Callback<RecordsResult> done) override;
   void Count(std::string collection, FilterRef filter, RequestOptions options,
-             Callback<CountReport> done) override;
+             Callback<CountResult> done) override;
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                 Callback<AggregationReport> done) override;
+                 Callback<MergedAggregationResult> done) override;
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
-             RequestOptions options, Callback<SearchReport> done) override;
+             RequestOptions options, Callback<SearchResult> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
-                   Callback<GroupsReport> done) override;
+                   Callback<GroupsResult> done) override;
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                    Callback<Matrix> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;

@@ -37,7 +37,7 @@ struct StrictMode {
   std::optional<bool> unindexed_filtering_retrieve;
   std::optional<bool> unindexed_filtering_update;
   std::optional<double> search_max_oversampling;
-  // Accepted but has no effect. Writes are throttled by the node's own memory limit instead.
+  // Accepted but has no effect. The node's own memory limit decides when writes are rejected.
   std::optional<uint64_t> max_resident_memory_percent;
   // Once the collection reaches one of these limits, writes of vectors are rejected.
   std::optional<uint64_t> max_points_count;

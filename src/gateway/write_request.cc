@@ -53,31 +53,31 @@ std::string FormatPointIds(const std::vector<PointId>& ids) {
 }
 
 // Builds the status of a failed write. `worst` is the most severe error of any shard: an unknown
-// outcome takes precedence over a definite failure. The id lists in `report` must be complete.
-Status FailedWriteStatus(const WriteReport& report, const Status& worst) {
-  const bool is_partial = !report.token.seen.empty();  // Some shard committed its part.
+// outcome takes precedence over a definite failure. The id lists in `result` must be complete.
+Status FailedWriteStatus(const MergedWriteResult& result, const Status& worst) {
+  const bool is_partial = !result.token.seen.empty();  // Some shard committed its part.
   // If a shard committed but `done` is empty, the write changed a named set of ids (ChangeIdSet)
   // instead of points, so there are no point ids to report.
-  if (is_partial && report.done.empty()) {
+  if (is_partial && result.done.empty()) {
     return PartialWriteError(worst, "the change was applied on only some shards; retry it",
-                             report.changed_count);
+                             result.changed_count);
   }
   const bool has_mixed_outcomes =
-      is_partial || (!report.not_done.empty() && !report.unknown.empty());
+      is_partial || (!result.not_done.empty() && !result.unknown.empty());
   if (!has_mixed_outcomes) return worst;
-  const auto& failed = IsOutcomeUnknown(worst) ? report.unknown : report.not_done;
-  const size_t total = report.done.size() + report.not_done.size() + report.unknown.size();
+  const auto& failed = IsOutcomeUnknown(worst) ? result.unknown : result.not_done;
+  const size_t total = result.done.size() + result.not_done.size() + result.unknown.size();
   const std::string progress =
-      fmt::format("{} of {} points applied, {} not applied, {} unknown; {}", report.done.size(),
-                  total, report.not_done.size(), report.unknown.size(), FormatPointIds(failed));
-  return is_partial ? PartialWriteError(worst, progress, report.changed_count)
+      fmt::format("{} of {} points applied, {} not applied, {} unknown; {}", result.done.size(),
+                  total, result.not_done.size(), result.unknown.size(), FormatPointIds(failed));
+  return is_partial ? PartialWriteError(worst, progress, result.changed_count)
                     : Annotate(worst, progress);
 }
 
 }  // namespace
 
 WriteOperation::WriteOperation(std::string collection, WriteOp op, RequestOptions options,
-                               Reply<WriteReport> reply)
+                               Reply<MergedWriteResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       op_(std::move(op)),
       reply_(std::move(reply)) {}
@@ -159,14 +159,14 @@ size_t WriteOperation::BytesPerShard() const {
 
 void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>& parts) {
   if (ticket_.identity.session != 0) core.sessions().End(ticket_);
-  WriteReport report;
+  MergedWriteResult result;
   const Status* worst = nullptr;
   for (const Part<WriteOperation>* part : parts) {
     if (part->outcome.ok()) {
-      report.changed_count += part->outcome->changed_count;
-      report.token.seen.emplace_back(part->shard->id, part->outcome->index);
+      result.changed_count += part->outcome->changed_count;
+      result.token.seen.emplace_back(part->shard->id, part->outcome->index);
       if (options.versions != nullptr) {
-        report.committed_parts.push_back({IdsOf(part->input), *part->outcome});
+        result.committed_parts.push_back({IdsOf(part->input), *part->outcome});
       }
     } else if (worst == nullptr ||
                (IsOutcomeUnknown(part->outcome.status()) && !IsOutcomeUnknown(*worst))) {
@@ -175,16 +175,16 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
   }
   if (worst != nullptr) {
     for (const Part<WriteOperation>* part : parts) {
-      auto& list = part->outcome.ok()                         ? report.done
-                   : IsOutcomeUnknown(part->outcome.status()) ? report.unknown
-                                                              : report.not_done;
+      auto& list = part->outcome.ok()                         ? result.done
+                   : IsOutcomeUnknown(part->outcome.status()) ? result.unknown
+                                                              : result.not_done;
       std::vector<PointId> ids = IdsOf(part->input);
       std::move(ids.begin(), ids.end(), std::back_inserter(list));
     }
-    report.status = FailedWriteStatus(report, *worst);
+    result.status = FailedWriteStatus(result, *worst);
   }
-  const Status outcome = report.status;
-  reply_.Respond(std::move(report), outcome);
+  const Status outcome = result.status;
+  reply_.Respond(std::move(result), outcome);
 }
 
 void WriteOperation::Fail(Core& core, Status status) {

@@ -18,7 +18,7 @@ class WriteOperation : public OperationBase {
   static constexpr bool kIsWrite = true;
 
   WriteOperation(std::string collection, WriteOp op, RequestOptions options,
-                 Reply<WriteReport> reply);
+                 Reply<MergedWriteResult> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   Status CheckFeatures(const CollectionView& collection) const;
@@ -40,7 +40,7 @@ class WriteOperation : public OperationBase {
   WriteOp op_;
   std::optional<uint64_t> stored_point_count_;
   FilterRef original_condition_;  // For a conditional write, the filter as the client sent it.
-  Reply<WriteReport> reply_;
+  Reply<MergedWriteResult> reply_;
   WriteSession session_;
   WriteSessions::Ticket ticket_;  // Empty if the client supplied its own session.
 };

@@ -110,7 +110,7 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
     catalog_ = std::make_shared<const Catalog>(std::move(next));
     entries_since_checkpoint = applied_index_.value() - durable_index_.load();
   }
-  if (new_map != nullptr && options_.on_map) options_.on_map(new_map);
+  if (new_map != nullptr && options_.on_cluster_map_change) options_.on_cluster_map_change(new_map);
   if (entries_since_checkpoint >= options_.checkpoint_entries) RequestFlush();
   return results;
 }
@@ -168,7 +168,7 @@ Status CatalogMachine::RestoreSnapshot(const std::string& dir) {
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(path_, *content));
   VECTRON_RETURN_IF_ERROR(Load(std::move(state)));
   durable_index_ = applied.value();
-  if (options_.on_map) options_.on_map(Map());
+  if (options_.on_cluster_map_change) options_.on_cluster_map_change(Map());
   return OkStatus();
 }
 

@@ -34,7 +34,7 @@ class CatalogMachine : public consensus::StateMachine {
     // A checkpoint is written automatically after this many applied log entries.
     uint64_t checkpoint_entries = 512;
     // Called on the apply thread after the cluster map changes, with no locks held.
-    std::function<void(const cluster::ClusterMapPtr&)> on_map;
+    std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
   };
 
   // Loads the checkpoint if there is one. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.

@@ -37,8 +37,9 @@ class CatalogReplica final : public SimMachine {
       : temp_dirs_(*temp_dirs), dir_(std::move(dir)) {
     std::filesystem::create_directories(dir_);
     // Checkpoints are written only on request, and synchronously.
-    auto machine = CatalogMachine::Open(
-        {.dir = dir_, .checkpoint_entries = std::numeric_limits<uint64_t>::max(), .on_map = {}});
+    auto machine = CatalogMachine::Open({.dir = dir_,
+                                         .checkpoint_entries = std::numeric_limits<uint64_t>::max(),
+                                         .on_cluster_map_change = {}});
     VECTRON_CHECK_OK(machine.status());
     machine_ = *std::move(machine);
   }

@@ -128,16 +128,17 @@ Status Driver::Start() {
   cluster_id_ = options_.cluster_id.empty() ? MakeClusterId(&random) : options_.cluster_id;
   CatalogMachine::Options machine_options;
   machine_options.dir = options_.dir;
-  machine_options.on_map = [weak = weak_from_this()](const cluster::ClusterMapPtr& map) {
-    const std::shared_ptr<Driver> self = weak.lock();
-    if (self == nullptr) return;
-    // Maps replayed at startup are older than those that watchers have already seen.
-    if (self->ready_) self->watchers_->Publish(map);
-    // Run on the timer thread, because completing a pending change may call into the Raft host,
-    // which must not happen inside Apply.
-    self->timers_.RunAfter(Duration::zero(), [self] { self->CompletePending(); });
-    self->WakeScheduler();
-  };
+  machine_options.on_cluster_map_change =
+      [weak = weak_from_this()](const cluster::ClusterMapPtr& map) {
+        const std::shared_ptr<Driver> self = weak.lock();
+        if (self == nullptr) return;
+        // Maps replayed at startup are older than those that watchers have already seen.
+        if (self->ready_) self->watchers_->Publish(map);
+        // Run on the timer thread, because completing a pending change may call into the Raft host,
+        // which must not happen inside Apply.
+        self->timers_.RunAfter(Duration::zero(), [self] { self->CompletePending(); });
+        self->WakeScheduler();
+      };
   std::error_code error;
   if (environment_.host->HasLog(kPlacementGroup) && !std::filesystem::exists(options_.dir, error) &&
       !error) {

@@ -606,7 +606,7 @@ TEST_F(PlacementTest, StateMachineDeduplicatesRetryAcrossCheckpoint) {
 }
 
 TEST_F(PlacementTest, StateMachineStopsAtUndecodableCommand) {
-  auto machine = *CatalogMachine::Open({.dir = dir_ + "/machine", .on_map = {}});
+  auto machine = *CatalogMachine::Open({.dir = dir_ + "/machine", .on_cluster_map_change = {}});
   const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
   const std::string unknown_field = "\xf8\x07\x01";
   for (const std::string& bad : {std::string("\xff"), unknown_field, init + unknown_field}) {
@@ -630,7 +630,7 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
 
   options.dir = dir_ + "/other";
   int published_map_count = 0;
-  options.on_map = [&](const cluster::ClusterMapPtr&) { ++published_map_count; };
+  options.on_cluster_map_change = [&](const cluster::ClusterMapPtr&) { ++published_map_count; };
   {
     auto other = *CatalogMachine::Open(options);
     ASSERT_TRUE(other->RestoreSnapshot(snapshot).ok());

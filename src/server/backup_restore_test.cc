@@ -111,21 +111,21 @@ class BackupCluster {
         .status();
   }
   Status Write(const std::string& name, const WriteOp& op) {
-    const auto report = SyncCall<gateway::WriteReport>(
+    const auto result = SyncCall<gateway::MergedWriteResult>(
         [&](auto done) { gateway->Write(name, op, {}, std::move(done)); });
-    return report.ok() ? report->status : report.status();
+    return result.ok() ? result->status : result.status();
   }
   // Returns all points. If `id_set` names a stored set of ids, returns the ids in that set instead,
   // as points without vectors or payloads.
   std::vector<Point> Scroll(const std::string& name, const std::string& id_set = "") {
-    const auto report = SyncCall<gateway::RecordsReport>([&](auto done) {
+    const auto result = SyncCall<gateway::RecordsResult>([&](auto done) {
       gateway->Scroll(name, {.limit = 1000, .id_set = id_set}, {id_set.empty(), id_set.empty()}, {},
                       std::move(done));
     });
-    EXPECT_EQ(report.status(), OkStatus());
-    if (!report.ok()) return {};
+    EXPECT_EQ(result.status(), OkStatus());
+    if (!result.ok()) return {};
     std::vector<Point> points;
-    for (const Record& record : report->records) {
+    for (const Record& record : result->records) {
       points.push_back({record.id, record.vectors, record.payload});
     }
     return points;

@@ -81,7 +81,7 @@ Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsR
       .Set(static_cast<double>(memory->limit_bytes()));
   AddGauge(metrics, "vectron_memory_full_bytes",
            "Memory usage at which writes that add data are rejected")
-      .Set(static_cast<double>(memory->full_bytes()));
+      .Set(static_cast<double>(memory->high_watermark_bytes()));
 }
 
 Housekeeper::~Housekeeper() {

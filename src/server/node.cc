@@ -69,7 +69,7 @@ ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
   config.limits.request_memory_bytes_max = std::min(
       config.limits.request_memory_bytes_max, config.limits.total_request_memory_bytes_max / 2);
   VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
-                   memory.limit_bytes() >> 20, memory.full_bytes() >> 20,
+                   memory.limit_bytes() >> 20, memory.high_watermark_bytes() >> 20,
                    config.limits.request_bytes_max);
   return config;
 }
@@ -319,7 +319,7 @@ Status Node::Open() {
   options.roles = self.roles;
   options.labels = self.labels;
   options.versions = self.versions;
-  const auto on_map = [this](const cluster::ClusterMapPtr& map) {
+  const auto on_cluster_map_change = [this](const cluster::ClusterMapPtr& map) {
     local_status_->OnMap(map);
     placement_->OnMap(map);
   };
@@ -332,7 +332,7 @@ Status Node::Open() {
            .placement = network_->placement(),
            .metrics = metrics_.get(),
            .request_memory = request_memory_,
-           .on_map = on_map,
+           .on_cluster_map_change = on_cluster_map_change,
            .destroyed_replicas = [this] { return placement_->DestroyedReplicas(); },
            .generation = [this] { return generation_->Current(); },
            .on_generation =

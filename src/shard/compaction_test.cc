@@ -78,7 +78,7 @@ TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
   config.hnsw.ef_construction = 8;
   Start();
   Fill(kCount);
-  const uint64_t full_bytes = shard_->Stats().index_bytes;
+  const uint64_t high_watermark_bytes = shard_->Stats().index_bytes;
   DeletePoints deletion;
   for (uint64_t id = 0; id < kCount; ++id) {
     if (id % 4 != 0) deletion.ids.emplace_back(id);
@@ -111,7 +111,7 @@ TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
   while (!is_done) EXPECT_TRUE(search() == expected);
   compactor.join();
   EXPECT_TRUE(search() == expected);
-  EXPECT_LT(shard_->Stats().index_bytes, full_bytes / 2);
+  EXPECT_LT(shard_->Stats().index_bytes, high_watermark_bytes / 2);
   ExpectEqualToModel();
 }
 

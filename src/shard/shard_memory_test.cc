@@ -56,7 +56,7 @@ TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
     ASSERT_FALSE(has_timed_out());
     shard_->DoIndexWork(64);
   }
-  used_bytes_ = memory_.full_bytes() - (512 << 10);
+  used_bytes_ = memory_.high_watermark_bytes() - (512 << 10);
   EXPECT_EQ(ReasonOf(memory_.CheckGrowth(1)), Reason::kMemoryFull);
   while (!memory_.CheckGrowth(1).ok()) {
     ASSERT_FALSE(has_timed_out());

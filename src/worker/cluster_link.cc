@@ -147,7 +147,7 @@ bool ClusterLink::ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map) {
   }
   if ((*map)->version <= environment_.lifecycle->map_version()) return false;
   environment_.lifecycle->Apply(*map);
-  if (environment_.on_map) environment_.on_map(*map);
+  if (environment_.on_cluster_map_change) environment_.on_cluster_map_change(*map);
   ScheduleReplicaCheck();
   return true;
 }

@@ -42,7 +42,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::shared_ptr<ShardLifecycle> lifecycle;
     std::shared_ptr<MembershipReconciler> reconciler;
     // The next four callbacks are documented in WorkerEnvironment (worker/worker.h).
-    std::function<void(const cluster::ClusterMapPtr&)> on_map;
+    std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
     std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
     std::function<cluster::StoreGeneration()> generation;
     std::function<void(const cluster::StoreGeneration&)> on_generation;

@@ -181,7 +181,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
       ClusterLink::Environment{environment.clock, environment.host, environment.placement, &timers_,
-                               &table_, lifecycle_, reconciler_, environment.on_map,
+                               &table_, lifecycle_, reconciler_, environment.on_cluster_map_change,
                                environment.destroyed_replicas, environment.generation,
                                environment.on_generation, [this] { return IsFull(); }});
   RequestHandler::Environment handler;

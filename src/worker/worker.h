@@ -86,8 +86,9 @@ struct WorkerEnvironment {
   MetricsRegistry* metrics = nullptr;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
   // Hooks for the other components of the process, which share the worker's cluster map. They may
-  // be null and must not block. `on_map` is called after the worker has applied each new map.
-  std::function<void(const cluster::ClusterMapPtr&)> on_map;
+  // be null and must not block. `on_cluster_map_change` is called after the worker has applied each
+  // new map.
+  std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
   // Returns the replicas of the placement driver's own Raft group that this process has destroyed.
   // The worker does not manage those replicas. It only reports their destruction in its heartbeats.
   std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;

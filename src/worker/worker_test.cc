@@ -379,20 +379,21 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
 }
 
 // The process may also run a replica of the placement driver. The worker does not manage that
-// replica, but passes each new cluster map to it through `on_map`. If that replica is destroyed,
-// the worker's heartbeats report its tombstone (the record that marks a replica as removed).
+// replica, but passes each new cluster map to it through `on_cluster_map_change`. If that replica
+// is destroyed, the worker's heartbeats report its tombstone (the record that marks a replica as
+// removed).
 TEST_F(WorkerTest, CallsOnMapAndReportsDestroyedPlacementDriverReplicas) {
   const cluster::Tombstone tombstone{kPlacementGroup, ReplicaId(4), kNode};
   std::atomic<uint64_t> seen_version = 0;
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ =
-      *Worker::Start(options_, {.clock = &SystemClock(),
-                                .host = host_.get(),
-                                .placement = &placement_,
-                                .metrics = &metrics_,
-                                .on_map = [&](const auto& map) { seen_version = map->version; },
-                                .destroyed_replicas = [&] { return std::vector{tombstone}; }});
+  worker_ = *Worker::Start(
+      options_, {.clock = &SystemClock(),
+                 .host = host_.get(),
+                 .placement = &placement_,
+                 .metrics = &metrics_,
+                 .on_cluster_map_change = [&](const auto& map) { seen_version = map->version; },
+                 .destroyed_replicas = [&] { return std::vector{tombstone}; }});
   EXPECT_TRUE(WaitUntil([&] {
     return placement_.last_heartbeat().destroyed == std::vector{tombstone} &&
            seen_version == placement_.map_version();

@@ -10,6 +10,7 @@ import random
 import subprocess
 import threading
 import time
+import traceback
 
 from metadata_workload import MetadataWorkload
 
@@ -97,6 +98,9 @@ class Workload:
                 connection.close()
                 connection = None
                 self._stop.wait(0.05)
+            except Exception:  # A malformed response must fail the test, not only end this thread.
+                self.incorrect.append(traceback.format_exc())
+                return
 
     def _run_random_operation(self, rng, connection):
         point = rng.choice(POINTS)

@@ -504,26 +504,26 @@ void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollection
   }
 }
 
-bool HasMixedOutcomes(const gateway::WriteReport& report) {
-  return (report.done.empty() ? 0 : 1) + (report.not_done.empty() ? 0 : 1) +
-             (report.unknown.empty() ? 0 : 1) >
+bool HasMixedOutcomes(const gateway::MergedWriteResult& result) {
+  return (result.done.empty() ? 0 : 1) + (result.not_done.empty() ? 0 : 1) +
+             (result.unknown.empty() ? 0 : 1) >
          1;
 }
 
-v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
+v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
                                 const std::vector<PointId>& ids) {
   // The outcomes are sent in a gRPC trailer, and all trailers together are limited to 8 KiB. At two
   // bits per point, 16,384 outcomes take 4 KiB, which still fits after base64 encoding.
   constexpr size_t kPackedOutcomesMax = 16'384;
   absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
   outcomes.reserve(ids.size());
-  for (const PointId& id : report.done) {
+  for (const PointId& id : result.done) {
     outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_DONE);
   }
-  for (const PointId& id : report.not_done) {
+  for (const PointId& id : result.not_done) {
     outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_NOT_DONE);
   }
-  for (const PointId& id : report.unknown) {
+  for (const PointId& id : result.unknown) {
     outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_UNKNOWN);
   }
   v1::WriteOutcome message;

@@ -70,10 +70,10 @@ void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollection
 
 // Returns the per-point outcomes of a write whose shards had different results. `ids` are the
 // request's ids, in order.
-v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
+v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
                                 const std::vector<PointId>& ids);
 // Returns true if the write had different outcomes on different shards.
-bool HasMixedOutcomes(const gateway::WriteReport& report);
+bool HasMixedOutcomes(const gateway::MergedWriteResult& result);
 
 // Converts `status` to an error embedded in a response message.
 void FillError(const Status& status, v1::Error* out);

@@ -292,7 +292,7 @@ void FillFieldValue(const AggregationValue& value, v1::FieldValue* out) {
   }
 }
 
-void FillExplanation(const gateway::SearchReport::Explanation& explanation, v1::Explanation* out) {
+void FillExplanation(const gateway::SearchResult::Explanation& explanation, v1::Explanation* out) {
   out->set_query(static_cast<uint32_t>(explanation.query));
   out->set_shard_id(explanation.shard.value());
   out->set_plan(explanation.search.plan);
@@ -384,24 +384,24 @@ StatusOr<AggregationQuery> ToFacetQuery(const v1::FacetRequest& request) {
   return AggregationQuery{std::move(facet), std::move(filter)};
 }
 
-void FillFacets(const gateway::AggregationReport& report, v1::FacetResponse* out) {
-  for (const auto& [value, count] : report.result.counts) {
+void FillFacets(const gateway::MergedAggregationResult& result, v1::FacetResponse* out) {
+  for (const auto& [value, count] : result.aggregation.counts) {
     v1::FacetResponse::Count* message = out->add_counts();
     FillFieldValue(value, message->mutable_value());
     message->set_point_count(count);
   }
-  FillSessionToken(report.token, out->mutable_token());
+  FillSessionToken(result.token, out->mutable_token());
 }
 
-void FillSearchResponse(gateway::SearchReport report, v1::SearchResponse* out) {
-  for (std::vector<ScoredRecord>& hits : report.results) {
-    v1::SearchResponse::Result* result = out->add_results();
-    for (ScoredRecord& hit : hits) FillScoredRecord(std::move(hit), result->add_points());
+void FillSearchResponse(gateway::SearchResult result, v1::SearchResponse* out) {
+  for (std::vector<ScoredRecord>& hits : result.results) {
+    v1::SearchResponse::Result* hit_list = out->add_results();
+    for (ScoredRecord& hit : hits) FillScoredRecord(std::move(hit), hit_list->add_points());
   }
-  for (const ShardId shard : report.missing_shards) out->add_missing_shards(shard.value());
-  for (const auto& explanation : report.explanations)
+  for (const ShardId shard : result.missing_shards) out->add_missing_shards(shard.value());
+  for (const auto& explanation : result.explanations)
     FillExplanation(explanation, out->add_explanations());
-  FillSessionToken(report.token, out->mutable_token());
+  FillSessionToken(result.token, out->mutable_token());
 }
 
 void FillMatrix(gateway::Matrix matrix, v1::DistanceMatrixResponse* out) {
@@ -414,21 +414,21 @@ void FillMatrix(gateway::Matrix matrix, v1::DistanceMatrixResponse* out) {
   FillSessionToken(matrix.token, out->mutable_token());
 }
 
-void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& lookup_result,
+void FillGroups(gateway::GroupsResult result, const gateway::RecordsResult& lookup_result,
                 v1::QueryGroupsResponse* out) {
   std::map<std::optional<PointId>, const Record*> records;
   for (const Record& record : lookup_result.records) records.emplace(record.id, &record);
-  for (gateway::GroupsReport::Group& group : report.groups) {
+  for (gateway::GroupsResult::Group& group : result.groups) {
     v1::QueryGroupsResponse::Group* message = out->add_groups();
     FillFieldValue(group.value, message->mutable_value());
     for (ScoredRecord& hit : group.hits) FillScoredRecord(std::move(hit), message->add_points());
     const auto found = records.find(gateway::PointIdOf(group.value));
     if (found != records.end()) FillRecord(*found->second, message->mutable_lookup());
   }
-  for (const auto& explanation : report.explanations)
+  for (const auto& explanation : result.explanations)
     FillExplanation(explanation, out->add_explanations());
-  gateway::MergeSessionToken(lookup_result.token, &report.token);
-  FillSessionToken(report.token, out->mutable_token());
+  gateway::MergeSessionToken(lookup_result.token, &result.token);
+  FillSessionToken(result.token, out->mutable_token());
 }
 
 }  // namespace vectron::api

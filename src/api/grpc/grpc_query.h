@@ -18,13 +18,13 @@ StatusOr<OrderBy> ToOrderBy(const ::vectron::v1::OrderBy& order);
 
 StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& request);
 
-void FillFacets(const gateway::AggregationReport& report, ::vectron::v1::FacetResponse* out);
-void FillSearchResponse(gateway::SearchReport report, ::vectron::v1::SearchResponse* out);
+void FillFacets(const gateway::MergedAggregationResult& result, ::vectron::v1::FacetResponse* out);
+void FillSearchResponse(gateway::SearchResult result, ::vectron::v1::SearchResponse* out);
 void FillMatrix(gateway::Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
 // Fills the response to a QueryGroups request, which groups search hits by the value of a payload
 // field. If the request names a lookup collection, each group's value is used as a point id in that
 // collection, and `lookup_result` holds the points that were found.
-void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& lookup_result,
+void FillGroups(gateway::GroupsResult result, const gateway::RecordsResult& lookup_result,
                 ::vectron::v1::QueryGroupsResponse* out);
 
 }  // namespace vectron::api

@@ -11,9 +11,9 @@ namespace {
 
 namespace v1 = ::vectron::v1;
 
-v1::SearchResponse FillAndRoundTrip(const gateway::SearchReport& report) {
+v1::SearchResponse FillAndRoundTrip(const gateway::SearchResult& result) {
   v1::SearchResponse sent;
-  FillSearchResponse(report, &sent);
+  FillSearchResponse(result, &sent);
   v1::SearchResponse message;
   EXPECT_TRUE(message.ParseFromString(sent.SerializeAsString()));
   return message;
@@ -47,34 +47,34 @@ void ExpectSame(const ScoredRecord& hit, const v1::ScoredRecord& message) {
   EXPECT_EQ(vectors, record.vectors);
 }
 
-TEST(FillSearchResponseTest, EmptyReportHasToken) {
+TEST(FillSearchResponseTest, EmptyResultHasToken) {
   const v1::SearchResponse message = FillAndRoundTrip({});
   EXPECT_TRUE(message.has_token());
   EXPECT_EQ(message.results_size(), 0);
 }
 
 TEST(FillSearchResponseTest, QueryWithoutHitsHasEmptyResult) {
-  gateway::SearchReport report;
-  report.results = {{}, {Hit(PointId(7), 1)}, {}};
-  const v1::SearchResponse message = FillAndRoundTrip(report);
+  gateway::SearchResult result;
+  result.results = {{}, {Hit(PointId(7), 1)}, {}};
+  const v1::SearchResponse message = FillAndRoundTrip(result);
   ASSERT_EQ(message.results_size(), 3);
   EXPECT_EQ(message.results(0).points_size(), 0);
   EXPECT_EQ(message.results(1).points_size(), 1);
 }
 
 TEST(FillSearchResponseTest, EncodesIdZero) {
-  gateway::SearchReport report;
-  report.results = {{Hit(PointId(0), 0)}};
-  const v1::SearchResponse message = FillAndRoundTrip(report);
+  gateway::SearchResult result;
+  result.results = {{Hit(PointId(0), 0)}};
+  const v1::SearchResponse message = FillAndRoundTrip(result);
   ASSERT_EQ(message.results(0).points_size(), 1);
   EXPECT_EQ(message.results(0).points(0).id().id_case(), v1::PointId::kNumber);
 }
 
 TEST(FillSearchResponseTest, EncodesMissingShardsAndToken) {
-  gateway::SearchReport report;
-  report.missing_shards = {ShardId(3), ShardId(0), ShardId(std::numeric_limits<uint64_t>::max())};
-  report.token.seen = {{ShardId(1), LogIndex(0)}, {ShardId(300), LogIndex(1ull << 40)}};
-  const v1::SearchResponse message = FillAndRoundTrip(report);
+  gateway::SearchResult result;
+  result.missing_shards = {ShardId(3), ShardId(0), ShardId(std::numeric_limits<uint64_t>::max())};
+  result.token.seen = {{ShardId(1), LogIndex(0)}, {ShardId(300), LogIndex(1ull << 40)}};
+  const v1::SearchResponse message = FillAndRoundTrip(result);
   ASSERT_EQ(message.missing_shards_size(), 3);
   EXPECT_EQ(message.missing_shards(1), 0u);
   EXPECT_EQ(message.missing_shards(2), std::numeric_limits<uint64_t>::max());
@@ -94,9 +94,9 @@ TEST(FillSearchResponseTest, RandomRecordsRoundTrip) {
     return values;
   };
   for (int round = 0; round < 200; ++round) {
-    gateway::SearchReport report;
-    report.results.resize(random() % 4);
-    for (auto& hits : report.results) {
+    gateway::SearchResult result;
+    result.results.resize(random() % 4);
+    for (auto& hits : result.results) {
       for (size_t count = random() % 20; count > 0; --count) {
         ScoredRecord hit = Hit(random() % 2 ? PointId(number()) : PointId("i" + text(300)),
                                random() % 4 ? static_cast<float>(random() % 1000) - 500 : -0.0f);
@@ -109,13 +109,13 @@ TEST(FillSearchResponseTest, RandomRecordsRoundTrip) {
         hits.push_back(std::move(hit));
       }
     }
-    const v1::SearchResponse message = FillAndRoundTrip(report);
-    ASSERT_EQ(message.results_size(), static_cast<int>(report.results.size()));
-    for (size_t i = 0; i < report.results.size(); ++i) {
+    const v1::SearchResponse message = FillAndRoundTrip(result);
+    ASSERT_EQ(message.results_size(), static_cast<int>(result.results.size()));
+    for (size_t i = 0; i < result.results.size(); ++i) {
       const auto& points = message.results(static_cast<int>(i)).points();
-      ASSERT_EQ(points.size(), static_cast<int>(report.results[i].size()));
-      for (size_t j = 0; j < report.results[i].size(); ++j) {
-        ExpectSame(report.results[i][j], points.Get(static_cast<int>(j)));
+      ASSERT_EQ(points.size(), static_cast<int>(result.results[i].size()));
+      for (size_t j = 0; j < result.results[i].size(); ++j) {
+        ExpectSame(result.results[i][j], points.Get(static_cast<int>(j)));
       }
     }
   }

@@ -121,13 +121,13 @@ class GrpcService final : public ClientService {
     if (!writes.ok()) return FinishWithError(call, writes.status());
     gateway::RunWrites(SessionOf(call), call->request().collection(), *std::move(writes),
                        {.deadline = call->DeadlineFromNow(*options_.clock)},
-                       MakeCallback<gateway::BatchReport>(
-                           call, [out = call->response()](const gateway::BatchReport& report) {
-                             for (const gateway::WriteReport& done : report.done)
+                       MakeCallback<gateway::BatchResult>(
+                           call, [out = call->response()](const gateway::BatchResult& result) {
+                             for (const gateway::MergedWriteResult& done : result.done)
                                out->add_changed_counts(done.changed_count);
-                             if (!report.status.ok())
-                               FillError(report.status, out->mutable_error());
-                             FillSessionToken(report.token, out->mutable_token());
+                             if (!result.status.ok())
+                               FillError(result.status, out->mutable_error());
+                             FillSessionToken(result.token, out->mutable_token());
                            }));
   }
 
@@ -137,14 +137,14 @@ class GrpcService final : public ClientService {
     if (!status.ok()) return FinishWithError(call, status);
     SessionOf(call)->Aggregate(
         call->request().collection(), {IdSetAggregation{}}, std::move(options),
-        MakeCallback<gateway::AggregationReport>(
-            call, [call](const gateway::AggregationReport& report) {
-              for (const auto& [name, count] : report.result.counts) {
+        MakeCallback<gateway::MergedAggregationResult>(
+            call, [call](const gateway::MergedAggregationResult& result) {
+              for (const auto& [name, count] : result.aggregation.counts) {
                 auto* set = call->response()->add_id_sets();
                 set->set_name(std::get<std::string>(name));
                 set->set_count(count);
               }
-              FillSessionToken(report.token, call->response()->mutable_token());
+              FillSessionToken(result.token, call->response()->mutable_token());
             }));
   }
 
@@ -163,11 +163,11 @@ class GrpcService final : public ClientService {
     }
     SessionOf(call)->Scroll(
         request.collection(), std::move(query), {}, std::move(options),
-        MakeCallback<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
+        MakeCallback<gateway::RecordsResult>(call, [call](const gateway::RecordsResult& result) {
           v1::ScrollIdSetResponse* response = call->response();
-          for (const Record& record : report.records) FillPointId(record.id, response->add_ids());
-          if (report.next.has_value()) FillPointId(*report.next, response->mutable_next());
-          FillSessionToken(report.token, response->mutable_token());
+          for (const Record& record : result.records) FillPointId(record.id, response->add_ids());
+          if (result.next.has_value()) FillPointId(*result.next, response->mutable_next());
+          FillSessionToken(result.token, response->mutable_token());
         }));
   }
 
@@ -236,10 +236,10 @@ class GrpcService final : public ClientService {
         std::move(lookup_select), std::move(options),
         [call, projection, lookup](StatusOr<gateway::GroupsWithLookup> result) {
           Status projected = result.status();
-          if (projected.ok()) projected = ApplyProjection(*projection, &result->report);
+          if (projected.ok()) projected = ApplyProjection(*projection, &result->groups_result);
           if (projected.ok()) projected = ApplyProjection(*lookup, &result->lookup_result);
           if (!projected.ok()) return FinishWithError(call, projected);
-          FillGroups(std::move(result->report), result->lookup_result, call->response());
+          FillGroups(std::move(result->groups_result), result->lookup_result, call->response());
           call->Finish(grpc::Status::OK);
         });
   }
@@ -265,9 +265,9 @@ class GrpcService final : public ClientService {
     StatusOr<AggregationQuery> query = ToFacetQuery(request);
     if (!query.ok()) return FinishWithError(call, query.status());
     SessionOf(call)->Aggregate(request.collection(), *std::move(query), std::move(options),
-                               MakeCallback<gateway::AggregationReport>(
-                                   call, [call](const gateway::AggregationReport& report) {
-                                     FillFacets(report, call->response());
+                               MakeCallback<gateway::MergedAggregationResult>(
+                                   call, [call](const gateway::MergedAggregationResult& result) {
+                                     FillFacets(result, call->response());
                                    }));
   }
 
@@ -281,10 +281,10 @@ class GrpcService final : public ClientService {
     if (!projection.ok()) return FinishWithError(call, projection.status());
     SessionOf(call)->Get(
         call->request().collection(), *std::move(ids), projection->select(), std::move(options),
-        WithProjection<gateway::RecordsReport>(
-            call, *projection, [call](gateway::RecordsReport report) {
-              FillRecords(std::move(report.records), call->response()->mutable_points());
-              FillSessionToken(report.token, call->response()->mutable_token());
+        WithProjection<gateway::RecordsResult>(
+            call, *projection, [call](gateway::RecordsResult result) {
+              FillRecords(std::move(result.records), call->response()->mutable_points());
+              FillSessionToken(result.token, call->response()->mutable_token());
               call->Finish(grpc::Status::OK);
             }));
   }
@@ -312,14 +312,14 @@ class GrpcService final : public ClientService {
     if (!projection.ok()) return FinishWithError(call, projection.status());
     SessionOf(call)->Scroll(
         request.collection(), std::move(query), projection->select(), std::move(options),
-        WithProjection<gateway::RecordsReport>(
-            call, *projection, [call](gateway::RecordsReport report) {
+        WithProjection<gateway::RecordsResult>(
+            call, *projection, [call](gateway::RecordsResult result) {
               v1::ScrollResponse* response = call->response();
-              FillRecords(std::move(report.records), response->mutable_points());
-              if (report.next.has_value()) {
-                FillPointId(*report.next, response->mutable_next());
+              FillRecords(std::move(result.records), response->mutable_points());
+              if (result.next.has_value()) {
+                FillPointId(*result.next, response->mutable_next());
               }
-              FillSessionToken(report.token, response->mutable_token());
+              FillSessionToken(result.token, response->mutable_token());
               call->Finish(grpc::Status::OK);
             }));
   }
@@ -332,9 +332,9 @@ class GrpcService final : public ClientService {
     if (!filter.ok()) return FinishWithError(call, filter.status());
     SessionOf(call)->Count(
         call->request().collection(), *std::move(filter), std::move(options),
-        MakeCallback<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
-          call->response()->set_count(report.count);
-          FillSessionToken(report.token, call->response()->mutable_token());
+        MakeCallback<gateway::CountResult>(call, [call](const gateway::CountResult& result) {
+          call->response()->set_count(result.count);
+          FillSessionToken(result.token, call->response()->mutable_token());
         }));
   }
 
@@ -509,31 +509,31 @@ class GrpcService final : public ClientService {
     };
   }
 
-  template <typename Report>
-  static Status ApplyProjection(const PayloadProjection& projection, Report* report) {
-    return RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
-                         [&] { return projection.Apply(report); });
+  template <typename Result>
+  static Status ApplyProjection(const PayloadProjection& projection, Result* result) {
+    return RunWithBudget(result->memory == nullptr ? nullptr : result->memory->budget(),
+                         [&] { return projection.Apply(result); });
   }
 
   // Returns a callback that applies `projection` to the gateway's result and then passes the result
   // to `on_success`. If the request or the projection fails, it finishes the call with the error.
-  template <typename Report, typename CallType, typename OnSuccess>
-  static Callback<Report> WithProjection(CallType* call, const PayloadProjection& projection,
+  template <typename Result, typename CallType, typename OnSuccess>
+  static Callback<Result> WithProjection(CallType* call, const PayloadProjection& projection,
                                          OnSuccess on_success) {
-    return [call, projection, on_success = std::move(on_success)](StatusOr<Report> report) mutable {
-      if (!report.ok()) return FinishWithError(call, report.status());
-      const Status status = ApplyProjection(projection, &*report);
+    return [call, projection, on_success = std::move(on_success)](StatusOr<Result> result) mutable {
+      if (!result.ok()) return FinishWithError(call, result.status());
+      const Status status = ApplyProjection(projection, &*result);
       if (!status.ok()) return FinishWithError(call, status);
-      on_success(*std::move(report));
+      on_success(*std::move(result));
     };
   }
 
   template <typename CallType>
-  static Callback<gateway::SearchReport> MakeSearchCallback(CallType* call,
+  static Callback<gateway::SearchResult> MakeSearchCallback(CallType* call,
                                                             const PayloadProjection& projection) {
-    return WithProjection<gateway::SearchReport>(
-        call, projection, [call](gateway::SearchReport report) {
-          FillSearchResponse(std::move(report), call->response());
+    return WithProjection<gateway::SearchResult>(
+        call, projection, [call](gateway::SearchResult result) {
+          FillSearchResponse(std::move(result), call->response());
           call->Finish(grpc::Status::OK);
         });
   }
@@ -549,17 +549,17 @@ class GrpcService final : public ClientService {
     return {};
   }
   template <typename CallType>
-  static Callback<gateway::WriteReport> MakeWriteCallback(CallType* call) {
-    return [call](StatusOr<gateway::WriteReport> report) {
-      if (!report.ok()) return FinishWithError(call, report.status());
-      FillSessionToken(report->token, call->response()->mutable_token());
-      call->response()->set_changed_count(report->changed_count);
-      if (report->status.ok()) return call->Finish(grpc::Status::OK);
+  static Callback<gateway::MergedWriteResult> MakeWriteCallback(CallType* call) {
+    return [call](StatusOr<gateway::MergedWriteResult> result) {
+      if (!result.ok()) return FinishWithError(call, result.status());
+      FillSessionToken(result->token, call->response()->mutable_token());
+      call->response()->set_changed_count(result->changed_count);
+      if (result->status.ok()) return call->Finish(grpc::Status::OK);
       const std::vector<PointId> ids =
-          HasMixedOutcomes(*report) ? WrittenIds(call->request()) : std::vector<PointId>();
-      if (ids.empty()) return FinishWithError(call, report->status);
-      const v1::WriteOutcome outcome = ToWriteOutcome(*report, ids);
-      call->Finish(net::ToGrpcStatus(report->status, &outcome));
+          HasMixedOutcomes(*result) ? WrittenIds(call->request()) : std::vector<PointId>();
+      if (ids.empty()) return FinishWithError(call, result->status);
+      const v1::WriteOutcome outcome = ToWriteOutcome(*result, ids);
+      call->Finish(net::ToGrpcStatus(result->status, &outcome));
     };
   }
 };

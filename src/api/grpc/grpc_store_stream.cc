@@ -161,13 +161,13 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     std::string collection = batch->request.collection();
     session->Write(std::move(collection), *std::move(op), std::move(request),
                    [self = shared_from_this(),
-                    batch = std::move(batch)](StatusOr<gateway::WriteReport> report) mutable {
-                     self->OnStored(std::move(batch), std::move(report));
+                    batch = std::move(batch)](StatusOr<gateway::MergedWriteResult> result) mutable {
+                     self->OnStored(std::move(batch), std::move(result));
                    });
   }
 
-  void OnStored(std::unique_ptr<Batch> batch, StatusOr<gateway::WriteReport> report) {
-    FillAck(report, batch.get());
+  void OnStored(std::unique_ptr<Batch> batch, StatusOr<gateway::MergedWriteResult> result) {
+    FillAck(result, batch.get());
     {
       MutexLock lock(mutex_);
       if (broken_) {
@@ -180,18 +180,18 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     MaybeFinish();
   }
 
-  static void FillAck(const StatusOr<gateway::WriteReport>& report, Batch* batch) {
+  static void FillAck(const StatusOr<gateway::MergedWriteResult>& result, Batch* batch) {
     v1::StoreVectorsResponse& response = batch->response;
-    if (!report.ok()) return FillError(report.status(), response.mutable_error());
-    if (!report->status.ok()) {
-      FillError(report->status, response.mutable_error());
-      if (HasMixedOutcomes(*report)) {
+    if (!result.ok()) return FillError(result.status(), response.mutable_error());
+    if (!result->status.ok()) {
+      FillError(result->status, response.mutable_error());
+      if (HasMixedOutcomes(*result)) {
         *response.mutable_error()->mutable_outcome() =
-            ToWriteOutcome(*report, IdsOf(batch->request.points()));
+            ToWriteOutcome(*result, IdsOf(batch->request.points()));
       }
     }
-    response.set_changed_count(report->changed_count);
-    FillSessionToken(report->token, response.mutable_token());
+    response.set_changed_count(result->changed_count);
+    FillSessionToken(result->token, response.mutable_token());
   }
 
   void MaybeRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {

@@ -54,22 +54,22 @@ Status PayloadProjection::Apply(Record* record) const {
   return OkStatus();
 }
 
-Status PayloadProjection::Apply(gateway::SearchReport* report) const {
-  for (std::vector<ScoredRecord>& hits : report->results) {
+Status PayloadProjection::Apply(gateway::SearchResult* result) const {
+  for (std::vector<ScoredRecord>& hits : result->results) {
     for (ScoredRecord& hit : hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
   }
   return OkStatus();
 }
 
-Status PayloadProjection::Apply(gateway::GroupsReport* report) const {
-  for (gateway::GroupsReport::Group& group : report->groups) {
+Status PayloadProjection::Apply(gateway::GroupsResult* result) const {
+  for (gateway::GroupsResult::Group& group : result->groups) {
     for (ScoredRecord& hit : group.hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
   }
   return OkStatus();
 }
 
-Status PayloadProjection::Apply(gateway::RecordsReport* report) const {
-  for (Record& record : report->records) VECTRON_RETURN_IF_ERROR(Apply(&record));
+Status PayloadProjection::Apply(gateway::RecordsResult* result) const {
+  for (Record& record : result->records) VECTRON_RETURN_IF_ERROR(Apply(&record));
   return OkStatus();
 }
 

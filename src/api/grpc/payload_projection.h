@@ -17,9 +17,9 @@ class PayloadProjection {
 
   const Select& select() const { return select_; }
 
-  Status Apply(gateway::SearchReport* report) const;
-  Status Apply(gateway::GroupsReport* report) const;
-  Status Apply(gateway::RecordsReport* report) const;
+  Status Apply(gateway::SearchResult* result) const;
+  Status Apply(gateway::GroupsResult* result) const;
+  Status Apply(gateway::RecordsResult* result) const;
 
  private:
   Status Apply(Record* record) const;

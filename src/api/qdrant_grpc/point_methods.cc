@@ -14,7 +14,7 @@
 #include "api/rest/qdrant_json/collection_json.h"
 #include "api/rest/qdrant_json/payload_index_json.h"
 #include "api/rest/qdrant_json/points_json.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
 
@@ -33,12 +33,12 @@ using WriteRpc = Rpc<Request, pb::PointsOperationResponse>;
 template <typename Request, StatusOr<gateway::WriteRequest> (*kConvert)(const Request&) = ToWrite>
 Status Write(WriteRpc<Request> rpc, const RequestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest write, kConvert(rpc.request()));
-  const auto fill = [](const gateway::WriteReport& report, pb::PointsOperationResponse* out) {
-    FillUpdateResult(rest::OperationIdOf(report), out->mutable_result());
-    return report.status;
+  const auto fill = [](const gateway::MergedWriteResult& result, pb::PointsOperationResponse* out) {
+    FillUpdateResult(rest::OperationIdOf(result), out->mutable_result());
+    return result.status;
   };
   gateway::RunWrite(rpc.session(), rpc.request().collection_name(), std::move(write), options,
-                    rpc.template Respond<gateway::WriteReport>(fill));
+                    rpc.template Respond<gateway::MergedWriteResult>(fill));
   return OkStatus();
 }
 
@@ -46,14 +46,14 @@ Status UpdateBatch(Rpc<pb::UpdateBatchPoints, pb::UpdateBatchResponse> rpc,
                    const RequestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<gateway::WriteRequest> writes,
                            ToWrites(rpc.request(), rpc.context().grpc.limits));
-  const auto fill = [](const gateway::BatchReport& report, pb::UpdateBatchResponse* out) {
-    for (const gateway::WriteReport& done : report.done) {
+  const auto fill = [](const gateway::BatchResult& result, pb::UpdateBatchResponse* out) {
+    for (const gateway::MergedWriteResult& done : result.done) {
       FillUpdateResult(rest::OperationIdOf(done), out->add_result());
     }
-    return report.status;
+    return result.status;
   };
   gateway::RunWrites(rpc.session(), rpc.request().collection_name(), std::move(writes), options,
-                     rpc.Respond<gateway::BatchReport>(fill));
+                     rpc.Respond<gateway::BatchResult>(fill));
   return OkStatus();
 }
 
@@ -157,12 +157,12 @@ Status GetPoints(Rpc<pb::GetPoints, pb::GetResponse> rpc, const RequestOptions& 
   VECTRON_RETURN_IF_ERROR(ConvertSelectors(rpc.request(), &read));
   VECTRON_ASSIGN_OR_RETURN(std::vector<PointId> ids, ToPointIds(rpc.request().ids()));
   if (ids.empty()) return RespondEmpty(rpc, options);
-  const auto fill = [read](const gateway::RecordsReport& report, pb::GetResponse* out) {
-    return FillRecords(report, read.payload, read.vectors, out->mutable_result());
+  const auto fill = [read](const gateway::RecordsResult& result, pb::GetResponse* out) {
+    return FillRecords(result, read.payload, read.vectors, out->mutable_result());
   };
   rpc.session()->Get(rpc.request().collection_name(), std::move(ids),
                      rest::MakeSelect(read.payload, read.vectors), options,
-                     rpc.Respond<gateway::RecordsReport>(fill));
+                     rpc.Respond<gateway::RecordsResult>(fill));
   return OkStatus();
 }
 
@@ -180,24 +180,24 @@ Status Scroll(Rpc<pb::ScrollPoints, pb::ScrollResponse> rpc, const RequestOption
   if (request.has_order_by()) {
     VECTRON_ASSIGN_OR_RETURN(read.query.order_by, ToOrderBy(request.order_by()));
   }
-  const auto fill = [read](const gateway::RecordsReport& report, pb::ScrollResponse* out) {
-    if (report.next.has_value()) FillPointId(*report.next, out->mutable_next_page_offset());
-    return FillRecords(report, read.payload, read.vectors, out->mutable_result());
+  const auto fill = [read](const gateway::RecordsResult& result, pb::ScrollResponse* out) {
+    if (result.next.has_value()) FillPointId(*result.next, out->mutable_next_page_offset());
+    return FillRecords(result, read.payload, read.vectors, out->mutable_result());
   };
   rpc.session()->Scroll(request.collection_name(), read.query,
                         rest::MakeSelect(read.payload, read.vectors), options,
-                        rpc.Respond<gateway::RecordsReport>(fill));
+                        rpc.Respond<gateway::RecordsResult>(fill));
   return OkStatus();
 }
 
 Status Count(Rpc<pb::CountPoints, pb::CountResponse> rpc, const RequestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(rpc.request().filter()));
-  const auto fill = [](const gateway::CountReport& report, pb::CountResponse* out) {
-    out->mutable_result()->set_count(report.count);
+  const auto fill = [](const gateway::CountResult& result, pb::CountResponse* out) {
+    out->mutable_result()->set_count(result.count);
     return OkStatus();
   };
   rpc.session()->Count(rpc.request().collection_name(), std::move(filter), options,
-                       rpc.Respond<gateway::CountReport>(fill));
+                       rpc.Respond<gateway::CountResult>(fill));
   return OkStatus();
 }
 
@@ -209,12 +209,12 @@ Status Facet(Rpc<pb::FacetCounts, pb::FacetResponse> rpc, const RequestOptions& 
     VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &facet.limit));
   }
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
-  const auto fill = [](const gateway::AggregationReport& report, pb::FacetResponse* out) {
-    FillFacets(report.result, out);
+  const auto fill = [](const gateway::MergedAggregationResult& result, pb::FacetResponse* out) {
+    FillFacets(result.aggregation, out);
     return OkStatus();
   };
   rpc.session()->Aggregate(request.collection_name(), {std::move(facet), std::move(filter)},
-                           options, rpc.Respond<gateway::AggregationReport>(fill));
+                           options, rpc.Respond<gateway::MergedAggregationResult>(fill));
   return OkStatus();
 }
 
@@ -230,15 +230,15 @@ Status RunQueries(Rpc<Request, Response> rpc, const RequestOptions& options,
   trees.reserve(queries.size());
   for (rest::ParsedQuery& query : queries) trees.push_back(std::move(query.tree));
   Select select = rest::UnionOfSelects(queries);
-  auto fill = [queries = std::move(queries), next_hit_list](const gateway::SearchReport& report,
+  auto fill = [queries = std::move(queries), next_hit_list](const gateway::SearchResult& result,
                                                             Response* out) -> Status {
     for (size_t i = 0; i < queries.size(); ++i) {
-      VECTRON_RETURN_IF_ERROR(FillHits(report, i, queries[i], next_hit_list(out)));
+      VECTRON_RETURN_IF_ERROR(FillHits(result, i, queries[i], next_hit_list(out)));
     }
     return OkStatus();
   };
   rpc.session()->Query(rpc.request().collection_name(), std::move(trees), std::move(select),
-                       options, rpc.template Respond<gateway::SearchReport>(std::move(fill)));
+                       options, rpc.template Respond<gateway::SearchResult>(std::move(fill)));
   return OkStatus();
 }
 

@@ -56,7 +56,7 @@ void FillOrderValue(const OrderValue& value, pb::OrderValue* out) {
 class RecordConverter {
  public:
   RecordConverter(const rest::PayloadSelector& payload, const rest::VectorSelector& vectors,
-                  const gateway::ReportMemory& memory)
+                  const gateway::ResultMemory& memory)
       : payload_(payload), vectors_(vectors), memory_(memory) {}
 
   // `Message` is pb::RetrievedPoint or pb::ScoredPoint.
@@ -109,7 +109,7 @@ class RecordConverter {
 
   const rest::PayloadSelector& payload_;
   const rest::VectorSelector& vectors_;
-  const gateway::ReportMemory& memory_;
+  const gateway::ResultMemory& memory_;
 };
 
 // A group id is always a string or an integer.
@@ -147,28 +147,28 @@ void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out) {
   out->set_status(pb::Completed);
 }
 
-Status FillRecords(const gateway::RecordsReport& report, const rest::PayloadSelector& payload,
+Status FillRecords(const gateway::RecordsResult& result, const rest::PayloadSelector& payload,
                    const rest::VectorSelector& vectors, Repeated<pb::RetrievedPoint>* out) {
-  const RecordConverter converter(payload, vectors, report.memory);
-  for (const Record& record : report.records) {
+  const RecordConverter converter(payload, vectors, result.memory);
+  for (const Record& record : result.records) {
     VECTRON_RETURN_IF_ERROR(converter.Fill(record, out->Add()));
   }
   return OkStatus();
 }
 
-Status FillHits(const gateway::SearchReport& report, size_t index, const rest::ParsedQuery& query,
+Status FillHits(const gateway::SearchResult& result, size_t index, const rest::ParsedQuery& query,
                 Repeated<pb::ScoredPoint>* out) {
-  if (index >= report.results.size()) return OkStatus();
-  return RecordConverter(query.payload, query.vectors, report.memory)
-      .FillAll(report.results[index], out);
+  if (index >= result.results.size()) return OkStatus();
+  return RecordConverter(query.payload, query.vectors, result.memory)
+      .FillAll(result.results[index], out);
 }
 
 Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroupQuery& request,
                   pb::GroupsResult* out) {
   absl::flat_hash_map<PointId, const Record*> records;
   for (const Record& record : result.lookup_result.records) records.emplace(record.id, &record);
-  const RecordConverter converter(request.payload, request.vectors, result.report.memory);
-  for (const gateway::GroupsReport::Group& group : result.report.groups) {
+  const RecordConverter converter(request.payload, request.vectors, result.groups_result.memory);
+  for (const gateway::GroupsResult::Group& group : result.groups_result.groups) {
     pb::PointGroup* const message = out->add_groups();
     FillGroupId(group.value, message->mutable_id());
     VECTRON_RETURN_IF_ERROR(converter.FillAll(group.hits, message->mutable_hits()));

@@ -7,9 +7,8 @@
 #include "gateway/gateway.h"
 #include "gateway/query/group_lookup.h"
 
-// Converts the gateway's results (the *Report types) to response messages. The functions that
-// return a Status fail if the conversion exceeds the request's CPU work limit or memory limit (see
-// base/budget.h).
+// Converts the gateway's results to response messages. The functions that return a Status fail if
+// the conversion exceeds the request's CPU work limit or memory limit (see base/budget.h).
 
 namespace vectron::api::qdrant_grpc {
 
@@ -17,10 +16,10 @@ void FillPointId(const PointId& id, pb::PointId* out);
 // Sets the operation id and the status `Completed`.
 void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out);
 
-Status FillRecords(const gateway::RecordsReport& report, const rest::PayloadSelector& payload,
+Status FillRecords(const gateway::RecordsResult& result, const rest::PayloadSelector& payload,
                    const rest::VectorSelector& vectors, Repeated<pb::RetrievedPoint>* out);
-// Converts the hits of query number `index` in `report`.
-Status FillHits(const gateway::SearchReport& report, size_t index, const rest::ParsedQuery& query,
+// Converts the hits of query number `index` in `result`.
+Status FillHits(const gateway::SearchResult& result, size_t index, const rest::ParsedQuery& query,
                 Repeated<pb::ScoredPoint>* out);
 Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroupQuery& request,
                   pb::GroupsResult* out);

@@ -90,8 +90,8 @@ class Rpc {
   static Budget* BudgetOf(const T& result) {
     if constexpr (requires { result.memory; }) {
       return result.memory == nullptr ? nullptr : result.memory->budget();
-    } else if constexpr (requires { result.report; }) {
-      return BudgetOf(result.report);
+    } else if constexpr (requires { result.groups_result; }) {
+      return BudgetOf(result.groups_result);
     } else {
       return nullptr;
     }

@@ -52,7 +52,7 @@ vectron_library(vectron_api_rest
     router.cc
     service_routes.cc
     snapshot_routes.cc
-    write_report.cc
+    write_result.cc
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
   DEPS vectron_auth vectron_console vectron_gateway

@@ -8,7 +8,7 @@
 #include "api/rest/call_options.h"
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "gateway/collection_requests.h"
 #include "model/payload/json_writer.h"
 

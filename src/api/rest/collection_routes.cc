@@ -9,7 +9,7 @@
 #include "api/rest/qdrant_json/payload_index_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "gateway/cluster_change.h"
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"

@@ -9,7 +9,7 @@
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/query_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "gateway/merge.h"
 #include "gateway/query/group_lookup.h"
 #include "gateway/query/groups.h"
@@ -24,13 +24,13 @@ void SendGroups(const CallPtr& call, const ParsedGroupQuery& request,
                 const gateway::GroupsWithLookup& response) {
   absl::flat_hash_map<PointId, const Record*> records;
   for (const Record& record : response.lookup_result.records) records.emplace(record.id, &record);
-  SessionToken session = response.report.token;
+  SessionToken session = response.groups_result.token;
   gateway::MergeSessionToken(response.lookup_result.token, &session);
   AddSessionHeader(call, session);
   std::string out;
   JsonWriter json(&out);
   json.Begin('{').Key("groups").Begin('[');
-  for (const gateway::GroupsReport::Group& group : response.report.groups) {
+  for (const gateway::GroupsResult::Group& group : response.groups_result.groups) {
     json.Begin('{').Key("id");
     std::visit([&](const auto& value) { json.Value(value); }, group.value);
     json.Key("hits").Begin('[');
@@ -53,7 +53,7 @@ void SendGroups(const CallPtr& call, const ParsedGroupQuery& request,
   json.End(']').End('}');
   std::string extra;
   JsonWriter extra_json(&extra);
-  WriteExplanations(response.report.explanations, &extra_json);
+  WriteExplanations(response.groups_result.explanations, &extra_json);
   call->SendOk(std::move(out), extra);
 }
 

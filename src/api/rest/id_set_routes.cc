@@ -4,7 +4,7 @@
 #include "api/rest/call_options.h"
 #include "api/rest/qdrant_json/id_set_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "model/payload/json_writer.h"
 #include "model/validation.h"
 
@@ -19,20 +19,20 @@ void HandleIdSetChange(const RestContext& context, const CallPtr& call,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   if (!change.ok()) return call->SendError(change.status());
   const bool is_delete = change->kind == ChangeIdSet::Kind::kDelete;
-  call->session()->Write(
-      call->param(0), *std::move(change), std::move(options),
-      OnSuccess<gateway::WriteReport>(call, [call, is_delete](const gateway::WriteReport& report) {
-        if (!report.status.ok()) return SendWriteReport(call, report);
-        AddSessionHeader(call, report.token);
-        if (is_delete) {
-          return call->SendOk(report.changed_count > 0 ? "true" : "false");
-        }
-        std::string out;
-        JsonWriter json(&out);
-        json.Begin('{').Key("changed_count").Value(report.changed_count);
-        json.End('}');
-        call->SendOk(std::move(out));
-      }));
+  call->session()->Write(call->param(0), *std::move(change), std::move(options),
+                         OnSuccess<gateway::MergedWriteResult>(
+                             call, [call, is_delete](const gateway::MergedWriteResult& result) {
+                               if (!result.status.ok()) return SendWriteResult(call, result);
+                               AddSessionHeader(call, result.token);
+                               if (is_delete) {
+                                 return call->SendOk(result.changed_count > 0 ? "true" : "false");
+                               }
+                               std::string out;
+                               JsonWriter json(&out);
+                               json.Begin('{').Key("changed_count").Value(result.changed_count);
+                               json.End('}');
+                               call->SendOk(std::move(out));
+                             }));
 }
 
 void HandleIdSetPut(const RestContext& context, const CallPtr& call) {
@@ -67,31 +67,32 @@ void HandleIdSetGet(const RestContext& context, const CallPtr& call) {
   // Validate the name here, because IdSetAggregation treats an empty name as "all sets".
   const Status name_status = ValidateIdSetName(call->param(1));
   if (!name_status.ok()) return call->SendError(name_status);
-  call->session()->Aggregate(
-      call->param(0), {IdSetAggregation{call->param(1)}}, std::move(options),
-      OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
-        AddSessionHeader(call, report.token);
-        std::string out;
-        JsonWriter json(&out);
-        WriteIdSet(report.result.counts.at(0), &json);
-        call->SendOk(std::move(out));
-      }));
+  call->session()->Aggregate(call->param(0), {IdSetAggregation{call->param(1)}}, std::move(options),
+                             OnSuccess<gateway::MergedAggregationResult>(
+                                 call, [call](const gateway::MergedAggregationResult& result) {
+                                   AddSessionHeader(call, result.token);
+                                   std::string out;
+                                   JsonWriter json(&out);
+                                   WriteIdSet(result.aggregation.counts.at(0), &json);
+                                   call->SendOk(std::move(out));
+                                 }));
 }
 
 void HandleIdSetList(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  call->session()->Aggregate(
-      call->param(0), {IdSetAggregation{}}, std::move(options),
-      OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
-        AddSessionHeader(call, report.token);
-        std::string out;
-        JsonWriter json(&out);
-        json.Begin('{').Key("id_sets").Begin('[');
-        for (const auto& set : report.result.counts) WriteIdSet(set, &json);
-        json.End(']').End('}');
-        call->SendOk(std::move(out));
-      }));
+  call->session()->Aggregate(call->param(0), {IdSetAggregation{}}, std::move(options),
+                             OnSuccess<gateway::MergedAggregationResult>(
+                                 call, [call](const gateway::MergedAggregationResult& result) {
+                                   AddSessionHeader(call, result.token);
+                                   std::string out;
+                                   JsonWriter json(&out);
+                                   json.Begin('{').Key("id_sets").Begin('[');
+                                   for (const auto& set : result.aggregation.counts)
+                                     WriteIdSet(set, &json);
+                                   json.End(']').End('}');
+                                   call->SendOk(std::move(out));
+                                 }));
 }
 
 void HandleIdSetScroll(const RestContext& context, const CallPtr& call) {
@@ -101,14 +102,14 @@ void HandleIdSetScroll(const RestContext& context, const CallPtr& call) {
                          ParseIdSetScroll(call->param(1), call->request().body));
   call->session()->Scroll(
       call->param(0), std::move(query), {}, std::move(options),
-      OnSuccess<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
-        AddSessionHeader(call, report.token);
+      OnSuccess<gateway::RecordsResult>(call, [call](const gateway::RecordsResult& result) {
+        AddSessionHeader(call, result.token);
         std::string out;
         JsonWriter json(&out);
         json.Begin('{').Key("ids").Begin('[');
-        for (const Record& record : report.records) json.Value(record.id);
+        for (const Record& record : result.records) json.Value(record.id);
         json.End(']').Key("next_page_offset");
-        report.next.has_value() ? json.Value(*report.next) : json.Null();
+        result.next.has_value() ? json.Value(*result.next) : json.Null();
         json.End('}');
         call->SendOk(std::move(out));
       }));

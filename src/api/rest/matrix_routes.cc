@@ -6,7 +6,7 @@
 #include "api/rest/call_options.h"
 #include "api/rest/qdrant_json/query_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "gateway/gateway.h"
 #include "model/payload/json_writer.h"
 

@@ -8,20 +8,20 @@
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/points_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "model/payload/json_writer.h"
 #include "model/validation.h"
 
 namespace vectron::api::rest {
 namespace {
 
-void SendRecords(const CallPtr& call, const gateway::RecordsReport& report,
+void SendRecords(const CallPtr& call, const gateway::RecordsResult& result,
                  const PayloadSelector& payload, const VectorSelector& vectors) {
-  AddSessionHeader(call, report.token);
+  AddSessionHeader(call, result.token);
   std::string out;
   JsonWriter json(&out);
   json.Begin('[');
-  for (const Record& record : report.records) {
+  for (const Record& record : result.records) {
     const Status status = WriteRecord(record, payload, vectors, &json);
     if (!status.ok()) return call->SendError(status);
   }
@@ -37,10 +37,10 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Get(
       call->param(0), std::move(request.ids), select, std::move(options),
-      OnSuccess<gateway::RecordsReport>(
+      OnSuccess<gateway::RecordsResult>(
           call, [call, payload = std::move(request.payload),
-                 vectors = std::move(request.vectors)](const gateway::RecordsReport& report) {
-            SendRecords(call, report, payload, vectors);
+                 vectors = std::move(request.vectors)](const gateway::RecordsResult& result) {
+            SendRecords(call, result, payload, vectors);
           }));
 }
 
@@ -51,31 +51,31 @@ void GetPoint(const RestContext& context, const CallPtr& call) {
   const Select select = MakeSelect(PayloadSelector::All(), VectorSelector::All());
   call->session()->Get(
       call->param(0), {id}, select, std::move(options),
-      OnSuccess<gateway::RecordsReport>(call, [call, id](const gateway::RecordsReport& report) {
-        AddSessionHeader(call, report.token);
-        if (report.records.empty()) {
+      OnSuccess<gateway::RecordsResult>(call, [call, id](const gateway::RecordsResult& result) {
+        AddSessionHeader(call, result.token);
+        if (result.records.empty()) {
           return call->SendError(PointNotFound(id));
         }
         std::string out;
         JsonWriter json(&out);
-        const Status status = WriteRecord(report.records.front(), PayloadSelector::All(),
+        const Status status = WriteRecord(result.records.front(), PayloadSelector::All(),
                                           VectorSelector::All(), &json);
         status.ok() ? call->SendOk(std::move(out)) : call->SendError(status);
       }));
 }
 
-void SendScrollPage(const CallPtr& call, const gateway::RecordsReport& report,
+void SendScrollPage(const CallPtr& call, const gateway::RecordsResult& result,
                     const ScrollRequestBody& request) {
-  AddSessionHeader(call, report.token);
+  AddSessionHeader(call, result.token);
   std::string out;
   JsonWriter json(&out);
   json.Begin('{').Key("points").Begin('[');
-  for (const Record& record : report.records) {
+  for (const Record& record : result.records) {
     const Status status = WriteRecord(record, request.payload, request.vectors, &json);
     if (!status.ok()) return call->SendError(status);
   }
   json.End(']').Key("next_page_offset");
-  report.next.has_value() ? json.Value(*report.next) : json.Null();
+  result.next.has_value() ? json.Value(*result.next) : json.Null();
   json.End('}');
   call->SendOk(std::move(out));
 }
@@ -88,9 +88,9 @@ void Scroll(const RestContext& context, const CallPtr& call) {
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Scroll(
       call->param(0), query, select, std::move(options),
-      OnSuccess<gateway::RecordsReport>(
-          call, [call, request = std::move(request)](const gateway::RecordsReport& report) {
-            SendScrollPage(call, report, request);
+      OnSuccess<gateway::RecordsResult>(
+          call, [call, request = std::move(request)](const gateway::RecordsResult& result) {
+            SendScrollPage(call, result, request);
           }));
 }
 
@@ -100,9 +100,9 @@ void Count(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, FilterRef filter, ParseCount(call->request().body));
   call->session()->Count(
       call->param(0), std::move(filter), std::move(options),
-      OnSuccess<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
-        AddSessionHeader(call, report.token);
-        call->SendOk(fmt::format("{{\"count\":{}}}", report.count));
+      OnSuccess<gateway::CountResult>(call, [call](const gateway::CountResult& result) {
+        AddSessionHeader(call, result.token);
+        call->SendOk(fmt::format("{{\"count\":{}}}", result.count));
       }));
 }
 
@@ -112,19 +112,20 @@ void Facet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query, ParseFacet(call->request().body));
   call->session()->Aggregate(
       call->param(0), std::move(query), std::move(options),
-      OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
-        AddSessionHeader(call, report.token);
-        std::string out;
-        JsonWriter json(&out);
-        json.Begin('{').Key("hits").Begin('[');
-        for (const auto& [value, count] : report.result.counts) {
-          json.Begin('{').Key("value");
-          std::visit([&json](const auto& facet_value) { json.Value(facet_value); }, value);
-          json.Key("count").Value(count).End('}');
-        }
-        json.End(']').End('}');
-        call->SendOk(std::move(out));
-      }));
+      OnSuccess<gateway::MergedAggregationResult>(
+          call, [call](const gateway::MergedAggregationResult& result) {
+            AddSessionHeader(call, result.token);
+            std::string out;
+            JsonWriter json(&out);
+            json.Begin('{').Key("hits").Begin('[');
+            for (const auto& [value, count] : result.aggregation.counts) {
+              json.Begin('{').Key("value");
+              std::visit([&json](const auto& facet_value) { json.Value(facet_value); }, value);
+              json.Key("count").Value(count).End('}');
+            }
+            json.End(']').End('}');
+            call->SendOk(std::move(out));
+          }));
 }
 
 }  // namespace

@@ -9,7 +9,7 @@
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/query_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "model/payload/json_writer.h"
 
 // Routes for all query types. Each route parses the request body into a list of query trees (a
@@ -40,15 +40,15 @@ Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits
 }
 
 // Returns the JSON fields that the response object has in addition to "result".
-std::string ExtraMembersJson(const gateway::SearchReport& report, bool allow_partial) {
+std::string ExtraMembersJson(const gateway::SearchResult& result, bool allow_partial) {
   std::string extra;
   JsonWriter json(&extra);
   if (allow_partial) {
     json.Key("missing_shards").Begin('[');
-    for (const ShardId shard : report.missing_shards) json.Value(shard.value());
+    for (const ShardId shard : result.missing_shards) json.Value(shard.value());
     json.End(']');
   }
-  WriteExplanations(report.explanations, &json);
+  WriteExplanations(result.explanations, &json);
   return extra;
 }
 
@@ -65,20 +65,20 @@ void RunQueries(const RestContext& context, const CallPtr& call,
   const bool allow_partial = options.allow_partial;
   call->session()->Query(
       call->param(0), std::move(trees), select, std::move(options),
-      OnSuccess<gateway::SearchReport>(call, [call, queries = std::move(queries), shape,
-                                              allow_partial](const gateway::SearchReport& report) {
-        AddSessionHeader(call, report.token);
+      OnSuccess<gateway::SearchResult>(call, [call, queries = std::move(queries), shape,
+                                              allow_partial](const gateway::SearchResult& result) {
+        AddSessionHeader(call, result.token);
         std::string out;
         JsonWriter json(&out);
         const bool is_batch =
             shape == ResponseShape::kPointsBatch || shape == ResponseShape::kListBatch;
         if (is_batch) json.Begin('[');
-        for (size_t i = 0; i < queries.size() && i < report.results.size(); ++i) {
-          const Status status = WriteHits(queries[i], report.results[i], shape, &json);
+        for (size_t i = 0; i < queries.size() && i < result.results.size(); ++i) {
+          const Status status = WriteHits(queries[i], result.results[i], shape, &json);
           if (!status.ok()) return call->SendError(status);
         }
         if (is_batch) json.End(']');
-        call->SendOk(std::move(out), ExtraMembersJson(report, allow_partial));
+        call->SendOk(std::move(out), ExtraMembersJson(result, allow_partial));
       }));
 }
 

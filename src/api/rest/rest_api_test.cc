@@ -417,8 +417,10 @@ TEST_F(RestApiTest, ScrollsThroughStringIdsThatOnlyGrpcCanCreate) {
   const std::vector<std::string> ids = {"7", "AAAAAAAA-0000-4000-8000-000000000000", "doc-\"1\"",
                                         "doc-2"};
   for (const std::string& id : ids) op.points.push_back({PointId(id), {{"", {1, 0}}}, ""});
-  const auto written = SyncCall<gateway::WriteReport>(
-      [&](Callback<gateway::WriteReport> done) { gateway_.Write("c", op, {}, std::move(done)); });
+  const auto written =
+      SyncCall<gateway::MergedWriteResult>([&](Callback<gateway::MergedWriteResult> done) {
+        gateway_.Write("c", op, {}, std::move(done));
+      });
   ASSERT_TRUE(written.ok()) << written.status();
   std::string offset = "null";
   for (size_t i = 0; i < ids.size(); ++i) {
@@ -586,11 +588,11 @@ TEST_F(RestApiTest, PartialResponseListsMissingShards) {
 
 TEST_F(RestApiTest, FailedWriteReportsOutcomePerId) {
   CreateTestCollection();
-  gateway::WriteReport report;
-  report.status = MakeError(Reason::kOutcomeUnknown, "shard 17 did not respond");
-  report.done = {PointId(uint64_t{1})};
-  report.unknown = {PointId(uint64_t{2}), PointId(std::string(kUuid))};
-  gateway_.SetWriteReport(report);
+  gateway::MergedWriteResult result;
+  result.status = MakeError(Reason::kOutcomeUnknown, "shard 17 did not respond");
+  result.done = {PointId(uint64_t{1})};
+  result.unknown = {PointId(uint64_t{2}), PointId(std::string(kUuid))};
+  gateway_.SetWriteResult(result);
   const Response response = Do("PUT", "/collections/c/points",
                                R"({"points":[{"id":1,"vector":[1,0]},{"id":2,"vector":[1,0]}]})");
   EXPECT_EQ(response.status, 504);

@@ -4,7 +4,7 @@
 #include "api/rest/call_options.h"
 #include "api/rest/qdrant_json/write_json.h"
 #include "api/rest/rest_api.h"
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 #include "gateway/batch_write.h"
 
 namespace vectron::api::rest {
@@ -17,8 +17,9 @@ void HandleWrite(const RestContext& context, WriteParser read, const CallPtr& ca
                          ParseWrite(call->request().body, read));
   gateway::RunWrite(
       call->session(), call->param(0), std::move(request), std::move(options),
-      OnSuccess<gateway::WriteReport>(
-          call, [call](const gateway::WriteReport& report) { SendWriteReport(call, report); }));
+      OnSuccess<gateway::MergedWriteResult>(call, [call](const gateway::MergedWriteResult& result) {
+        SendWriteResult(call, result);
+      }));
 }
 
 void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
@@ -28,22 +29,22 @@ void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
                          ParseOperations(call->request().body, context.limits));
   gateway::RunWrites(
       call->session(), call->param(0), std::move(requests), std::move(options),
-      OnSuccess<gateway::BatchReport>(call,
-                                      [call](const gateway::BatchReport& report) {
-                                        AddSessionHeader(call, report.token);
-                                        if (!report.status.ok())
-                                          return call->SendError(report.status);
+      OnSuccess<gateway::BatchResult>(call,
+                                      [call](const gateway::BatchResult& result) {
+                                        AddSessionHeader(call, result.token);
+                                        if (!result.status.ok())
+                                          return call->SendError(result.status);
                                         std::string out;
                                         JsonWriter json(&out);
                                         json.Begin('[');
-                                        for (const gateway::WriteReport& done : report.done)
+                                        for (const gateway::MergedWriteResult& done : result.done)
                                           AppendCompleted(done, &json);
                                         json.End(']');
                                         call->SendOk(std::move(out));
                                       }),
       // Keeps the thread that completed one write from also having to start the next write.
-      [call](Callback<gateway::WriteReport> on_write) {
-        return OnResult<gateway::WriteReport>(call, std::move(on_write));
+      [call](Callback<gateway::MergedWriteResult> on_write) {
+        return OnResult<gateway::MergedWriteResult>(call, std::move(on_write));
       });
 }
 

@@ -93,6 +93,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
   for (const v1::GroupStatus& group : status.groups()) {
     if (group.collection().empty() || group.collection() != change.collection()) continue;
     exists = true;
+    // replica_count() is the desired number of replicas, not the current number.
     if (group.replica_count() != change.replication_factor()) {
       return Superseded(
           fmt::format("another request changed the replication factor of collection '{}' to {}",

@@ -53,12 +53,12 @@ ClusterMapPtr MapExchange::Poll() {
   const size_t count =
       current_map == nullptr ? peers.size() : std::min(kPeersPerMapPoll, peers.size());
   for (size_t i = 0; i < count; ++i) {
-    Callback<ClusterMapPtr> on_map = [this](const StatusOr<ClusterMapPtr>& map) {
+    Callback<ClusterMapPtr> on_map_received = [this](const StatusOr<ClusterMapPtr>& map) {
       if (map.ok() && *map != nullptr) placement_.UpdateMap(*map);
     };
     channels_.Call(peers[next_peer_++ % peers.size()].get(),
                    {.method = kGetNewerMethod, .deadline = SystemClock().Now() + kMapPollTimeout},
-                   known_version, std::move(on_map));
+                   known_version, std::move(on_map_received));
   }
   return current_map;
 }

@@ -28,17 +28,19 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
   const std::string local_name = NameOf(self.id);
   VECTRON_RETURN_IF_ERROR(CheckOverlap(caller, hello.versions, local_name, self.versions));
   if (hello.cluster_id != self.cluster_id) {
-    return InvalidArgument(fmt::format("{} of cluster '{}' called {} of cluster '{}'", caller,
-                                       hello.cluster_id, local_name, self.cluster_id));
+    return InvalidArgument(fmt::format(
+        "cluster id mismatch: {} belongs to cluster '{}', but {} belongs to cluster '{}'", caller,
+        hello.cluster_id, local_name, self.cluster_id));
   }
   VECTRON_RETURN_IF_ERROR(CheckSupports(caller, hello.versions, directory.cluster_version()));
   if (hello.to != self.id) {
-    return InvalidArgument(
-        fmt::format("{} called {}, but found {} there", caller, NameOf(hello.to), local_name));
+    return InvalidArgument(fmt::format(
+        "node or store id mismatch: {} tried to connect to {}, but that address belongs to {}",
+        caller, NameOf(hello.to), local_name));
   }
   if (hello.from.node == NodeId() || hello.from.node == self.id.node) {
     return InvalidArgument(
-        fmt::format("{} called {} with an invalid or duplicate node id", caller, local_name));
+        fmt::format("{} connected to {} with an invalid or duplicate node id", caller, local_name));
   }
   if (hello.address.size() > kAddressBytesMax) {
     return InvalidArgument(fmt::format("{} advertises an address of {} bytes, the limit is {}",
@@ -48,11 +50,13 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
   const std::optional<NodeInfo> known_node = directory.Find(hello.from.node);
   if (!known_node.has_value()) return OkStatus();
   if (known_node->store != hello.from.store) {
-    return InvalidArgument(fmt::format("{} called {}, but that node id is registered as {}", caller,
-                                       local_name, NameOf({known_node->node, known_node->store})));
+    return InvalidArgument(
+        fmt::format("store id mismatch: {} is registered as {}; its data directory was wiped or "
+                    "replaced, or two nodes use the same id",
+                    caller, NameOf({known_node->node, known_node->store})));
   }
   if (known_node->state == NodeState::kRemoved) {
-    return InvalidArgument(fmt::format("{} called {}, but the caller was removed from the cluster",
+    return InvalidArgument(fmt::format("{} cannot connect to {}: it was removed from the cluster",
                                        caller, local_name));
   }
   return OkStatus();

@@ -177,9 +177,8 @@ class HandshakeRejectionTest : public RaftTransportTest {
 TEST_F(HandshakeRejectionTest, RejectsDifferentCluster) {
   one_.options.self.cluster_id = "other";
   ExpectRejected(
-      "node 1 (store 0000000000000065) of cluster 'other' called node 2 (store 0000000000000066) "
-      "of "
-      "cluster 'cluster'");
+      "cluster id mismatch: node 1 (store 0000000000000065) belongs to cluster 'other', but "
+      "node 2 (store 0000000000000066) belongs to cluster 'cluster'");
 }
 
 TEST_F(HandshakeRejectionTest, RejectsStreamAddressedToDifferentStore) {
@@ -190,13 +189,13 @@ TEST_F(HandshakeRejectionTest, RejectsStreamAddressedToDifferentStore) {
   two_.Start();
   EXPECT_THAT(
       std::string(two_.transport->Check(HelloTo(two, one_.options.self)).message()),
-      HasSubstr(
-          "called node 2 (store 0000000000000007), but found node 2 (store 0000000000000066)"));
+      HasSubstr("tried to connect to node 2 (store 0000000000000007), but that address belongs to "
+                "node 2 (store 0000000000000066)"));
 }
 
 TEST_F(HandshakeRejectionTest, RejectsKnownNodeWithNewStoreId) {
   one_.options.self.id.store = StoreId(8);
-  ExpectRejected("that node id is registered as node 1 (store 0000000000000065)");
+  ExpectRejected("is registered as node 1 (store 0000000000000065)");
 }
 
 TEST_F(HandshakeRejectionTest, RejectsNodeWithoutACommonVersion) {

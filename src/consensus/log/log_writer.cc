@@ -137,6 +137,8 @@ void LogWriter::Run() {
         MutexLock lock(mutex_);
         if (stopping_) break;
         wake_.WaitFor(mutex_, kDiskFullRetryInterval);
+        // Time spent waiting for disk space does not count as a stall.
+        stall_deadline_ = clock_->Now() + kLogStallTime;
       }
       status = WriteAll(&writes);
     }

@@ -24,7 +24,7 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
         options_(std::move(options)),
         done_(std::move(done)) {}
 
-  void Start(SearchReport sampled) {
+  void Start(SearchResult sampled) {
     sample_ = std::move(sampled.results.front());
     sample_memory_ = std::move(sampled.memory);
     matrix_.token = std::move(sampled.token);
@@ -66,20 +66,20 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
       tree.params.set_exact(true);
     }
     gateway_->Query(collection_, std::move(trees), {}, options_,
-                    [self = shared_from_this()](StatusOr<SearchReport> report) {
-                      if (!report.ok()) return self->done_(report.status());
-                      self->OnRows(*std::move(report));
+                    [self = shared_from_this()](StatusOr<SearchResult> result) {
+                      if (!result.ok()) return self->done_(result.status());
+                      self->OnRows(*std::move(result));
                     });
   }
 
-  void OnRows(SearchReport report) {
+  void OnRows(SearchResult result) {
     batch_memory_.Release();
-    // Move the memory budget charge for the hits from `report` to `matrix_`.
-    report.memory.reset();
-    if (Status charge_status = matrix_.memory->Add(MemoryBytes(report)); !charge_status.ok())
+    // Move the memory budget charge for the hits from `result` to `matrix_`.
+    result.memory.reset();
+    if (Status charge_status = matrix_.memory->Add(MemoryBytes(result)); !charge_status.ok())
       return done_(charge_status);
-    MergeSessionToken(report.token, &matrix_.token);
-    for (std::vector<ScoredRecord>& hits : report.results) {
+    MergeSessionToken(result.token, &matrix_.token);
+    for (std::vector<ScoredRecord>& hits : result.results) {
       const PointId& sample_id = matrix_.ids[matrix_.nearest.size()];
       std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.record.id == sample_id; });
       if (hits.size() > request_.limit) hits.resize(request_.limit);
@@ -99,7 +99,7 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
   std::vector<ScoredRecord> sample_;  // In id order.
   FilterRef filter_;
   Matrix matrix_;
-  ReportMemory sample_memory_;
+  ResultMemory sample_memory_;
   MemoryCharge batch_memory_{options_.budget};
 };
 
@@ -117,11 +117,11 @@ void ComputeDistanceMatrix(Gateway* gateway, const Limits& limits, const std::st
   const Select select{.vectors = true, .vector_names = {request.vector_name}};
   gateway->Query(collection, std::move(trees), select, options,
                  [gateway, batch_queries_max = limits.batch_queries_max, collection, request,
-                  options, done = std::move(done)](StatusOr<SearchReport> report) mutable {
-                   if (!report.ok()) return done(report.status());
+                  options, done = std::move(done)](StatusOr<SearchResult> result) mutable {
+                   if (!result.ok()) return done(result.status());
                    std::make_shared<MatrixExecutor>(gateway, batch_queries_max, collection, request,
                                                     std::move(options), std::move(done))
-                       ->Start(*std::move(report));
+                       ->Start(*std::move(result));
                  });
 }
 

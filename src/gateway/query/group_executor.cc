@@ -62,7 +62,7 @@ uint32_t SaturatingProduct(uint32_t a, uint32_t b, uint32_t max) {
 class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
  public:
   GroupExecutor(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-                Select select, RequestOptions options, Callback<GroupsReport> reply)
+                Select select, RequestOptions options, Callback<GroupsResult> reply)
       : gateway_(gateway),
         limits_(limits),
         collection_(std::move(collection)),
@@ -103,22 +103,22 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
     std::vector<QueryTree> trees;
     trees.push_back(std::move(tree));
     gateway_->Query(collection_, std::move(trees), std::move(select), options_,
-                    [self = shared_from_this()](StatusOr<SearchReport> report) {
-                      if (!report.ok()) return self->reply_(report.status());
-                      self->OnHits(*std::move(report));
+                    [self = shared_from_this()](StatusOr<SearchResult> result) {
+                      if (!result.ok()) return self->reply_(result.status());
+                      self->OnHits(*std::move(result));
                     });
   }
 
-  void OnHits(SearchReport found) {
+  void OnHits(SearchResult found) {
     const std::vector<ScoredRecord>& hits = found.results.front();
-    MergeSessionToken(found.token, &report_.token);
+    MergeSessionToken(found.token, &result_.token);
     const bool has_fixed_candidates = HasFixedCandidates(query_.query);
     if (has_fixed_candidates)
       groups_.emplace(grouping_);  // These hits supersede those of the last round.
     const size_t grouped_count = groups_->point_count();
     const Status status = RunWithBudget(options_.budget.get(), [&] { return groups_->Add(hits); });
     if (!status.ok()) return reply_(status);
-    report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
+    result_.explanations.insert(result_.explanations.end(), found.explanations.begin(),
                                 found.explanations.end());
     if (groups_->is_complete() || hits.size() < round_limit_) return Finish();
     if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
@@ -132,9 +132,9 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
   void Finish() {
     auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
     if (!groups.ok()) return reply_(groups.status());
-    report_.groups = *std::move(groups);
+    result_.groups = *std::move(groups);
     groups_.reset();  // Frees memory budget for the response, which is charged separately.
-    reply_(std::move(report_));
+    reply_(std::move(result_));
   }
 
   Gateway* const gateway_;
@@ -143,18 +143,18 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
   const GroupQuery query_;
   const Select select_;
   const RequestOptions options_;
-  Callback<GroupsReport> reply_;
+  Callback<GroupsResult> reply_;
   GroupCollector::Options grouping_;
   std::optional<GroupCollector> groups_;
   uint32_t round_limit_ = 0;  // The number of hits to request in the next round.
   int empty_rounds_ = 0;
-  GroupsReport report_;
+  GroupsResult result_;
 };
 
 }  // namespace
 
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-               Select select, RequestOptions options, Callback<GroupsReport> reply) {
+               Select select, RequestOptions options, Callback<GroupsResult> reply) {
   if (query.query.limit == 0 || query.group_size == 0) {
     return reply(InvalidArgument("limit and group_size must be at least 1"));
   }

@@ -15,25 +15,25 @@ void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery 
                            Callback<GroupsWithLookup> done) {
   EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
   auto on_groups = [gateway, from = query.lookup_collection, lookup = std::move(lookup), options,
-                    done = std::move(done)](StatusOr<GroupsReport> report) mutable {
-    if (!report.ok()) return done(report.status());
+                    done = std::move(done)](StatusOr<GroupsResult> result) mutable {
+    if (!result.ok()) return done(result.status());
     std::vector<PointId> ids;
-    if (lookup.has_value()) ids = PointIdsOf(*report);
+    if (lookup.has_value()) ids = PointIdsOf(*result);
     if (ids.empty()) {
-      ReportMemory memory = report->memory;
-      return done(GroupsWithLookup{*std::move(report), {}, std::move(memory)});
+      ResultMemory memory = result->memory;
+      return done(GroupsWithLookup{*std::move(result), {}, std::move(memory)});
     }
     gateway->Get(
         from, std::move(ids), *lookup, options,
-        [from, groups = *std::move(report),
-         done = std::move(done)](StatusOr<RecordsReport> records) mutable {
+        [from, groups = *std::move(result),
+         done = std::move(done)](StatusOr<RecordsResult> records) mutable {
           if (ReasonOf(records.status()) == Reason::kCollectionNotFound) {
             // Use the same error message as Qdrant.
             return done(MakeError(Reason::kCollectionNotFound,
                                   fmt::format("Not found: Collection {} not found", from)));
           }
           if (!records.ok()) return done(records.status());
-          ReportMemory memory = records->memory;
+          ResultMemory memory = records->memory;
           done(GroupsWithLookup{std::move(groups), *std::move(records), std::move(memory)});
         });
   };

@@ -8,11 +8,11 @@
 namespace vectron::gateway {
 
 struct GroupsWithLookup {
-  GroupsReport report;
-  RecordsReport lookup_result;  // The points that were looked up; empty if no lookup ran.
+  GroupsResult groups_result;
+  RecordsResult lookup_result;  // The points that were looked up; empty if no lookup ran.
   // Counts the result against the request's memory budget. Copied from `lookup_result`, or from
-  // `report` if no lookup ran.
-  ReportMemory memory;
+  // `groups_result` if no lookup ran.
+  ResultMemory memory;
 };
 
 // Runs a query that groups its hits by the value of a payload field. If `lookup` is set, it then

@@ -89,7 +89,7 @@ FilterRef GroupCollector::NextFilter() const {
   return AllOf(filters);
 }
 
-StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool with_payload,
+StatusOr<std::vector<GroupsResult::Group>> GroupCollector::Take(bool with_payload,
                                                                 size_t bytes_max) {
   const auto is_better = [this](size_t a, size_t b) {
     if (options_.ranking == Ranking::kInsertionOrder) return false;
@@ -107,9 +107,9 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool with_payloa
     for (ScoredRecord& hit : hits_) hit.record.payload.clear();
   }
   size_t bytes = 0;
-  std::vector<GroupsReport::Group> result;
+  std::vector<GroupsResult::Group> result;
   for (Group& group : groups_) {
-    GroupsReport::Group& output = result.emplace_back();
+    GroupsResult::Group& output = result.emplace_back();
     output.value = std::move(group.value);
     for (const size_t hit : group.hits) {
       bytes += ContentBytes(hits_[hit].record);
@@ -137,9 +137,9 @@ std::optional<PointId> PointIdOf(const AggregationValue& value) {
   return id.ok() ? std::optional(*std::move(id)) : std::nullopt;
 }
 
-std::vector<PointId> PointIdsOf(const GroupsReport& report) {
+std::vector<PointId> PointIdsOf(const GroupsResult& result) {
   std::vector<PointId> ids;
-  for (const GroupsReport::Group& group : report.groups) {
+  for (const GroupsResult::Group& group : result.groups) {
     if (auto id = PointIdOf(group.value)) ids.push_back(*std::move(id));
   }
   return ids;

@@ -51,7 +51,7 @@ class GroupCollector {
 
   // Returns the best groups. A point is copied into each of its groups, with its payload only if
   // `with_payload`. Returns RESPONSE_TOO_LARGE if the points' total size exceeds `bytes_max`.
-  StatusOr<std::vector<GroupsReport::Group>> Take(bool with_payload, size_t bytes_max);
+  StatusOr<std::vector<GroupsResult::Group>> Take(bool with_payload, size_t bytes_max);
 
  private:
   struct Group {
@@ -75,6 +75,6 @@ class GroupCollector {
 
 // Converts a group's value to a point id, if possible, for a lookup in another collection.
 std::optional<PointId> PointIdOf(const AggregationValue& value);
-std::vector<PointId> PointIdsOf(const GroupsReport& report);
+std::vector<PointId> PointIdsOf(const GroupsResult& result);
 
 }  // namespace vectron::gateway

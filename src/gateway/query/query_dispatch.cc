@@ -10,7 +10,7 @@ namespace vectron::gateway {
 namespace {
 
 void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryTree> trees,
-                    Select select, RequestOptions options, Callback<SearchReport> reply) {
+                    Select select, RequestOptions options, Callback<SearchResult> reply) {
   std::vector<SearchQuery> searches;
   std::vector<uint32_t> offsets;
   for (QueryTree& tree : trees) {
@@ -27,14 +27,14 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
   }
   gateway->Search(std::move(collection), std::move(searches), std::move(select), std::move(options),
                   [offsets = std::move(offsets),
-                   reply = std::move(reply)](StatusOr<SearchReport> report) mutable {
-                    if (!report.ok()) return reply(report.status());
+                   reply = std::move(reply)](StatusOr<SearchResult> result) mutable {
+                    if (!result.ok()) return reply(result.status());
                     for (size_t i = 0; i < offsets.size(); ++i) {
-                      std::vector<ScoredRecord>& hits = report->results[i];
+                      std::vector<ScoredRecord>& hits = result->results[i];
                       const auto skipped = std::min<ptrdiff_t>(offsets[i], std::ssize(hits));
                       hits.erase(hits.begin(), hits.begin() + skipped);
                     }
-                    reply(std::move(report));
+                    reply(std::move(result));
                   });
 }
 
@@ -42,7 +42,7 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
 
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
-                Callback<SearchReport> reply) {
+                Callback<SearchResult> reply) {
   const bool are_plain = std::all_of(queries.begin(), queries.end(), IsPlainSearch);
   auto nodes = RunWithBudget(options.budget.get(), [&] { return PlanQueries(&queries, limits); });
   if (!nodes.ok()) return reply(nodes.status());

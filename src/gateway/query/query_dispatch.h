@@ -15,7 +15,7 @@ namespace vectron::gateway {
 // Otherwise a QueryExecutor runs it.
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
-                Callback<SearchReport> reply);
+                Callback<SearchResult> reply);
 
 // Runs a query that groups its hits by a payload field. Repeats the search until each of the
 // top-ranked groups has the requested number of hits, or no hits are left.
@@ -24,6 +24,6 @@ void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
 // candidates for MMR (maximal marginal relevance) reranking. The groups of such a query contain
 // only those candidates, ranked as they would be without grouping.
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-               Select select, RequestOptions options, Callback<GroupsReport> reply);
+               Select select, RequestOptions options, Callback<GroupsResult> reply);
 
 }  // namespace vectron::gateway

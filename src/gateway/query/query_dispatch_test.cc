@@ -87,15 +87,15 @@ class QueryExecutionTest : public GatewayFixture {
     ASSERT_TRUE(Write(std::move(op)).ok());
   }
 
-  StatusOr<SearchReport> Query(std::vector<QueryTree> trees, Select select = {}) {
-    return Await<SearchReport>(
+  StatusOr<SearchResult> Query(std::vector<QueryTree> trees, Select select = {}) {
+    return Await<SearchResult>(
         [&](auto done) { gateway_->Query(kName, std::move(trees), select, {}, std::move(done)); });
   }
 
   std::vector<ScoredRecord> HitsOf(QueryTree tree, Select select = {}) {
-    auto report = Query({std::move(tree)}, std::move(select));
-    EXPECT_TRUE(report.ok()) << report.status();
-    return report.ok() ? std::move(report->results.at(0)) : std::vector<ScoredRecord>();
+    auto result = Query({std::move(tree)}, std::move(select));
+    EXPECT_TRUE(result.ok()) << result.status();
+    return result.ok() ? std::move(result->results.at(0)) : std::vector<ScoredRecord>();
   }
 
   std::vector<uint64_t> IdsOf(QueryTree tree) {
@@ -148,13 +148,13 @@ TEST_F(QueryExecutionTest, ResultsDoNotDependOnShardCount) {
   std::vector<std::string> summaries;
   for (const uint32_t shard_count : {1, 4, 16}) {
     CreateWithPoints(shard_count);
-    const auto report = Query(AllQueryKinds(), {.payload = true});
-    ASSERT_TRUE(report.ok()) << report.status();
+    const auto result = Query(AllQueryKinds(), {.payload = true});
+    ASSERT_TRUE(result.ok()) << result.status();
     std::string summary;
-    for (size_t i = 0; i < report->results.size(); ++i) {
-      EXPECT_FALSE(report->results[i].empty()) << i;
+    for (size_t i = 0; i < result->results.size(); ++i) {
+      EXPECT_FALSE(result->results[i].empty()) << i;
       summary += fmt::format("\n{}:", i);
-      for (const ScoredRecord& hit : report->results[i]) {
+      for (const ScoredRecord& hit : result->results[i]) {
         EXPECT_EQ(hit.record.payload, MakeQueryTestPoint(hit.record.id.number()).payload);
         EXPECT_TRUE(hit.record.vectors.empty());
         summary += fmt::format(" {}={}", hit.record.id.number(), hit.score);
@@ -197,7 +197,7 @@ TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
   CollectionConfig other = Config(1, Metric::kDot);
   other.name = "other";
   Create(other);
-  ASSERT_TRUE(Await<WriteReport>([&](auto done) {
+  ASSERT_TRUE(Await<MergedWriteResult>([&](auto done) {
                 gateway_->Write("other", UpsertPoints{{MakePoint(7, {0, 1})}}, {}, std::move(done));
               }).ok());
   tree = WithPrefetches({}, NearestQuery{PointId(7)});
@@ -285,16 +285,16 @@ TEST_F(QueryExecutionTest, PointInManyGroupsDoesNotExhaustMemory) {
   ASSERT_TRUE(Write(UpsertPoints{{std::move(point)}}).ok());
   const auto group = [&](uint32_t limit, Select select) {
     GroupQuery query{Nearest({1, 0}, limit), *PayloadPath::Parse("many"), 2};
-    return Await<GroupsReport>(
+    return Await<GroupsResult>(
         [&](auto done) { gateway_->QueryGroups(kName, query, select, {}, std::move(done)); });
   };
-  const auto report = group(3, {.payload = true});
-  ASSERT_TRUE(report.ok()) << report.status();
-  ASSERT_EQ(report->groups.size(), 3u);
-  EXPECT_EQ(report->groups[2].value, AggregationValue(int64_t{2}));
+  const auto result = group(3, {.payload = true});
+  ASSERT_TRUE(result.ok()) << result.status();
+  ASSERT_EQ(result->groups.size(), 3u);
+  EXPECT_EQ(result->groups[2].value, AggregationValue(int64_t{2}));
   // The point has the value 0 twice but appears in that group once.
-  ASSERT_EQ(report->groups[0].hits.size(), 1u);
-  EXPECT_EQ(report->groups[0].hits[0].record.payload, payload);
+  ASSERT_EQ(result->groups[0].hits.size(), 1u);
+  EXPECT_EQ(result->groups[0].hits[0].record.payload, payload);
   // A response of several gigabytes is rejected before it is built.
   EXPECT_EQ(ReasonOf(group(10'000, {.payload = true}).status()), Reason::kResponseTooLarge);
   EXPECT_EQ(group(10'000, {})->groups.size(), 10'000u);
@@ -331,13 +331,13 @@ TEST_F(QueryExecutionTest, FillsAllGroupsWhenOneGroupDominates) {
     }
     ASSERT_TRUE(Write(std::move(near)).ok());
     GroupQuery query{Nearest({1, 0}, 4), *PayloadPath::Parse("tag"), 3};
-    const auto report = Await<GroupsReport>(
+    const auto result = Await<GroupsResult>(
         [&](auto done) { gateway_->QueryGroups(kName, query, {}, {}, std::move(done)); });
-    ASSERT_TRUE(report.ok()) << report.status();
-    ASSERT_EQ(report->groups.size(), 4u);
-    EXPECT_EQ(report->groups[0].value, AggregationValue("near"));
-    EXPECT_EQ(report->groups[1].value, AggregationValue("a"));
-    for (const GroupsReport::Group& group : report->groups) {
+    ASSERT_TRUE(result.ok()) << result.status();
+    ASSERT_EQ(result->groups.size(), 4u);
+    EXPECT_EQ(result->groups[0].value, AggregationValue("near"));
+    EXPECT_EQ(result->groups[1].value, AggregationValue("a"));
+    for (const GroupsResult::Group& group : result->groups) {
       ASSERT_EQ(group.hits.size(), 3u);
       EXPECT_GE(group.hits[0].score, group.hits[2].score);
       EXPECT_EQ(group.hits[0].record.payload, "");

@@ -96,7 +96,7 @@ void VisitSparseVectors(SearchQuery* search, const Visit& visit) {
 
 QueryExecutor::QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
                              std::vector<QueryTree> trees, Select select, RequestOptions options,
-                             Callback<SearchReport> reply)
+                             Callback<SearchResult> reply)
     : gateway_(gateway),
       limits_(limits),
       collection_(std::move(collection)),
@@ -115,7 +115,7 @@ void QueryExecutor::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
                   self->config_ = std::move(found->info.config);
                   self->payload_schema_ = std::move(found->info.payload_schema);
                   self->referenced_ids_ = std::move(found->referenced_ids);
-                  self->report_.token = std::move(found->token);
+                  self->result_.token = std::move(found->token);
                   self->lookup_memory_ = std::move(found->memory);
                   self->PlanSearches();
                 });
@@ -177,7 +177,7 @@ void QueryExecutor::ComputeIdfWeights() {
         VisitSparseVectors(&*node->search, [&](const auto& indices, std::vector<float>* values) {
           // If the lengths differ, skip the vector. Search validation rejects it later.
           if (indices.size() == values->size()) {
-            ApplyIdfWeights(call.report.result, indices, values);
+            ApplyIdfWeights(call.result.aggregation, indices, values);
           }
         });
       }
@@ -189,7 +189,7 @@ void QueryExecutor::ComputeIdfWeights() {
     call.indices.erase(std::unique(call.indices.begin(), call.indices.end()), call.indices.end());
     gateway_->Aggregate(collection_,
                         {SparseIndexAggregation{call.vector_name, call.indices}, call.corpus},
-                        options_, calls->AddCall(&call.report));
+                        options_, calls->AddCall(&call.result));
   }
   calls->DoneAdding();
 }
@@ -359,13 +359,13 @@ void QueryExecutor::SendStage() {
     const QueryNode* sole_node = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
     gateway_->Search(
         collection_, std::move(call.queries), call.select, options_,
-        calls->AddCall(&call.report, [sole_node, count = trees_.size()](const Status& status) {
+        calls->AddCall(&call.result, [sole_node, count = trees_.size()](const Status& status) {
           return sole_node == nullptr ? status : AnnotateWithQueryPath(status, *sole_node, count);
         }));
   }
   for (ScrollCall& call : scrolls_) {
     gateway_->Scroll(collection_, call.query, call.select, options_,
-                     calls->AddCall(&call.report, [node = call.node,
+                     calls->AddCall(&call.result, [node = call.node,
                                                    count = trees_.size()](const Status& status) {
                        return AnnotateWithQueryPath(status, *node, count);
                      }));
@@ -376,39 +376,39 @@ void QueryExecutor::SendStage() {
 Status QueryExecutor::ProcessStage() {
   // Stop counting the responses against the request's memory budget. CompleteNode counts the hits
   // that are kept.
-  for (SearchCall& call : searches_) call.report.memory.reset();
-  for (ScrollCall& call : scrolls_) call.report.memory.reset();
+  for (SearchCall& call : searches_) call.result.memory.reset();
+  for (ScrollCall& call : scrolls_) call.result.memory.reset();
   for (SearchCall& call : searches_) {
-    MergeSessionToken(call.report.token, &report_.token);
-    for (const ShardId shard : call.report.missing_shards) {
-      auto& missing = report_.missing_shards;
+    MergeSessionToken(call.result.token, &result_.token);
+    for (const ShardId shard : call.result.missing_shards) {
+      auto& missing = result_.missing_shards;
       if (std::find(missing.begin(), missing.end(), shard) == missing.end()) {
         missing.push_back(shard);
       }
     }
-    for (SearchReport::Explanation& explanation : call.report.explanations) {
+    for (SearchResult::Explanation& explanation : call.result.explanations) {
       explanation.query = RootOf(*call.nodes[explanation.query]).position;
-      report_.explanations.push_back(std::move(explanation));
+      result_.explanations.push_back(std::move(explanation));
     }
     for (size_t i = 0; i < call.nodes.size(); ++i) {
-      VECTRON_RETURN_IF_ERROR(CompleteNode(call.nodes[i], std::move(call.report.results[i])));
+      VECTRON_RETURN_IF_ERROR(CompleteNode(call.nodes[i], std::move(call.result.results[i])));
     }
   }
   for (ScrollCall& call : scrolls_) {
-    MergeSessionToken(call.report.token, &report_.token);
+    MergeSessionToken(call.result.token, &result_.token);
     std::vector<ScoredRecord> hits;
-    for (SearchReport::Explanation& explanation : call.report.explanations) {
+    for (SearchResult::Explanation& explanation : call.result.explanations) {
       explanation.query = RootOf(*call.node).position;
-      report_.explanations.push_back(std::move(explanation));
+      result_.explanations.push_back(std::move(explanation));
     }
     // When ordering by a field, a point with several values in that field appears once per value.
     // If this node is a prefetch, keep only the first occurrence.
     absl::flat_hash_set<PointId> seen;
-    for (Record& record : call.report.records) {
+    for (Record& record : call.result.records) {
       const bool should_keep = call.node->parent == nullptr || seen.insert(record.id).second;
       if (should_keep) hits.push_back({std::move(record), 1});
     }
-    if (call.report.records.size() < call.query.limit && call.report.next.has_value()) {
+    if (call.result.records.size() < call.query.limit && call.result.next.has_value()) {
       return MakeError(Reason::kResponseTooLarge,
                        "the requested points have too many bytes of payload and vectors; request "
                        "fewer points or select less data");
@@ -417,7 +417,7 @@ Status QueryExecutor::ProcessStage() {
   }
   // Later stages must see at least the state that this stage saw.
   options_.consistency = Consistency::kSession;
-  options_.session = report_.token;
+  options_.session = result_.token;
   return OkStatus();
 }
 
@@ -469,12 +469,12 @@ void QueryExecutor::FetchRecords(size_t first) {
     std::vector<PointId> ids = IdsOf({call.root});
     const FilterRef filter = FilterOf(*call.root);
     if (filter.empty()) {
-      gateway_->Get(collection_, std::move(ids), select_, options_, calls->AddCall(&call.report));
+      gateway_->Get(collection_, std::move(ids), select_, options_, calls->AddCall(&call.result));
       continue;
     }
     const ScrollQuery query{.limit = static_cast<uint32_t>(ids.size()),
                             .filter = AllOf({WithIds(ids), filter})};
-    gateway_->Scroll(collection_, query, select_, options_, calls->AddCall(&call.report));
+    gateway_->Scroll(collection_, query, select_, options_, calls->AddCall(&call.result));
   }
   calls->DoneAdding();
 }
@@ -482,16 +482,16 @@ void QueryExecutor::FetchRecords(size_t first) {
 // Returns false if a point was deleted or no longer matches the filter.
 StatusOr<bool> QueryExecutor::AttachRecords() {
   for (FetchCall& call : fetches_) {
-    call.report.memory.reset();
-    VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(call.report)));
+    call.result.memory.reset();
+    VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(call.result)));
     absl::flat_hash_map<PointId, Record*> records;
-    for (Record& record : call.report.records) records.emplace(record.id, &record);
+    for (Record& record : call.result.records) records.emplace(record.id, &record);
     for (ScoredRecord& hit : call.root->hits) {
       const auto it = records.find(hit.record.id);
       if (it == records.end()) return false;
       hit.record = *it->second;
     }
-    MergeSessionToken(call.report.token, &report_.token);
+    MergeSessionToken(call.result.token, &result_.token);
   }
   return true;
 }
@@ -508,17 +508,17 @@ void QueryExecutor::RerunWithInlineRecords() {
 }
 
 void QueryExecutor::SendResults() {
-  report_.results.resize(trees_.size());
+  result_.results.resize(trees_.size());
   for (const auto& node : nodes_) {
     if (node->parent != nullptr) continue;
     for (ScoredRecord& hit : node->hits) RemoveUnselectedFields(select_, &hit.record);
-    report_.results[node->position] = std::move(node->hits);
+    result_.results[node->position] = std::move(node->hits);
   }
-  if (Status size_status = CheckResponseSize(report_.results, limits_); !size_status.ok())
+  if (Status size_status = CheckResponseSize(result_.results, limits_); !size_status.ok())
     return Fail(size_status);
   // Avoid counting the hits twice against the memory budget: the response is counted separately.
   hits_memory_.Release();
-  reply_(std::move(report_));
+  reply_(std::move(result_));
 }
 
 }  // namespace vectron::gateway

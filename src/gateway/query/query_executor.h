@@ -28,7 +28,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   // `gateway` must outlive the executor.
   QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> trees, Select select, RequestOptions options,
-                Callback<SearchReport> reply);
+                Callback<SearchResult> reply);
 
   void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
 
@@ -41,13 +41,13 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
     // True if the batch consists of one invalid search. That search is sent alone so that its error
     // can identify the query.
     bool is_invalid = false;
-    SearchReport report;
+    SearchResult result;
   };
   struct ScrollCall {
     Select select;
     ScrollQuery query;
     QueryNode* node = nullptr;
-    RecordsReport report;
+    RecordsResult result;
   };
   // One document frequency lookup, shared by all queries with the same vector field and corpus.
   struct IdfCall {
@@ -55,11 +55,11 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
     FilterRef corpus;               // Selects the points over which the frequencies are counted.
     std::vector<uint32_t> indices;  // The sparse vector dimensions (terms) to look up.
     std::vector<QueryNode*> nodes;
-    AggregationReport report;
+    MergedAggregationResult result;
   };
   struct FetchCall {
     QueryNode* root = nullptr;
-    RecordsReport report;
+    RecordsResult result;
   };
 
   void Fail(const Status& status) { reply_(status); }
@@ -102,7 +102,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   std::vector<QueryTree> trees_;
   Select select_;  // Its vector names are sorted.
   RequestOptions options_;
-  Callback<SearchReport> reply_;
+  Callback<SearchResult> reply_;
 
   std::vector<std::unique_ptr<QueryNode>> nodes_;  // In post-order.
   CollectionConfig config_;
@@ -115,11 +115,11 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   std::vector<SearchCall> searches_;
   std::vector<ScrollCall> scrolls_;
   std::vector<FetchCall> fetches_;
-  SearchReport report_;
+  SearchResult result_;
 
   // Charges against the request's memory budget: for the vectors looked up by point id, for the
   // calls in flight, and for the hits.
-  ReportMemory lookup_memory_;
+  ResultMemory lookup_memory_;
   MemoryCharge stage_memory_{options_.budget};
   MemoryCharge hits_memory_{options_.budget};
 };

@@ -152,7 +152,8 @@ struct QueryTree {
   std::string vector_name;  // "" is the default vector field.
   FilterRef filter;         // Also applies to the prefetches.
   uint32_t limit = 10;
-  uint32_t offset = 0;  // Intended for the root query.
+  // Number of top hits to skip. Also applied in a prefetch, but normally set only on the root.
+  uint32_t offset = 0;
   // The root query's `params.explain` applies to all searches in the tree.
   model::SearchParams params = {};
   // The pagination cursor (see SearchQuery::after). Only for a NearestQuery without prefetches.

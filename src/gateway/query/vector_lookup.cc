@@ -56,7 +56,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     cluster::CollectionInfo info;
     std::vector<PointId> ids;
     std::vector<std::string> vector_names;
-    RecordsReport found;
+    RecordsResult found;
     absl::flat_hash_map<PointId, const Record*> records;
   };
 

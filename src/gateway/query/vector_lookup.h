@@ -16,7 +16,7 @@ struct VectorLookupResult {
   // These points are excluded from the query's results.
   std::vector<std::vector<PointId>> referenced_ids;
   SessionToken token;
-  ReportMemory memory;  // Charges the looked-up vectors to the request's memory budget.
+  ResultMemory memory;  // Charges the looked-up vectors to the request's memory budget.
 };
 
 // Replaces the point ids in the queries (see VectorInput) with those points' vectors, which may

@@ -58,34 +58,34 @@ class GatewayFixture : public ::testing::Test {
     return *info;
   }
 
-  StatusOr<WriteReport> Write(WriteOp op, RequestOptions options = {}) {
-    return Await<WriteReport>([&](auto done) {
+  StatusOr<MergedWriteResult> Write(WriteOp op, RequestOptions options = {}) {
+    return Await<MergedWriteResult>([&](auto done) {
       gateway_->Write(kName, std::move(op), std::move(options), std::move(done));
     });
   }
 
-  StatusOr<SearchReport> Search(std::vector<SearchQuery> queries, Select select = {},
+  StatusOr<SearchResult> Search(std::vector<SearchQuery> queries, Select select = {},
                                 RequestOptions options = {}) {
-    return Await<SearchReport>([&](auto done) {
+    return Await<SearchResult>([&](auto done) {
       gateway_->Search(kName, std::move(queries), select, std::move(options), std::move(done));
     });
   }
 
-  StatusOr<RecordsReport> Get(std::vector<PointId> ids, Select select = {},
+  StatusOr<RecordsResult> Get(std::vector<PointId> ids, Select select = {},
                               RequestOptions options = {}) {
-    return Await<RecordsReport>([&](auto done) {
+    return Await<RecordsResult>([&](auto done) {
       gateway_->Get(kName, std::move(ids), select, std::move(options), std::move(done));
     });
   }
 
-  StatusOr<RecordsReport> Scroll(ScrollQuery query, Select select = {}) {
-    return Await<RecordsReport>(
+  StatusOr<RecordsResult> Scroll(ScrollQuery query, Select select = {}) {
+    return Await<RecordsResult>(
         [&](auto done) { gateway_->Scroll(kName, std::move(query), select, {}, std::move(done)); });
   }
 
   uint64_t Count() {
     const auto count =
-        Await<CountReport>([&](auto done) { gateway_->Count(kName, {}, {}, std::move(done)); });
+        Await<CountResult>([&](auto done) { gateway_->Count(kName, {}, {}, std::move(done)); });
     EXPECT_TRUE(count.ok()) << count.status();
     return count.ok() ? count->count : 0;
   }

@@ -114,8 +114,8 @@ Status CheckpointFile::ReadLayout() {
         break;
       case BlockType::kLinks:
         return CorruptionError(block, "link block without a preceding vector block");
-      case BlockType::kEnd:
-        return ReadEnd(block, offset, blocks, slots);
+      case BlockType::kFooter:
+        return ReadFooter(block, offset, blocks, slots);
       default:
         return CorruptionError(block, "unknown block type");
     }
@@ -141,16 +141,16 @@ Status CheckpointFile::AddRun(const Block& vectors, uint64_t* offset, uint64_t f
   return OkStatus();
 }
 
-Status CheckpointFile::ReadEnd(const Block& block, uint64_t offset, uint64_t block_count,
-                               uint64_t slot_count) {
+Status CheckpointFile::ReadFooter(const Block& block, uint64_t offset, uint64_t block_count,
+                                  uint64_t slot_count) {
   std::vector<std::byte> payload;
-  if (block.header.payload_bytes != sizeof(end_) || offset != size_bytes_) {
-    return CorruptionError(block, "malformed end block or trailing data");
+  if (block.header.payload_bytes != sizeof(footer_) || offset != size_bytes_) {
+    return CorruptionError(block, "malformed footer or trailing data");
   }
   VECTRON_RETURN_IF_ERROR(ReadPayload(block, &payload));
-  std::memcpy(&end_, payload.data(), sizeof(end_));
-  if (end_.block_count != block_count || slot_count != header_.slot_count) {
-    return CorruptionError(block, "end block does not match the blocks read");
+  std::memcpy(&footer_, payload.data(), sizeof(footer_));
+  if (footer_.block_count != block_count || slot_count != header_.slot_count) {
+    return CorruptionError(block, "footer does not match the blocks read");
   }
   return OkStatus();
 }

@@ -44,8 +44,8 @@ class CheckpointFile {
   const std::optional<Block>& quantizer_block() const { return quantizer_block_; }
   // The runs cover all slots in ascending order.
   const std::vector<Run>& runs() const { return runs_; }
-  // The payload of the file's last block, which holds counts used to validate the file.
-  const EndPayload& end() const { return end_; }
+  // The last block of the file, which holds counts used to validate the file.
+  const CheckpointFooter& footer() const { return footer_; }
   // Returns a CORRUPTION error that identifies `block`.
   Status CorruptionError(const Block& block, std::string_view what) const {
     return CorruptionErrorAt(block.offset, what);
@@ -63,7 +63,7 @@ class CheckpointFile {
   // Reads the block header at `offset` and advances `offset` to the next block.
   Status NextBlock(uint64_t* offset, Block* block) const;
   Status AddRun(const Block& vectors, uint64_t* offset, uint64_t first_slot);
-  Status ReadEnd(const Block& block, uint64_t offset, uint64_t block_count, uint64_t slot_count);
+  Status ReadFooter(const Block& block, uint64_t offset, uint64_t block_count, uint64_t slot_count);
 
   const std::string path_;
   int fd_ = -1;
@@ -71,7 +71,7 @@ class CheckpointFile {
   CheckpointHeader header_{};
   std::optional<Block> quantizer_block_;
   std::vector<Run> runs_;
-  EndPayload end_{};
+  CheckpointFooter footer_{};
 };
 
 }  // namespace vectron::index

@@ -10,7 +10,7 @@ namespace vectron::index {
 // 2. A kQuantizer block, if the vectors are quantized.
 // 3. For each run (contiguous range) of slots, in ascending order and without gaps: a kFloats,
 //    kBytes or kCodes block, then a kLinks block.
-// 4. A kEnd block, which ends the file.
+// 4. A kFooter block, which ends the file.
 
 static_assert(std::endian::native == std::endian::little);
 
@@ -47,7 +47,7 @@ enum class BlockType : uint32_t {
   // For each slot with kSlotIndexed: its parent in the graph's spanning tree (see GraphBuilder),
   // then, unless kSlotDuplicate is set, 2m links for layer 0 and m links per upper layer.
   kLinks = 4,
-  kEnd = 5,  // EndPayload
+  kFooter = 5,  // CheckpointFooter
   // Like kFloats, for an index that keeps its full vectors on disk (see VectorSource). Each vector
   // is replaced by its 64-bit hash and, if there is a kQuantizer block, its quantized code.
   // Readers that predate this type reject the file.
@@ -73,8 +73,8 @@ struct QuantizerHeader {
   uint32_t has_lossy_codes;
 };
 
-struct EndPayload {
-  uint64_t block_count;  // Excludes the end block.
+struct CheckpointFooter {
+  uint64_t block_count;  // Excludes the footer.
   uint64_t live_count;
   uint64_t present_count;
   uint64_t indexed_vector_count;

@@ -94,12 +94,12 @@ Status CheckpointReader::Read(const std::string& path) {
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
   core_.indexed_vector_count.store(total.indexed_vector_count - orphan_count);
-  const EndPayload& end = file.end();
-  if (live_count != file.header().live_count || end.live_count != live_count ||
-      end.indexed_vector_count != total.indexed_vector_count ||
-      end.present_count != total.present_count) {
+  const CheckpointFooter& footer = file.footer();
+  if (live_count != file.header().live_count || footer.live_count != live_count ||
+      footer.indexed_vector_count != total.indexed_vector_count ||
+      footer.present_count != total.present_count) {
     return Corruption(
-        fmt::format("checkpoint {}: vector counts do not match the header and end block", path));
+        fmt::format("checkpoint {}: vector counts do not match the header and footer", path));
   }
   ChooseEntryPoint();
   SpanningTreeRestorer(core_.graph, slot_count_).Run();

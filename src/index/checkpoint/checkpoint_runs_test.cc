@@ -212,7 +212,7 @@ TEST_F(CheckpointRuns, RejectsMissingOrExtraRuns) {
   ExpectCorrupt([](Parts* parts) { --parts->header.slot_count; });
   ExpectCorrupt([](Parts* parts) { ++parts->header.live_count; });
   // Make each count in the file's last block off by one.
-  for (size_t number = 0; number < sizeof(EndPayload) / sizeof(uint64_t); ++number) {
+  for (size_t number = 0; number < sizeof(CheckpointFooter) / sizeof(uint64_t); ++number) {
     for (const int64_t by : {-1, 1}) {
       ExpectCorrupt([&](Parts* parts) {
         char* at = parts->blocks.back().payload.data() + number * sizeof(uint64_t);

@@ -77,9 +77,9 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
     VECTRON_RETURN_IF_ERROR(
         WriteSlots(first, std::min(slots_per_block, live_slots_.slot_count - first), &file));
   }
-  const EndPayload end{counts_.blocks, counts_.live, counts_.present, counts_.indexed};
+  const CheckpointFooter footer{counts_.blocks, counts_.live, counts_.present, counts_.indexed};
   VECTRON_RETURN_IF_ERROR(
-      file.WriteBlock(BlockType::kEnd, live_slots_.slot_count, 0, &end, sizeof(end)));
+      file.WriteBlock(BlockType::kFooter, live_slots_.slot_count, 0, &footer, sizeof(footer)));
   return file.Sync();
 }
 

@@ -66,7 +66,7 @@ struct PostingsPrefix {
 };
 
 struct EndEntry {
-  uint64_t block_count;  // Excludes the end block.
+  uint64_t block_count;  // Excludes the footer.
   uint64_t vector_count;
   uint64_t posting_count;
 };
@@ -369,13 +369,13 @@ class CheckpointLoader {
   Status CheckEnd(std::span<const std::byte> payload) {
     EndEntry end{};
     if (payload.size() != sizeof(end) || file_.remaining_bytes() > 0) {
-      return file_.CorruptionError("malformed end block or trailing data");
+      return file_.CorruptionError("malformed footer or trailing data");
     }
     std::memcpy(&end, payload.data(), sizeof(end));
     if (end.block_count != read_counts_.block_count || end.vector_count != vectors_.size() ||
         end.posting_count != read_counts_.posting_count ||
         read_counts_.posting_count != term_count_) {
-      return file_.CorruptionError("end block does not match the blocks read");
+      return file_.CorruptionError("footer does not match the blocks read");
     }
     return OkStatus();
   }

@@ -29,8 +29,9 @@ BootstrapStep StepAfterVoting(const BootstrapState& self, const Responses& respo
       if (response->has_cluster) return StartCluster{};  // the peer saw a unanimous vote
     } else if (response->has_cluster || !IsInitialMember(response->store, self.voted_for)) {
       return Wait{fmt::format(
-          "the node at {} was replaced during cluster bootstrap: if the cluster has never served "
-          "requests, wipe the data directories of all nodes and restart them",
+          "the data directory of the node at {} was wiped or replaced during cluster bootstrap: "
+          "if the cluster has never served requests, wipe the data directories of all nodes and "
+          "restart them",
           address)};
     } else {
       missing.push_back(address);
@@ -71,8 +72,8 @@ BootstrapStep NextBootstrapStep(const BootstrapState& self, const Responses& res
       if (IsInitialMember(self.store, response->voted_for))
         return BootstrapVote{response->voted_for};
       return Wait{fmt::format(
-          "this node was replaced after the node at {} began bootstrapping the cluster: wipe the "
-          "data directories of all nodes and restart them",
+          "this node's data directory was wiped or replaced after the node at {} began "
+          "bootstrapping the cluster: wipe the data directories of all nodes and restart them",
           address)};
     }
     if (response->configured_peers != self.configured_peers) {

@@ -16,9 +16,9 @@ class GrowthGuard {
  public:
   GrowthGuard() = default;  // no limit
   // `is_declared` is true if the user created a payload index on the field. Such a column may grow
-  // until memory usage is halfway between full_bytes(), where writes start to be rejected, and the
-  // memory limit. Any other column is only a cache, and stops growing when memory usage reaches 7/8
-  // of full_bytes(). A null `memory` means no limit.
+  // until memory usage is halfway between high_watermark_bytes(), where writes start to be
+  // rejected, and the memory limit. Any other column is only a cache, and stops growing when memory
+  // usage reaches 7/8 of high_watermark_bytes(). A null `memory` means no limit.
   GrowthGuard(const MemoryLimit* memory, bool is_declared)
       : memory_(memory), is_declared_(is_declared) {}
 
@@ -30,7 +30,7 @@ class GrowthGuard {
     if (memory_ == nullptr || unmeasured_bytes_ < kBytesPerMeasurement) return true;
     const uint64_t required_bytes = std::exchange(unmeasured_bytes_, 0);
     if (is_declared_) return memory_->Fits(required_bytes);
-    return memory_->UsedBytes() + required_bytes < memory_->full_bytes() / 8 * 7;
+    return memory_->UsedBytes() + required_bytes < memory_->high_watermark_bytes() / 8 * 7;
   }
 
  private:

@@ -45,7 +45,7 @@ void AppendKey(std::string_view key, std::string* path) {
 }  // namespace
 
 JsonReader::JsonReader(std::string_view text)
-    : text_(text), scanner_(text, kDepthMax, JsonScanner::Work::kCharged) {
+    : text_(text), scanner_(text, kDepthMax, JsonScanner::WorkAccounting::kEnabled) {
   path_.reserve(16);
 }
 

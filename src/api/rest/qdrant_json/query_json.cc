@@ -151,7 +151,7 @@ class QueryReader {
     bool has_vector = false;
     bool has_limit = false;
     VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
-      has_limit |= key == "limit" || key == "top";
+      has_limit |= (key == "limit" || key == "top") && json_->Peek() != Kind::kNull;
       if (key == "top") return TryReadCommon("limit", query, status);
       if (key != "vector") return false;
       has_vector = true;

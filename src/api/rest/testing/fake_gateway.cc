@@ -89,9 +89,9 @@ void FakeGateway::SetClusterStatus(cluster::ClusterStatus status) {
   cluster_ = std::move(status);
 }
 
-void FakeGateway::SetWriteReport(gateway::WriteReport report) {
+void FakeGateway::SetWriteResult(gateway::MergedWriteResult result) {
   MutexLock lock(mutex_);
-  write_report_ = std::move(report);
+  write_result_ = std::move(result);
 }
 
 void FakeGateway::BlockResponses() {
@@ -285,18 +285,19 @@ StatusOr<uint64_t> FakeGateway::ApplyIdSetChange(Collection* collection,
 }
 
 void FakeGateway::Write(std::string collection, WriteOp op, gateway::RequestOptions options,
-                        Callback<gateway::WriteReport> done) {
-  Respond<gateway::WriteReport>(std::move(done), [&]() -> StatusOr<gateway::WriteReport> {
-    last_options_ = options;
-    VECTRON_ASSIGN_OR_RETURN(Collection * found, Find(collection));
-    VECTRON_RETURN_IF_ERROR(ValidateWrite(found->info.config, op, Limits{}));
-    if (write_report_.has_value()) return *write_report_;
-    ++write_count_;
-    gateway::WriteReport report;
-    VECTRON_ASSIGN_OR_RETURN(report.changed_count, Apply(found, op));
-    report.token = Token();
-    return report;
-  });
+                        Callback<gateway::MergedWriteResult> done) {
+  Respond<gateway::MergedWriteResult>(
+      std::move(done), [&]() -> StatusOr<gateway::MergedWriteResult> {
+        last_options_ = options;
+        VECTRON_ASSIGN_OR_RETURN(Collection * found, Find(collection));
+        VECTRON_RETURN_IF_ERROR(ValidateWrite(found->info.config, op, Limits{}));
+        if (write_result_.has_value()) return *write_result_;
+        ++write_count_;
+        gateway::MergedWriteResult result;
+        VECTRON_ASSIGN_OR_RETURN(result.changed_count, Apply(found, op));
+        result.token = Token();
+        return result;
+      });
 }
 
 Record FakeGateway::MakeRecord(const Collection& collection, const Point& point,
@@ -341,72 +342,72 @@ StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& col
 }
 
 void FakeGateway::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-                         gateway::RequestOptions options, Callback<gateway::SearchReport> done) {
-  Respond<gateway::SearchReport>(std::move(done), [&]() -> StatusOr<gateway::SearchReport> {
+                         gateway::RequestOptions options, Callback<gateway::SearchResult> done) {
+  Respond<gateway::SearchResult>(std::move(done), [&]() -> StatusOr<gateway::SearchResult> {
     last_options_ = options;
     last_queries_ = queries;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
-    gateway::SearchReport report;
+    gateway::SearchResult result;
     for (const SearchQuery& query : queries) {
-      VECTRON_ASSIGN_OR_RETURN(report.results.emplace_back(), SearchOne(*found, query, select));
+      VECTRON_ASSIGN_OR_RETURN(result.results.emplace_back(), SearchOne(*found, query, select));
     }
-    if (options.allow_partial) report.missing_shards.push_back(ShardId(99));
-    report.token = Token();
-    return report;
+    if (options.allow_partial) result.missing_shards.push_back(ShardId(99));
+    result.token = Token();
+    return result;
   });
 }
 
 void FakeGateway::Get(std::string collection, std::vector<PointId> ids, Select select,
-                      gateway::RequestOptions options, Callback<gateway::RecordsReport> done) {
-  Respond<gateway::RecordsReport>(std::move(done), [&]() -> StatusOr<gateway::RecordsReport> {
+                      gateway::RequestOptions options, Callback<gateway::RecordsResult> done) {
+  Respond<gateway::RecordsResult>(std::move(done), [&]() -> StatusOr<gateway::RecordsResult> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
-    gateway::RecordsReport report;
+    gateway::RecordsResult result;
     for (const PointId& id : ids) {
       const auto it = found->points.find(id);
       if (it != found->points.end()) {
-        report.records.push_back(MakeRecord(*found, it->second, select));
+        result.records.push_back(MakeRecord(*found, it->second, select));
       }
     }
-    report.token = Token();
-    for (const auto& seen : extra_get_token_.seen) report.token.seen.push_back(seen);
-    return report;
+    result.token = Token();
+    for (const auto& seen : extra_get_token_.seen) result.token.seen.push_back(seen);
+    return result;
   });
 }
 
 void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select select,
-                         gateway::RequestOptions options, Callback<gateway::RecordsReport> done) {
-  Respond<gateway::RecordsReport>(std::move(done), [&]() -> StatusOr<gateway::RecordsReport> {
+                         gateway::RequestOptions options, Callback<gateway::RecordsResult> done) {
+  Respond<gateway::RecordsResult>(std::move(done), [&]() -> StatusOr<gateway::RecordsResult> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     VECTRON_RETURN_IF_ERROR(ValidateScroll(query));
     VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(query.filter));
-    gateway::RecordsReport report;
+    gateway::RecordsResult result;
     if (!query.id_set.empty()) {
       const auto set = found->id_sets.find(query.id_set);
       if (set == found->id_sets.end()) return IdSetNotFound(query.id_set);
-      for (const PointId& id : set->second) report.records.push_back({.id = id});
-      return report;
+      for (const PointId& id : set->second) result.records.push_back({.id = id});
+      return result;
     }
     const CollectionIdSets sets(*found);
     auto it =
         query.from.has_value() ? found->points.lower_bound(*query.from) : found->points.begin();
     for (; it != found->points.end(); ++it) {
-      if (report.records.size() == query.limit) {
-        report.next = it->first;
+      if (result.records.size() == query.limit) {
+        result.next = it->first;
         break;
       }
       if (MatchesFilter(parsed_filter, it->second, &sets)) {
-        report.records.push_back(MakeRecord(*found, it->second, select));
+        result.records.push_back(MakeRecord(*found, it->second, select));
       }
     }
-    return report;
+    return result;
   });
 }
 
 void FakeGateway::Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
-                        Callback<gateway::CountReport> done) {
-  Respond<gateway::CountReport>(std::move(done), [&]() -> StatusOr<gateway::CountReport> {
+                        Callback<gateway::CountResult> done) {
+  Respond<gateway::CountResult>(std::move(done), [&]() -> StatusOr<gateway::CountResult> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(filter));
@@ -414,38 +415,39 @@ void FakeGateway::Count(std::string collection, FilterRef filter, gateway::Reque
                                      [&, sets = CollectionIdSets(*found)](const auto& entry) {
                                        return MatchesFilter(parsed_filter, entry.second, &sets);
                                      });
-    return gateway::CountReport{static_cast<uint64_t>(count), Token()};
+    return gateway::CountResult{static_cast<uint64_t>(count), Token()};
   });
 }
 
 void FakeGateway::Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions,
-                            Callback<gateway::AggregationReport> done) {
-  Respond<gateway::AggregationReport>(
-      std::move(done), [&]() -> StatusOr<gateway::AggregationReport> {
+                            Callback<gateway::MergedAggregationResult> done) {
+  Respond<gateway::MergedAggregationResult>(
+      std::move(done), [&]() -> StatusOr<gateway::MergedAggregationResult> {
         VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
         const auto* spec = std::get_if<IdSetAggregation>(&query.spec);
         if (spec == nullptr)
           return MakeError(Reason::kUnsupported, "the fake gateway supports only id set counts");
-        gateway::AggregationReport report;
+        gateway::MergedAggregationResult result;
         for (const auto& [name, ids] : found->id_sets) {
           if (spec->name.empty() || spec->name == name)
-            report.result.counts.emplace_back(name, ids.size());
+            result.aggregation.counts.emplace_back(name, ids.size());
         }
-        if (!spec->name.empty() && report.result.counts.empty()) return IdSetNotFound(spec->name);
-        return report;
+        if (!spec->name.empty() && result.aggregation.counts.empty())
+          return IdSetNotFound(spec->name);
+        return result;
       });
 }
 
 void FakeGateway::Query(std::string collection, std::vector<gateway::QueryTree> queries,
                         Select select, gateway::RequestOptions options,
-                        Callback<gateway::SearchReport> done) {
+                        Callback<gateway::SearchResult> done) {
   gateway::RunQueries(this, Limits{}, std::move(collection), std::move(queries), std::move(select),
                       std::move(options), std::move(done));
 }
 
 void FakeGateway::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                               gateway::RequestOptions options,
-                              Callback<gateway::GroupsReport> done) {
+                              Callback<gateway::GroupsResult> done) {
   gateway::RunGroups(this, Limits{}, std::move(collection), std::move(query), std::move(select),
                      std::move(options), std::move(done));
 }

@@ -30,24 +30,24 @@ class FakeGateway final : public gateway::Gateway {
   void FindCollection(std::string name, gateway::RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
-             Callback<gateway::WriteReport> done) override;
+             Callback<gateway::MergedWriteResult> done) override;
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-              gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+              gateway::RequestOptions options, Callback<gateway::SearchResult> done) override;
   void Get(std::string collection, std::vector<PointId> ids, Select select,
-           gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+           gateway::RequestOptions options, Callback<gateway::RecordsResult> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select,
-              gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+              gateway::RequestOptions options, Callback<gateway::RecordsResult> done) override;
   void Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
-             Callback<gateway::CountReport> done) override;
+             Callback<gateway::CountResult> done) override;
   // Supports only IdSetAggregation, which returns the size of each id set (a named set of point ids
   // that is stored in the collection).
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
-                 Callback<gateway::AggregationReport> done) override;
+                 Callback<gateway::MergedAggregationResult> done) override;
   // Runs the production query executor, which reads through this fake's Search, Get and Scroll.
   void Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
-             gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+             gateway::RequestOptions options, Callback<gateway::SearchResult> done) override;
   void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
-                   gateway::RequestOptions options, Callback<gateway::GroupsReport> done) override;
+                   gateway::RequestOptions options, Callback<gateway::GroupsResult> done) override;
   void QueryMatrix(std::string collection, gateway::MatrixQuery query,
                    gateway::RequestOptions options, Callback<gateway::Matrix> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
@@ -75,8 +75,8 @@ class FakeGateway final : public gateway::Gateway {
   void FailWith(Status status);
   // Sets extra session token entries to return from Get.
   void AddToSessionTokenOfGet(SessionToken token);
-  // Makes all writes return `report`.
-  void SetWriteReport(gateway::WriteReport report);
+  // Makes all writes return `result`.
+  void SetWriteResult(gateway::MergedWriteResult result);
   // Sets the result of ClusterStatus.
   void SetClusterStatus(cluster::ClusterStatus status);
   // BlockResponses delays all callbacks until UnblockResponses is called.
@@ -113,7 +113,7 @@ class FakeGateway final : public gateway::Gateway {
   bool is_blocked_ ABSL_GUARDED_BY(mutex_) = false;
   Status failure_ ABSL_GUARDED_BY(mutex_);
   SessionToken extra_get_token_ ABSL_GUARDED_BY(mutex_);
-  std::optional<gateway::WriteReport> write_report_ ABSL_GUARDED_BY(mutex_);
+  std::optional<gateway::MergedWriteResult> write_result_ ABSL_GUARDED_BY(mutex_);
   cluster::ClusterStatus cluster_ ABSL_GUARDED_BY(mutex_) = {.cluster_id = "fake"};
   uint64_t write_count_ ABSL_GUARDED_BY(mutex_) = 0;
   gateway::RequestOptions last_options_ ABSL_GUARDED_BY(mutex_);

@@ -1,4 +1,4 @@
-#include "api/rest/write_report.h"
+#include "api/rest/write_result.h"
 
 #include <algorithm>
 #include <string>
@@ -21,9 +21,9 @@ void WriteOperationFields(uint64_t operation_id, JsonWriter* json) {
 
 }  // namespace
 
-uint64_t OperationIdOf(const gateway::WriteReport& report) {
+uint64_t OperationIdOf(const gateway::MergedWriteResult& result) {
   uint64_t operation_id = 0;
-  for (const auto& [shard, index] : report.token.seen) {
+  for (const auto& [shard, index] : result.token.seen) {
     operation_id = std::max(operation_id, index.value());
   }
   return operation_id;
@@ -42,39 +42,39 @@ void SendCompleted(const CallPtr& call, uint64_t operation_id) {
   call->SendOk(std::move(out));
 }
 
-void AppendCompleted(const gateway::WriteReport& report, JsonWriter* json) {
+void AppendCompleted(const gateway::MergedWriteResult& result, JsonWriter* json) {
   json->Begin('{');
-  WriteOperationFields(OperationIdOf(report), json);
-  json->Key("changed_count").Value(report.changed_count).End('}');
+  WriteOperationFields(OperationIdOf(result), json);
+  json->Key("changed_count").Value(result.changed_count).End('}');
 }
 
-void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
-  AddSessionHeader(call, report.token);
-  if (!report.status.ok()) {
+void SendWriteResult(const CallPtr& call, const gateway::MergedWriteResult& result) {
+  AddSessionHeader(call, result.token);
+  if (!result.status.ok()) {
     // A write without explicit ids, such as a delete by filter, has no ids to report. Omit the
     // "done", "not_done" and "unknown" lists, because empty lists would wrongly suggest that no
     // point was changed.
-    if (report.not_done.empty() && report.unknown.empty()) return call->SendError(report.status);
+    if (result.not_done.empty() && result.unknown.empty()) return call->SendError(result.status);
     std::string out;
     JsonWriter json(&out);
     json.Begin('{');
-    WriteIds("done", report.done, &json);
-    WriteIds("not_done", report.not_done, &json);
-    WriteIds("unknown", report.unknown, &json);
+    WriteIds("done", result.done, &json);
+    WriteIds("not_done", result.not_done, &json);
+    WriteIds("unknown", result.unknown, &json);
     json.End('}');
-    return call->SendError(report.status, out);
+    return call->SendError(result.status, out);
   }
   std::string out;
   JsonWriter json(&out);
-  AppendCompleted(report, &json);
+  AppendCompleted(result, &json);
   call->SendOk(std::move(out));
 }
 
-void WriteExplanations(const std::vector<gateway::SearchReport::Explanation>& explanations,
+void WriteExplanations(const std::vector<gateway::SearchResult::Explanation>& explanations,
                        JsonWriter* json) {
   if (explanations.empty()) return;
   json->Key("explanations").Begin('[');
-  for (const gateway::SearchReport::Explanation& explanation : explanations) {
+  for (const gateway::SearchResult::Explanation& explanation : explanations) {
     const SearchExplanation& search = explanation.search;
     json->Begin('{').Key("query").Value(explanation.query);
     json->Key("shard").Value(explanation.shard.value()).Key("plan").Value(search.plan);
