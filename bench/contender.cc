@@ -18,7 +18,7 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
   index_options.quantization = options.quantization;
   index_options.m = options.m;
   index_options.ef_construction = options.ef_construction;
-  if (!options.scan_small_indexes) index_options.scanned_components_max = 0;
+  if (!options.scan_small_indexes) index_options.full_scan_threshold_components = 0;
   auto created = index::VectorIndex::Create(index_options);
   VECTRON_CHECK_OK(created);
   const std::shared_ptr<index::VectorIndex> built = std::move(created).value();

@@ -77,7 +77,7 @@ StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric) {
                            ReadRows(queries, files.queries, files.query_limit, metric));
   // The ground truth file is valid only if all base vectors were read.
   if (files.truth.empty() || data.count() < base.count()) return data;
-  VECTRON_ASSIGN_OR_RETURN(const IdFile truth, IdFile::Open(files.truth));
+  VECTRON_ASSIGN_OR_RETURN(const IvecsFile truth, IvecsFile::Open(files.truth));
   if (truth.count() < data.query_count() || truth.width() < kTopK) {
     return InvalidArgument(fmt::format(
         "the ground truth has fewer rows than there are queries, or fewer than {} columns", kTopK));

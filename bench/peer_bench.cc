@@ -48,8 +48,9 @@ class NoopWorker final : public cluster::WorkerApi {
   void Scroll(cluster::ScrollRequest, Callback<cluster::ScrollResponse>) override {}
   void Count(cluster::CountRequest, Callback<cluster::CountResponse>) override {}
   void Aggregate(cluster::AggregationRequest, Callback<cluster::AggregationResponse>) override {}
-  void Mark(cluster::MarkRequest, Callback<cluster::MarkResult>) override {}
-  void TransferFiles(cluster::TransferRequest, Callback<cluster::TransferResponse>) override {}
+  void AppendMarker(cluster::AppendMarkerRequest, Callback<cluster::AppendMarkerResult>) override {}
+  void TransferFiles(cluster::FileTransferRequest,
+                     Callback<cluster::FileTransferResponse>) override {}
   void Compact(cluster::CompactRequest, Callback<cluster::CompactResult>) override {}
   void Verify(cluster::VerifyRequest, Callback<cluster::ContentHash>) override {}
 };
@@ -189,7 +190,7 @@ int Run(int argc, char** argv) {
   directory.Set({.node = NodeId(1), .addresses = {.internal = address}});
   cluster::WorkerStubs stubs(channels->get(), &directory);
   cluster::WorkerApi* const worker = stubs.Find(NodeId(1));
-  const auto channel = *(*channels)->To(address);
+  const auto channel = *(*channels)->NewChannel(address);
   const auto deadline = [] { return SystemClock().Now() + std::chrono::seconds(10); };
 
   SearchQuery query{.vector = std::vector<float>(dimension, 0.5f), .k = 10};

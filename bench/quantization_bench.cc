@@ -45,7 +45,7 @@ std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) 
     float_scorer.Prepare(data.Query(q), &exact_query);
     for (index::Slot slot = 0; slot < data.count(); ++slot) {
       estimates[slot] = code_scorer.Distance(quantized_query, slot);
-      const double error = std::pow(code_scorer.ToMetric(estimates[slot]), power) -
+      const double error = std::pow(code_scorer.ToHitDistance(estimates[slot]), power) -
                            std::pow(float_scorer.Distance(exact_query, slot), power);
       sum += error;
       squares += error * error;
@@ -86,7 +86,7 @@ Status Measure(Quantization quantization, uint32_t ef, DataSet* data) {
   options.dimension = static_cast<uint32_t>(data->dimension);
   options.metric = data->metric;
   options.quantization = quantization;
-  options.scanned_components_max = 0;  // Disables the brute-force search of small indexes.
+  options.full_scan_threshold_components = 0;  // Disables the brute-force search of small indexes.
   VECTRON_ASSIGN_OR_RETURN(const auto index, index::VectorIndex::Create(options));
   const double start = CpuSeconds();
   // Insert each vector into the graph right after adding it, as a server does, so that the

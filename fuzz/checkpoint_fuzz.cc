@@ -74,7 +74,7 @@ IndexOptions OptionsOf(uint8_t option_bits) {
   }
   options.m = 2;
   options.ef_construction = 8;
-  options.scanned_components_max = 0;  // Use the graph even though the index is small.
+  options.full_scan_threshold_components = 0;  // Use the graph even though the index is small.
   return options;
 }
 

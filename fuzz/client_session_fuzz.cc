@@ -85,7 +85,7 @@ std::string ServerResponses(bool with_message) {
   std::vector<std::unique_ptr<Http2Stream>> streams;
   Http2Session server(
       {.message_bytes_max = 1 << 20, .streams_max = 10, .received_bytes_max = 1 << 20},
-      &received_bytes, [&](int32_t id, vectron::net::CallHead) {
+      &received_bytes, [&](int32_t id, vectron::net::CallMetadata) {
         // A dummy pointer is enough: the session copies `call` into its events but never
         // dereferences it.
         auto* const call = reinterpret_cast<vectron::net::ServerCall*>(&streams);

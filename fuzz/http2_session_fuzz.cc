@@ -112,7 +112,7 @@ class Server {
                          .streams_max = 16,
                          .received_bytes_max = kReceivedBytesMax},
                         &received_bytes_,
-                        [this](int32_t id, vectron::net::CallHead) {
+                        [this](int32_t id, vectron::net::CallMetadata) {
                           calls_.push_back(std::make_unique<Call>(id));
                           return &calls_.back()->stream;
                         }};

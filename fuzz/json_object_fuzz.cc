@@ -25,7 +25,7 @@ void FuzzOne(std::string_view input) {
     const vectron::PayloadPath parsed = *vectron::PayloadPath::Parse(path);
     const auto merged =
         vectron::MergeIntoPayload(input, parsed, R"({"a":1,"b":null})",
-                                  vectron::NullMember::kRemoves, kResultLimits.bytes_max);
+                                  vectron::NullMember::kRemovesKey, kResultLimits.bytes_max);
     VECTRON_CHECK(merged.ok());
     VECTRON_CHECK(vectron::ValidateJsonObject(*merged, kResultLimits).ok());
     for (const auto& part : {vectron::RemoveFromPayload(*merged, {&parsed, 1}),

@@ -7,7 +7,7 @@
 #include "cluster/peer/convert_worker.h"
 #include "cluster/peer/hello.h"
 #include "cluster/peer/relay_service.h"
-#include "cluster/peer/testing/any_value.h"
+#include "cluster/peer/testing/random_value.h"
 #include "cluster/raft/convert_raft.h"
 #include "cluster/raft/message_queue.h"
 #include "cluster/raft/snapshot_files.h"
@@ -19,7 +19,7 @@
 namespace {
 
 using vectron::StatusOr;
-using vectron::testing::AnyValue;
+using vectron::testing::RandomValue;
 namespace cluster = vectron::cluster;
 
 template <typename T>
@@ -40,17 +40,17 @@ void CheckFrames(std::string_view bytes) {
     StatusOr<cluster::MessageFrame> frame =
         cluster::Decode<cluster::MessageFrame>(bytes.substr(0, end));
     if (!frame.ok()) return;
-    const auto messages = reader.Take(*std::move(frame));
+    const auto messages = reader.Reassemble(*std::move(frame));
     if (!messages.ok() || end == std::string_view::npos) return;
     for (const auto& message : *messages) VECTRON_CHECK(message.bytes.size() <= 1 << 16);
     bytes.remove_prefix(end + 1);
   }
 }
 
-void CheckSnapshotOffer(std::string_view bytes) {
-  const StatusOr<cluster::SnapshotOffer> offer = cluster::Decode<cluster::SnapshotOffer>(bytes);
-  if (!offer.ok() || !cluster::CheckSnapshotFiles(offer->files).ok()) return;
-  for (const cluster::SnapshotFile& file : offer->files) {
+void CheckSnapshotHeader(std::string_view bytes) {
+  const StatusOr<cluster::SnapshotHeader> header = cluster::Decode<cluster::SnapshotHeader>(bytes);
+  if (!header.ok() || !cluster::CheckSnapshotFiles(header->files).ok()) return;
+  for (const cluster::SnapshotFile& file : header->files) {
     VECTRON_CHECK(("/" + file.path + "/").find("/../") == std::string::npos);
     VECTRON_CHECK(file.path[0] != '/');
   }
@@ -64,7 +64,7 @@ struct MessageType {
 
 template <typename T>
 constexpr MessageType MessageTypeOf() {
-  return {CheckRoundTrip<T>, [](uint64_t seed) { return cluster::Encode(AnyValue<T>(seed)); }};
+  return {CheckRoundTrip<T>, [](uint64_t seed) { return cluster::Encode(RandomValue<T>(seed)); }};
 }
 
 constexpr std::array kMessageTypes = {
@@ -88,11 +88,11 @@ constexpr std::array kMessageTypes = {
     MessageTypeOf<cluster::SnapshotChunk>(),
     MessageType{CheckFrames,
                 [](uint64_t seed) {
-                  return cluster::Encode(AnyValue<cluster::MessageFrame>(seed)) + "\xff";
+                  return cluster::Encode(RandomValue<cluster::MessageFrame>(seed)) + "\xff";
                 }},
     MessageType{
-        CheckSnapshotOffer,
-        [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::SnapshotOffer>(seed)); }},
+        CheckSnapshotHeader,
+        [](uint64_t seed) { return cluster::Encode(RandomValue<cluster::SnapshotHeader>(seed)); }},
 };
 
 }  // namespace

@@ -63,7 +63,7 @@ void CheckWrites(std::string_view body) {
         },
         write->op);
   }
-  VECTRON_CHECK(!ParseOperations(body, kLimits).ok() || IsJson(body));
+  VECTRON_CHECK(!ParseWriteBatch(body, kLimits).ok() || IsJson(body));
 }
 
 void CheckQuery(const vectron::gateway::QueryTree& tree) {

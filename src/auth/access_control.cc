@@ -23,14 +23,16 @@ bool IsSameHash(const std::string& presented, const std::string& configured) {
          CRYPTO_memcmp(presented.data(), configured.data(), presented.size()) == 0;
 }
 
-std::string_view CredentialOf(const RequestHead& head) {
-  if (!head.api_key.empty()) return head.api_key;
+std::string_view CredentialOf(const RequestAuthInfo& auth_info) {
+  if (!auth_info.api_key.empty()) return auth_info.api_key;
   constexpr std::string_view kScheme = "bearer ";
-  if (absl::AsciiStrToLower(std::string(head.authorization.substr(0, kScheme.size()))) != kScheme) {
+  if (absl::AsciiStrToLower(std::string(auth_info.authorization.substr(0, kScheme.size()))) !=
+      kScheme) {
     return {};
   }
-  const size_t begin = head.authorization.find_first_not_of(' ', kScheme.size());
-  return begin == std::string_view::npos ? std::string_view() : head.authorization.substr(begin);
+  const size_t begin = auth_info.authorization.find_first_not_of(' ', kScheme.size());
+  return begin == std::string_view::npos ? std::string_view()
+                                         : auth_info.authorization.substr(begin);
 }
 
 Status InvalidApiKeyError() { return MakeError(Reason::kUnauthenticated, "invalid API key"); }
@@ -58,11 +60,12 @@ AccessControl::AccessControl(AccessControlOptions options)
   }
 }
 
-StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestHead& head) {
+StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestAuthInfo& auth_info) {
   Principal principal;
-  const Status status = Identify(CredentialOf(head), &principal);
-  if (status.ok()) return std::make_shared<Session>(this, std::move(principal), head);
-  if (IsDenial(status)) RecordDenial({principal.name, head.peer, head.operation, ""}, status);
+  const Status status = Identify(CredentialOf(auth_info), &principal);
+  if (status.ok()) return std::make_shared<Session>(this, std::move(principal), auth_info);
+  if (IsDenial(status))
+    RecordDenial({principal.name, auth_info.peer, auth_info.operation, ""}, status);
   return status;
 }
 
@@ -98,7 +101,7 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
 
 // The lookup's timing depends only on the hash, so it does not leak the secret.
 Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* principal) {
-  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->MapForAuth());
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->ClusterMapForAuth());
   const auto found = map->api_keys.find(hash);
   if (found == map->api_keys.end()) return InvalidApiKeyError();
   const ApiKey& key = found->second;

@@ -31,7 +31,7 @@ struct AccessControlOptions {
 };
 
 // The request data that is available before the body is read.
-struct RequestHead {
+struct RequestAuthInfo {
   std::string_view api_key;        // The `api-key` header. Overrides `authorization`.
   std::string_view authorization;  // The `Authorization` header.
   std::string_view operation;      // For the audit log: the route or the gRPC method.
@@ -50,8 +50,8 @@ class AccessControl {
 
   // Identifies the sender of one request and counts it toward their rate limit. Does not block.
   // Errors: UNAUTHENTICATED or RATE_LIMITED. For a named API key, also any error from
-  // Gateway::MapForAuth, which provides the cluster metadata that stores these keys.
-  StatusOr<std::shared_ptr<Session>> Authenticate(const RequestHead& head);
+  // Gateway::ClusterMapForAuth, which provides the cluster metadata that stores these keys.
+  StatusOr<std::shared_ptr<Session>> Authenticate(const RequestAuthInfo& auth_info);
 
   bool requires_credentials() const { return requires_credentials_.load(); }
   // Permanently ends anonymous access, also for sessions that exist already.

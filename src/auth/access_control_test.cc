@@ -26,9 +26,9 @@ TEST_F(AccessControlTest, NamedKeyNeverFallsBackToAnonymousAccess) {
 TEST_F(AccessControlTest, RequiringCredentialsEndsAnonymousSessions) {
   const auto session = without_keys_.Authenticate({});
   ASSERT_TRUE(session.ok());
-  EXPECT_TRUE((*session)->RequireGlobal(Access::kManage).ok());
+  EXPECT_TRUE((*session)->RequireGlobalAccess(Access::kManage).ok());
   without_keys_.RequireCredentials();
-  EXPECT_EQ(ReasonOf((*session)->RequireGlobal(Access::kRead)), Reason::kUnauthenticated);
+  EXPECT_EQ(ReasonOf((*session)->RequireGlobalAccess(Access::kRead)), Reason::kUnauthenticated);
   EXPECT_EQ(ReasonOf(without_keys_.Authenticate({}).status()), Reason::kUnauthenticated);
 }
 

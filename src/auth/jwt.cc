@@ -125,7 +125,7 @@ StatusOr<Principal::RequiredPoint> ReadRequiredPoint(Claim claim) {
   std::vector<FilterRef> conditions;
   for (const Claim match : matches) {
     VECTRON_ASSIGN_OR_RETURN(const auto pair, ReadKeyAndValue(match));
-    conditions.push_back(WithValueIn(pair.first, {pair.second}));
+    conditions.push_back(ValueInFilter(pair.first, {pair.second}));
   }
   Principal::RequiredPoint required_point{std::string(collection), AllOf(conditions)};
   VECTRON_RETURN_IF_ERROR(CompileFilter(required_point.filter).status());

@@ -58,25 +58,26 @@ Callback<gateway::MergedWriteResult> FailOnSkippedPoints(
 
 }  // namespace
 
-Session::Session(AccessControl* control, Principal principal, const RequestHead& head)
+Session::Session(AccessControl* control, Principal principal, const RequestAuthInfo& auth_info)
     : control_(*control),
       gateway_(*control->options_.gateway),
       principal_(std::move(principal)),
       is_authenticated_(!principal_.required_point.has_value()) {
   if (principal_.permissions.tenant.has_value()) tenant_.emplace(*principal_.permissions.tenant);
   if (control_.options_.audit == nullptr) return;
-  operation_ = head.operation;
-  peer_ = head.peer;
+  operation_ = auth_info.operation;
+  peer_ = auth_info.peer;
 }
 
 void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
   if (is_authenticated()) return done(OkStatus());
   // A JWT with a `value_exists` claim is valid only while some point matches the claim, so look for
-  // one. Origin::kQuery exempts this read from the collection's request limits (strict mode).
+  // one. Origin::kInternalRead exempts this read from the collection's request limits (strict
+  // mode).
   gateway_.Scroll(
       principal_.required_point->collection,
       {.limit = 1, .filter = principal_.required_point->filter}, {},
-      {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
+      {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
       [self = shared_from_this(),
        done = std::move(done)](const StatusOr<gateway::RecordsResult>& page) mutable {
         Status status = page.status();
@@ -157,7 +158,7 @@ Status Session::CheckRateLimit(Access access, const cluster::CollectionInfo& inf
   return OkStatus();
 }
 
-Status Session::RequireGlobal(Access access) {
+Status Session::RequireGlobalAccess(Access access) {
   Status status = CheckGlobal(access);
   RecordDenial("", status);
   return status;
@@ -170,7 +171,7 @@ void Session::AttachGuard(Access access, const std::string& collection, RequestO
   const bool is_write =
       access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
   options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
-  if (tenant_.has_value()) options->stage_gateway = this;
+  if (tenant_.has_value()) options->subrequest_gateway = this;
   *done = WithDenialAudit(collection, std::move(*done));
 }
 
@@ -248,7 +249,7 @@ void Session::ListCollections(Deadline deadline,
 }
 
 void Session::GetCollection(std::string name, Deadline deadline,
-                            Callback<gateway::CollectionReport> done) {
+                            Callback<gateway::CollectionInfoWithStats> done) {
   if (CheckCollection(Access::kRead, name, name).ok()) {
     return GetCollectionReport(std::move(name), deadline, std::move(done));
   }
@@ -264,10 +265,10 @@ void Session::GetCollection(std::string name, Deadline deadline,
 }
 
 void Session::GetCollectionReport(std::string name, Deadline deadline,
-                                  Callback<gateway::CollectionReport> done) {
+                                  Callback<gateway::CollectionInfoWithStats> done) {
   auto authorize = [self = shared_from_this(), name, deadline,
                     done = WithDenialAudit(name, std::move(done))](
-                       StatusOr<gateway::CollectionReport> report) mutable {
+                       StatusOr<gateway::CollectionInfoWithStats> report) mutable {
     if (report.ok() || ReasonOf(report.status()) == Reason::kCollectionNotFound) {
       const Status status =
           self->CheckCollection(Access::kRead, report.ok() ? report->info.config.name : name, name);
@@ -280,11 +281,12 @@ void Session::GetCollectionReport(std::string name, Deadline deadline,
 }
 
 // Replaces the statistics, which cover all tenants, with this tenant's point count.
-void Session::CountTenantPoints(gateway::CollectionReport report, Deadline deadline,
-                                Callback<gateway::CollectionReport> done) {
+void Session::CountTenantPoints(gateway::CollectionInfoWithStats report, Deadline deadline,
+                                Callback<gateway::CollectionInfoWithStats> done) {
   std::string name = report.info.config.name;
-  RequestOptions options{
-      .deadline = deadline, .origin = RequestOptions::Origin::kQuery, .catalog = report.catalog};
+  RequestOptions options{.deadline = deadline,
+                         .origin = RequestOptions::Origin::kInternalRead,
+                         .catalog = report.catalog};
   Count(std::move(name), {}, std::move(options),
         [report = std::move(report),
          done = std::move(done)](const StatusOr<gateway::CountResult>& count_result) mutable {
@@ -323,10 +325,10 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
   const bool supports_condition =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
   // If the operation supports a condition, RestrictWrite has added the tenant filter to it. If
-  // `options.versions` is set, the write is one batch of a write by filter: its ids come from a
-  // Scroll with the tenant filter, and the shards skip points that changed after that Scroll. Any
-  // other write by id still has to be restricted to the tenant's points.
-  if (!supports_condition && options.versions == nullptr) {
+  // `options.expected_versions` is set, the write is one batch of a write by filter: its ids come
+  // from a Scroll with the tenant filter, and the shards skip points that changed after that
+  // Scroll. Any other write by id still has to be restricted to the tenant's points.
+  if (!supports_condition && options.expected_versions == nullptr) {
     const std::vector<PointId> ids = gateway::IdsOf(op);
     if (!ids.empty()) {
       return WriteTenantPoints(std::move(collection), std::move(op), ids, std::move(options),
@@ -346,7 +348,8 @@ void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::v
         "a tenant credential can use a write session only to upsert points or update vectors"));
   }
   options.origin = RequestOptions::Origin::kFilteredWrite;
-  gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
+  gateway::EnsureCatalogSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation,
+                                 &options.catalog);
   auto write = [self = shared_from_this(), collection, op = std::move(op), ids, options,
                 done = std::move(done)](const StatusOr<gateway::RecordsResult>& result) mutable {
     if (!result.ok()) return done(result.status());
@@ -358,7 +361,7 @@ void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::v
       if (!std::binary_search(found.begin(), found.end(), id)) return done(PointNotFound(id));
     }
     if (found.empty()) return done(gateway::MergedWriteResult{.token = result->token});
-    gateway::RunWrite(self.get(), std::move(collection), {std::move(op), WithIds(found)},
+    gateway::RunWrite(self.get(), std::move(collection), {std::move(op), HasIdFilter(found)},
                       std::move(options), std::move(done));
   };
   Get(std::move(collection), ids, {}, std::move(options), std::move(write));
@@ -381,7 +384,7 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
     return gateway_.Get(std::move(collection), std::move(ids), std::move(select),
                         std::move(options), std::move(done));
   }
-  if (ids.size() < 2 || !select.includes_content() ||
+  if (ids.size() < 2 || !select.includes_payload_or_vectors() ||
       options.origin != RequestOptions::Origin::kClient) {
     return GetTenantPoints(std::move(collection), std::move(ids), std::move(select),
                            std::move(options), std::move(done));
@@ -460,7 +463,7 @@ void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Sel
 }
 
 void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
-                          RequestOptions options, Callback<gateway::Matrix> done) {
+                          RequestOptions options, Callback<gateway::DistanceMatrixResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.QueryMatrix(std::move(collection), std::move(query), std::move(options),
                        std::move(done));
@@ -469,7 +472,7 @@ void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
 // Cluster administration ----------------------------------------------------
 
 void Session::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
-  if (Status status = RequireGlobal(Access::kRead); !status.ok()) return done(status);
+  if (Status status = RequireGlobalAccess(Access::kRead); !status.ok()) return done(status);
   gateway_.ClusterStatus(deadline, std::move(done));
 }
 
@@ -498,7 +501,7 @@ void Session::SubmitChange(cluster::ClusterChange change, Deadline deadline,
 
 void Session::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                           Callback<gateway::VerifyReport> done) {
-  if (Status status = RequireGlobal(Access::kManage); !status.ok()) return done(status);
+  if (Status status = RequireGlobalAccess(Access::kManage); !status.ok()) return done(status);
   gateway_.VerifyShard(std::move(collection), shard, std::move(options), std::move(done));
 }
 
@@ -511,11 +514,11 @@ void Session::CompactShard(std::string collection, ShardId shard, RequestOptions
 }
 
 void Session::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
-  if (Status status = RequireGlobal(Access::kManage); !status.ok()) return done(status);
+  if (Status status = RequireGlobalAccess(Access::kManage); !status.ok()) return done(status);
   gateway_.ListApiKeys(deadline, std::move(done));
 }
 
-StatusOr<cluster::ClusterMapPtr> Session::MapForAuth() const {
+StatusOr<cluster::ClusterMapPtr> Session::ClusterMapForAuth() const {
   return MakeError(Reason::kPermissionDenied, "requests cannot read the hashes of API keys");
 }
 

@@ -29,7 +29,7 @@ namespace vectron::auth {
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
  public:
   // Do not call this directly. Use AccessControl::Authenticate.
-  Session(AccessControl* control, Principal principal, const RequestHead& head);
+  Session(AccessControl* control, Principal principal, const RequestAuthInfo& auth_info);
 
   // A JWT with a `value_exists` claim is valid only while a point that matches the claim exists.
   // For such a JWT, this method looks up the point, and all calls are denied until it is found. For
@@ -39,7 +39,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
 
   // Authorizes a cluster-wide operation that bypasses the gateway. Always fails for a tenant
   // credential. A denial is recorded in the audit log.
-  Status RequireGlobal(Access access);
+  Status RequireGlobalAccess(Access access);
   // Audits an administrative change that bypassed the gateway.
   void RecordChange(std::string_view subject, const Status& outcome);
 
@@ -49,7 +49,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void ListCollections(Deadline deadline,
                        Callback<std::vector<cluster::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline,
-                     Callback<gateway::CollectionReport> done) override;
+                     Callback<gateway::CollectionInfoWithStats> done) override;
   void FindCollection(std::string name, gateway::RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
@@ -69,7 +69,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                    gateway::RequestOptions options, Callback<gateway::GroupsResult> done) override;
   void QueryMatrix(std::string collection, gateway::MatrixQuery query,
-                   gateway::RequestOptions options, Callback<gateway::Matrix> done) override;
+                   gateway::RequestOptions options,
+                   Callback<gateway::DistanceMatrixResult> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
@@ -79,7 +80,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
                     Callback<gateway::CompactReport> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
   // Always denied: the cluster map contains the API key hashes, which only AccessControl may read.
-  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override;
+  StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const override;
   NodeId node() const override { return gateway_.node(); }
 
  private:
@@ -128,9 +129,9 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
                        gateway::RequestOptions options, Callback<gateway::RecordsResult> done);
   void GetCollectionReport(std::string name, Deadline deadline,
-                           Callback<gateway::CollectionReport> done);
-  void CountTenantPoints(gateway::CollectionReport report, Deadline deadline,
-                         Callback<gateway::CollectionReport> done);
+                           Callback<gateway::CollectionInfoWithStats> done);
+  void CountTenantPoints(gateway::CollectionInfoWithStats report, Deadline deadline,
+                         Callback<gateway::CollectionInfoWithStats> done);
   void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
   FilterRef Restrict(FilterRef filter) const;
 

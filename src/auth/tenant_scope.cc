@@ -16,7 +16,7 @@ namespace {
 
 FilterRef FilterOfTenant(const TenantBinding& tenant) {
   return std::visit(
-      [&](const auto& value) { return WithValueIn(tenant.field, {FilterValue(value)}); },
+      [&](const auto& value) { return ValueInFilter(tenant.field, {FilterValue(value)}); },
       tenant.value);
 }
 

@@ -40,9 +40,10 @@ TEST(TenantScopeTest, RejectsPayloadWithAnotherTenantValueInAnyJsonForm) {
 // used must therefore not depend on whether a filter guesses a value in another tenant's payload.
 TEST(TenantScopeTest, WorkBudgetUsageDoesNotLeakAnotherTenantsPayload) {
   const auto work_used_for = [](const std::string& guess) {
-    const StatusOr<Filter> filter = CompileFilter(
-        TenantScope({"t", "a"})
-            .Restrict(AllOf(WithValueIn("secret", {FilterValue(guess)}), WithField("other"))));
+    const StatusOr<Filter> filter =
+        CompileFilter(TenantScope({"t", "a"})
+                          .Restrict(AllOf(ValueInFilter("secret", {FilterValue(guess)}),
+                                          NonEmptyFieldFilter("other"))));
     Budget budget({.work_max = 1'000'000});
     {
       const BudgetScope scope(&budget);

@@ -12,7 +12,7 @@
 namespace vectron::backup {
 namespace {
 
-using TransferStep = cluster::TransferRequest::Step;
+using TransferStep = cluster::FileTransferRequest::Step;
 
 // A transfer copies a shard's files from or to a worker, in a sequence of requests called steps.
 
@@ -58,17 +58,17 @@ ShardTransfer::~ShardTransfer() {
   worker_->TransferFiles(MakeRequest(TransferStep::kEnd, kChunkTimeout), [](const auto&) {});
 }
 
-StatusOr<cluster::TransferResponse> ShardTransfer::Export(const CollectionConfig& config) {
-  cluster::TransferRequest request = MakeRequest(TransferStep::kExport, kWholeShardTimeout);
+StatusOr<cluster::FileTransferResponse> ShardTransfer::Export(const CollectionConfig& config) {
+  cluster::FileTransferRequest request = MakeRequest(TransferStep::kExport, kWholeShardTimeout);
   request.data = shard::EncodeDescriptor(shard::ShardDescriptor{.vectors = config.vectors});
   return Call(std::move(request));
 }
 
 StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offset) {
-  cluster::TransferRequest request = MakeRequest(TransferStep::kRead, kChunkTimeout);
+  cluster::FileTransferRequest request = MakeRequest(TransferStep::kRead, kChunkTimeout);
   request.path = path;
   request.offset = offset;
-  VECTRON_ASSIGN_OR_RETURN(cluster::TransferResponse response, Call(std::move(request)));
+  VECTRON_ASSIGN_OR_RETURN(cluster::FileTransferResponse response, Call(std::move(request)));
   return std::move(response.data);
 }
 
@@ -82,7 +82,7 @@ Status ShardTransfer::BeginImport() {
 }
 
 Status ShardTransfer::Write(const std::string& path, uint64_t offset, std::string_view data) {
-  cluster::TransferRequest request = MakeRequest(TransferStep::kWrite, kChunkTimeout);
+  cluster::FileTransferRequest request = MakeRequest(TransferStep::kWrite, kChunkTimeout);
   request.path = path;
   request.offset = offset;
   request.data = data;
@@ -90,23 +90,23 @@ Status ShardTransfer::Write(const std::string& path, uint64_t offset, std::strin
 }
 
 StatusOr<uint64_t> ShardTransfer::Import() {
-  VECTRON_ASSIGN_OR_RETURN(const cluster::TransferResponse response,
+  VECTRON_ASSIGN_OR_RETURN(const cluster::FileTransferResponse response,
                            Call(MakeRequest(TransferStep::kImport, kWholeShardTimeout)));
   return response.point_count;
 }
 
-cluster::TransferRequest ShardTransfer::MakeRequest(TransferStep step, Duration timeout) const {
-  cluster::TransferRequest request;
+cluster::FileTransferRequest ShardTransfer::MakeRequest(TransferStep step, Duration timeout) const {
+  cluster::FileTransferRequest request;
   request.route.shard = shard_;
   request.read.deadline = cluster_.clock->Now() + timeout;
-  request.transfer = id_;
+  request.transfer_id = id_;
   request.step = step;
   return request;
 }
 
-StatusOr<cluster::TransferResponse> ShardTransfer::Call(cluster::TransferRequest request) {
+StatusOr<cluster::FileTransferResponse> ShardTransfer::Call(cluster::FileTransferRequest request) {
   request.read.cancelled = job_.cancelled();
-  auto response = job_.Await<cluster::TransferResponse>([&](auto done) {
+  auto response = job_.Await<cluster::FileTransferResponse>([&](auto done) {
     if (worker_ == nullptr) return done(MakeError(Reason::kUnavailable, "the node is unknown"));
     worker_->TransferFiles(std::move(request), std::move(done));
   });

@@ -73,10 +73,10 @@ class ShardTransfer {
   ShardTransfer(const ShardTransfer&) = delete;
   ShardTransfer& operator=(const ShardTransfer&) = delete;
 
-  // Each method below performs the cluster::TransferRequest::Step of the same name.
+  // Each method below performs the cluster::FileTransferRequest::Step of the same name.
   //
   // Export fails with UNAVAILABLE unless the shard's vector fields match those in `config`.
-  StatusOr<cluster::TransferResponse> Export(const CollectionConfig& config);
+  StatusOr<cluster::FileTransferResponse> Export(const CollectionConfig& config);
   StatusOr<std::string> Read(const std::string& path, uint64_t offset);
   Status BeginImport();
   Status Write(const std::string& path, uint64_t offset, std::string_view data);
@@ -84,8 +84,9 @@ class ShardTransfer {
   StatusOr<uint64_t> Import();
 
  private:
-  cluster::TransferRequest MakeRequest(cluster::TransferRequest::Step step, Duration timeout) const;
-  StatusOr<cluster::TransferResponse> Call(cluster::TransferRequest request);
+  cluster::FileTransferRequest MakeRequest(cluster::FileTransferRequest::Step step,
+                                           Duration timeout) const;
+  StatusOr<cluster::FileTransferResponse> Call(cluster::FileTransferRequest request);
 
   const ClusterAccess& cluster_;
   Job& job_;

@@ -44,7 +44,7 @@ class ExportedFile final : public ByteSource {
 
 struct ShardExport {
   std::unique_ptr<ShardTransfer> transfer;
-  cluster::TransferResponse snapshot;
+  cluster::FileTransferResponse snapshot;
 };
 
 // Always tries the replicas in the same order. Each replica has different files, so a backup can
@@ -56,7 +56,7 @@ StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
   for (const cluster::ShardReplica& replica : shard.replicas) {
     if (replica.state == cluster::ReplicaState::kJoining) continue;
     auto transfer = std::make_unique<ShardTransfer>(&cluster, job, replica.node, shard.id);
-    StatusOr<cluster::TransferResponse> snapshot = transfer->Export(config);
+    StatusOr<cluster::FileTransferResponse> snapshot = transfer->Export(config);
     if (snapshot.ok()) return ShardExport{std::move(transfer), *std::move(snapshot)};
     error = snapshot.status();
   }

@@ -111,7 +111,8 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
   }
   job->SetPhase(fmt::format("replicating '{}'", name));
   VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
-  VECTRON_RETURN_IF_ERROR(staging->Replicate(plan.config.replication_factor, plan.voter_count));
+  VECTRON_RETURN_IF_ERROR(
+      staging->ReplicateAndWait(plan.config.replication_factor, plan.voter_count));
   return staging;
 }
 

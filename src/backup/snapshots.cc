@@ -60,8 +60,8 @@ StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
   return snapshots;
 }
 
-Status CheckSnapshotOf(BackupService* backups, const std::string& name,
-                       const std::string& collection) {
+Status CheckSnapshotBelongsToCollection(BackupService* backups, const std::string& name,
+                                        const std::string& collection) {
   VECTRON_ASSIGN_OR_RETURN(const BackupInfo info, backups->Describe(SnapshotRef(name)));
   VECTRON_RETURN_IF_ERROR(info.error);
   if (IsSnapshotOf(info, collection)) return OkStatus();

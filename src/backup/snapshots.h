@@ -34,8 +34,8 @@ StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef&
 StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
                                                   const std::string& collection);
 // Returns BACKUP_NOT_FOUND unless `name` is a snapshot of `collection`.
-Status CheckSnapshotOf(BackupService* backups, const std::string& name,
-                       const std::string& collection);
+Status CheckSnapshotBelongsToCollection(BackupService* backups, const std::string& name,
+                                        const std::string& collection);
 
 // Returns the audit log text for an attempt to queue any BackupService job, not only a snapshot.
 std::string DescribeQueuedJob(const StatusOr<JobInfo>& job);

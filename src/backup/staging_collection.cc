@@ -118,7 +118,7 @@ Status StagingCollection::SetPayloadIndexes(const PayloadSchema& schema) {
   return OkStatus();
 }
 
-Status StagingCollection::Replicate(uint32_t replication_factor, size_t voter_count) {
+Status StagingCollection::ReplicateAndWait(uint32_t replication_factor, size_t voter_count) {
   VECTRON_RETURN_IF_ERROR(ApplyChange(cluster::SetReplicationFactor{name_, replication_factor}));
   TimePoint last_healthy_at = cluster_.clock->Now();
   TimePoint last_progress_at = last_healthy_at;

@@ -32,7 +32,7 @@ class StagingCollection {
   Status SetPayloadIndexes(const PayloadSchema& schema);
   // Sets the replication factor, and waits until every shard has `voter_count` voters. Returns
   // UNAVAILABLE if a required replica or worker stays down.
-  Status Replicate(uint32_t replication_factor, size_t voter_count);
+  Status ReplicateAndWait(uint32_t replication_factor, size_t voter_count);
   // Makes the collection visible under `change.name`. Fills in `change.staging_name` and
   // `change.id`. Cancelling the job does not interrupt a request that has already been sent.
   Status Publish(cluster::PublishCollection change);

@@ -30,7 +30,7 @@ vectron_test(base_test
     atomic_file_test.cc
     budget_test.cc
     cgroup_test.cc
-    charged_sort_test.cc
+    interruptible_sort_test.cc
     disk_space_test.cc
     error_test.cc
     fair_executor_test.cc

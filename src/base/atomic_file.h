@@ -13,14 +13,14 @@ namespace vectron {
 // its new content. I/O errors are returned as DISK_FULL or INTERNAL, with the path in the message.
 
 enum class FileAccess {
-  kShared,     // Mode 0644, restricted by the umask.
-  kOwnerOnly,  // Mode 0600, for secrets.
+  kWorldReadable,  // Mode 0644, restricted by the umask.
+  kOwnerOnly,      // Mode 0600, for secrets.
 };
 
 // Writes and fsyncs a temporary file next to `path`, renames it to `path`, and fsyncs the
 // directory.
 Status WriteFileAtomically(const std::string& path, std::string_view content,
-                           FileAccess access = FileAccess::kShared);
+                           FileAccess access = FileAccess::kWorldReadable);
 
 // Returns nullopt if the file does not exist.
 StatusOr<std::optional<std::string>> ReadWholeFile(const std::string& path);

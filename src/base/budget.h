@@ -26,7 +26,7 @@ inline constexpr uint64_t kRecord = 1'024;  // read a record from the store, exc
 inline constexpr uint64_t kParsedByte = 2;  // scan a byte of JSON or text
 inline constexpr uint64_t kTokenizedByte = 16;
 // The cost of computing the distance between two vectors of `size` components.
-constexpr uint64_t Comparison(size_t size) { return kStep + size / 4; }
+constexpr uint64_t DistanceCost(size_t size) { return kStep + size / 4; }
 }  // namespace work
 
 // The memory that simdjson's document takes per byte of JSON, in the worst case.

@@ -16,30 +16,30 @@ std::string FormatDiskBytes(uint64_t bytes) {
 bool DiskSpaceGuard::Update(uint64_t free_bytes) {
   free_bytes_.store(free_bytes, std::memory_order_relaxed);
   const bool was_low = is_low_.load(std::memory_order_relaxed);
-  const bool low = free_bytes < (was_low ? resume_floor_bytes() : growth_floor_bytes());
-  const bool exhausted = free_bytes < removal_floor_bytes();
-  const bool was_exhausted = is_below_removal_floor_.exchange(exhausted, std::memory_order_relaxed);
+  const bool low = free_bytes < (was_low ? min_free_bytes_to_resume() : min_free_bytes_to_add());
+  const bool exhausted = free_bytes < min_free_bytes_to_delete();
+  const bool was_exhausted = rejects_deletes_.exchange(exhausted, std::memory_order_relaxed);
   is_low_.store(low, std::memory_order_relaxed);
   return low != was_low || exhausted != was_exhausted;
 }
 
 Status DiskSpaceGuard::Check(DiskSpaceUse use) const {
   if (use == DiskSpaceUse::kEssential || !is_low()) return OkStatus();
-  if (use == DiskSpaceUse::kGrowth) {
+  if (use == DiskSpaceUse::kAddData) {
     return MakeError(
         Reason::kDiskFull,
         fmt::format(
             "only {} free on the disk of {}, less than --disk-reserve-bytes; writes that add data "
             "are rejected until {} are free; reads, deletes and collection drops still work",
-            FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(resume_floor_bytes())));
+            FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(min_free_bytes_to_resume())));
   }
-  if (!is_below_removal_floor_.load(std::memory_order_relaxed)) return OkStatus();
+  if (!rejects_deletes_.load(std::memory_order_relaxed)) return OkStatus();
   return MakeError(
       Reason::kDiskFull,
       fmt::format(
           "only {} free on the disk of {}, less than a quarter of --disk-reserve-bytes; points "
           "cannot be deleted until {} are free; reads and collection drops still work",
-          FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(removal_floor_bytes())));
+          FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(min_free_bytes_to_delete())));
 }
 
 }  // namespace vectron

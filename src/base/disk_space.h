@@ -10,9 +10,9 @@ namespace vectron {
 
 // Classifies a write by why it needs disk space.
 enum class DiskSpaceUse {
-  kGrowth,     // Adds data.
-  kRemoval,    // Deletes data. Recording the deletion still takes some space.
-  kEssential,  // A few bytes that the process needs in order to start or to free space.
+  kAddData,     // Adds data.
+  kDeleteData,  // Deletes data. Recording the deletion still takes some space.
+  kEssential,   // A few bytes that the process needs in order to start or to free space.
 };
 
 // Decides whether the data file system has enough free space for a write, using two thresholds
@@ -38,16 +38,16 @@ class DiskSpaceGuard {
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }
 
   // The free space required to add data, to delete data, and to resume adding data.
-  uint64_t growth_floor_bytes() const { return reserve_bytes_; }
-  uint64_t removal_floor_bytes() const { return reserve_bytes_ / 4; }
-  uint64_t resume_floor_bytes() const { return reserve_bytes_ + reserve_bytes_ / 8; }
+  uint64_t min_free_bytes_to_add() const { return reserve_bytes_; }
+  uint64_t min_free_bytes_to_delete() const { return reserve_bytes_ / 4; }
+  uint64_t min_free_bytes_to_resume() const { return reserve_bytes_ + reserve_bytes_ / 8; }
 
  private:
   const uint64_t reserve_bytes_;
   const std::string dir_;
   std::atomic<uint64_t> free_bytes_{~uint64_t{0}};
   std::atomic<bool> is_low_{false};
-  std::atomic<bool> is_below_removal_floor_{false};
+  std::atomic<bool> rejects_deletes_{false};
 };
 
 }  // namespace vectron

@@ -14,7 +14,7 @@ constexpr std::chrono::milliseconds kAbandonedPollPeriod{25};
 
 }  // namespace
 
-Tenant TenantOf(std::string_view collection) {
+SchedulingKey SchedulingKeyOf(std::string_view collection) {
   return std::hash<std::string_view>()(collection) | 1;
 }
 
@@ -32,7 +32,7 @@ void FairExecutor::AddThread() {
 
 FairExecutor::Slot FairExecutor::TryAcquireSlot() {
   MutexLock lock(mutex_);
-  if (running_task_count_ + slot_count_ >= options_.concurrency || !waiting_tenants_.empty())
+  if (running_task_count_ + slot_count_ >= options_.concurrency || !waiting_keys_.empty())
     return Slot();
   ++slot_count_;
   return Slot(this);
@@ -44,42 +44,42 @@ void FairExecutor::ReleaseSlot() {
   if (NeedsThread()) wake_.NotifyOne();
 }
 
-bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned) {
+bool FairExecutor::TrySubmit(SchedulingKey key, Task&& task, IsAbandoned is_abandoned) {
   MutexLock lock(mutex_);
   if (stopping_) return false;
-  std::list<QueuedTask>& queue = tenants_[tenant].queue;
+  std::list<QueuedTask>& queue = keys_[key].queue;
   if (queue.size() >= options_.queue_length_max) return false;
-  if (queue.empty()) waiting_tenants_.push_back(tenant);
+  if (queue.empty()) waiting_keys_.push_back(key);
   queue.push_back({std::move(task), std::move(is_abandoned)});
   // Notify under the lock, because the executor may be destroyed as soon as the task has run.
   if (NeedsThread()) wake_.NotifyOne();
   return true;
 }
 
-std::optional<Tenant> FairExecutor::NextTenant() const {
-  if (waiting_tenants_.empty()) return std::nullopt;
-  if (running_task_count_ + slot_count_ < options_.concurrency) return waiting_tenants_.front();
+std::optional<SchedulingKey> FairExecutor::NextKey() const {
+  if (waiting_keys_.empty()) return std::nullopt;
+  if (running_task_count_ + slot_count_ < options_.concurrency) return waiting_keys_.front();
   // The concurrency limit is reached. Callers hold a Slot only briefly, so if one is held, wait for
-  // its release. Otherwise, a tenant that has no running task may use an extra thread. The last
-  // extra thread is reserved for kSystemTenant.
+  // its release. Otherwise, a key that has no running task may use an extra thread. The last
+  // extra thread is reserved for kSystemSchedulingKey.
   if (slot_count_ > 0) return std::nullopt;
   const int threads_left =
       options_.concurrency + options_.extra_thread_count_max - running_task_count_;
-  for (const Tenant tenant : waiting_tenants_) {
-    const int reserved = tenant == kSystemTenant ? 0 : 1;
-    if (threads_left > reserved && tenants_.at(tenant).running_count == 0) return tenant;
+  for (const SchedulingKey key : waiting_keys_) {
+    const int reserved = key == kSystemSchedulingKey ? 0 : 1;
+    if (threads_left > reserved && keys_.at(key).running_count == 0) return key;
   }
   return std::nullopt;
 }
 
 bool FairExecutor::NeedsThread() const {
-  return !waiting_tenants_.empty() && (!has_poller_ || NextTenant().has_value());
+  return !waiting_keys_.empty() && (!has_poller_ || NextKey().has_value());
 }
 
 void FairExecutor::Run() {
   MutexLock lock(mutex_);
-  Tenant tenant = kSystemTenant;
-  while (Task task = Take(&tenant)) {
+  SchedulingKey key = kSystemSchedulingKey;
+  while (Task task = Take(&key)) {
     // If all threads are now busy, start a spare one. TrySubmit cannot do this, because the new
     // thread would inherit the scheduling priority of the submitting thread.
     if (running_task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
@@ -95,17 +95,17 @@ void FairExecutor::Run() {
     task = nullptr;
     mutex_.Lock();
     --running_task_count_;
-    TenantState& state = tenants_.at(tenant);
-    if (--state.running_count == 0 && state.queue.empty()) tenants_.erase(tenant);
+    KeyState& state = keys_.at(key);
+    if (--state.running_count == 0 && state.queue.empty()) keys_.erase(key);
   }
   wake_.NotifyAll();
 }
 
-FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
-  std::optional<Tenant> next;
-  while (!(next = NextTenant()).has_value()) {
-    if (waiting_tenants_.empty() && stopping_) return nullptr;
-    if (waiting_tenants_.empty() || has_poller_) {
+FairExecutor::Task FairExecutor::Take(SchedulingKey* key) {
+  std::optional<SchedulingKey> next;
+  while (!(next = NextKey()).has_value()) {
+    if (waiting_keys_.empty() && stopping_) return nullptr;
+    if (waiting_keys_.empty() || has_poller_) {
       wake_.Wait(mutex_);
     } else if (const TimePoint now = SystemClock().Now(); now >= next_poll_) {
       next_poll_ = now + kAbandonedPollPeriod;
@@ -116,12 +116,12 @@ FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
       has_poller_ = false;
     }
   }
-  *tenant = *next;
-  TenantState& state = tenants_.at(*tenant);
+  *key = *next;
+  KeyState& state = keys_.at(*key);
   Task task = std::move(state.queue.front().task);
   state.queue.pop_front();
-  waiting_tenants_.erase(std::find(waiting_tenants_.begin(), waiting_tenants_.end(), *tenant));
-  if (!state.queue.empty()) waiting_tenants_.push_back(*tenant);
+  waiting_keys_.erase(std::find(waiting_keys_.begin(), waiting_keys_.end(), *key));
+  if (!state.queue.empty()) waiting_keys_.push_back(*key);
   ++state.running_count;
   ++running_task_count_;
   return task;
@@ -129,17 +129,17 @@ FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
 
 void FairExecutor::RunAbandoned() {
   std::list<QueuedTask> abandoned;
-  for (const Tenant tenant : std::exchange(waiting_tenants_, {})) {
-    TenantState& state = tenants_.at(tenant);
+  for (const SchedulingKey key : std::exchange(waiting_keys_, {})) {
+    KeyState& state = keys_.at(key);
     for (auto next = state.queue.begin(); next != state.queue.end();) {
       const auto it = next++;
       if (it->is_abandoned && it->is_abandoned())
         abandoned.splice(abandoned.end(), state.queue, it);
     }
     if (!state.queue.empty()) {
-      waiting_tenants_.push_back(tenant);
+      waiting_keys_.push_back(key);
     } else if (state.running_count == 0) {
-      tenants_.erase(tenant);
+      keys_.erase(key);
     }
   }
   mutex_.Unlock();
@@ -166,7 +166,7 @@ size_t FairExecutor::running_count() const {
 size_t FairExecutor::queue_length() const {
   MutexLock lock(mutex_);
   size_t length = 0;
-  for (const auto& [tenant, state] : tenants_) length += state.queue.size();
+  for (const auto& [key, state] : keys_) length += state.queue.size();
   return length;
 }
 

@@ -19,28 +19,28 @@
 
 namespace vectron {
 
-// Identifies the owner of a task, usually a collection.
-using Tenant = uint64_t;
-// The tenant for the placement driver's tasks. Callers that do not need fairness between tenants
+// Tasks with the same key share one queue of a FairExecutor. A key usually stands for a collection.
+using SchedulingKey = uint64_t;
+// The key for the placement driver's tasks. Callers that do not need fairness between collections
 // also use it for all their tasks.
-inline constexpr Tenant kSystemTenant = 0;
-// Hashes a collection name to an odd number, so the result is never kSystemTenant. Collections
-// whose hashes collide merely share a queue.
-Tenant TenantOf(std::string_view collection);
+inline constexpr SchedulingKey kSystemSchedulingKey = 0;
+// Hashes a collection name to an odd number, so the result is never kSystemSchedulingKey.
+// Collections whose hashes collide merely share a queue.
+SchedulingKey SchedulingKeyOf(std::string_view collection);
 
-// A thread pool in which one tenant's long tasks cannot starve another tenant.
+// A thread pool in which long tasks with one scheduling key cannot starve tasks with another key.
 //
-// Each tenant has its own queue, and the queues are served round robin while fewer than
-// `concurrency` tasks run. Once that limit is reached, a tenant with no running task may still
+// Each key has its own queue, and the queues are served round robin while fewer than
+// `concurrency` tasks run. Once that limit is reached, a key with no running task may still
 // start one task on an extra thread, and the OS scheduler shares the cores among the threads. One
-// extra thread is reserved for kSystemTenant. Extra threads are created on demand. Thread-safe.
-// Tasks must not throw.
+// extra thread is reserved for kSystemSchedulingKey. Extra threads are created on demand.
+// Thread-safe. Tasks must not throw.
 class FairExecutor {
  public:
   struct Options {
     std::string name;
     int concurrency = 1;
-    size_t queue_length_max = SIZE_MAX;  // per tenant
+    size_t queue_length_max = SIZE_MAX;  // per key
     int extra_thread_count_max = 64;
     ThreadPriority priority = ThreadPriority::kNormal;
   };
@@ -71,13 +71,13 @@ class FairExecutor {
   // Returns an empty Slot if the executor is saturated or tasks are queued.
   Slot TryAcquireSlot();
 
-  // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
+  // Returns false, leaving `task` with the caller, if the key's queue is full or the executor
   // has stopped.
   //
   // `is_abandoned` should return true if the task's request has timed out or been cancelled. It is
   // polled under the executor's lock while the task is queued. An abandoned task runs without
   // waiting for its turn, so it should only report the timeout or cancellation and return.
-  [[nodiscard]] bool TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned = nullptr);
+  [[nodiscard]] bool TrySubmit(SchedulingKey key, Task&& task, IsAbandoned is_abandoned = nullptr);
 
   // Runs the queued tasks, then joins the threads. Idempotent; not to be called from a task.
   void Stop();
@@ -90,8 +90,8 @@ class FairExecutor {
     Task task;
     IsAbandoned is_abandoned;
   };
-  // Exists while its tenant has queued or running tasks.
-  struct TenantState {
+  // Exists while its key has queued or running tasks.
+  struct KeyState {
     std::list<QueuedTask> queue;
     int running_count = 0;
   };
@@ -99,9 +99,9 @@ class FairExecutor {
   void ReleaseSlot();
   void Run();
   // Blocks until a task may start, and dequeues it. Returns null after Stop, once no task is left.
-  Task Take(Tenant* tenant) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // The first waiting tenant that may start a task.
-  std::optional<Tenant> NextTenant() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Task Take(SchedulingKey* key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // The first waiting key that may start a task.
+  std::optional<SchedulingKey> NextKey() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Runs the queued tasks whose `is_abandoned` returns true. Releases the lock while they run.
   void RunAbandoned() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whether an idle thread should be woken, either to start a task or to poll `is_abandoned`.
@@ -111,9 +111,9 @@ class FairExecutor {
   const Options options_;
   mutable Mutex mutex_;
   CondVar wake_;
-  std::map<Tenant, TenantState> tenants_ ABSL_GUARDED_BY(mutex_);
-  // Tenants with queued tasks, in serving order.
-  std::deque<Tenant> waiting_tenants_ ABSL_GUARDED_BY(mutex_);
+  std::map<SchedulingKey, KeyState> keys_ ABSL_GUARDED_BY(mutex_);
+  // Keys with queued tasks, in serving order.
+  std::deque<SchedulingKey> waiting_keys_ ABSL_GUARDED_BY(mutex_);
   int running_task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.
   int slot_count_ ABSL_GUARDED_BY(mutex_) = 0;
   // Whether an idle thread is already waiting to poll `is_abandoned` at `next_poll_`.

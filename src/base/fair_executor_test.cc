@@ -69,18 +69,18 @@ TEST(FairExecutorTest, NeverExceedsConcurrency) {
 }
 
 // An executor with a concurrency of 1 and two extra threads, one of which is reserved for
-// kSystemTenant. A tenant gets an extra thread only if it has no running task. Tasks block until
-// the test ends.
+// kSystemSchedulingKey. A key gets an extra thread only if it has no running task. Tasks block
+// until the test ends.
 class SaturatedExecutorTest : public ::testing::Test {
  protected:
   ~SaturatedExecutorTest() override { release_.set_value(); }
 
-  std::future<void> SubmitBlocking(Tenant tenant,
+  std::future<void> SubmitBlocking(SchedulingKey key,
                                    FairExecutor::IsAbandoned is_abandoned = nullptr) {
     std::promise<void> started;
     std::future<void> future = started.get_future();
     EXPECT_TRUE(executor_.TrySubmit(
-        tenant,
+        key,
         [started = std::move(started), released = released_]() mutable {
           started.set_value();
           released.wait();
@@ -98,7 +98,7 @@ class SaturatedExecutorTest : public ::testing::Test {
   FairExecutor executor_{{.name = "test", .queue_length_max = 1, .extra_thread_count_max = 2}};
 };
 
-TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherTenants) {
+TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherKeys) {
   ASSERT_TRUE(WaitForStart(SubmitBlocking(1)));
   SubmitBlocking(1);
   EXPECT_FALSE(executor_.TrySubmit(1, [] {}));
@@ -106,11 +106,11 @@ TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherTenants) {
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
-TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemTenant) {
+TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemKey) {
   ASSERT_TRUE(WaitForStart(SubmitBlocking(1)));
   ASSERT_TRUE(WaitForStart(SubmitBlocking(2)));
   SubmitBlocking(3);
-  EXPECT_TRUE(WaitForStart(SubmitBlocking(kSystemTenant)));
+  EXPECT_TRUE(WaitForStart(SubmitBlocking(kSystemSchedulingKey)));
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
@@ -124,17 +124,17 @@ TEST_F(SaturatedExecutorTest, AbandonedTaskSkipsTheQueue) {
   EXPECT_TRUE(WaitForStart(task));
 }
 
-TEST(FairExecutorTest, ServesTenantsRoundRobin) {
+TEST(FairExecutorTest, ServesKeysRoundRobin) {
   FairExecutor executor({.name = "test", .extra_thread_count_max = 0});
-  std::vector<Tenant> order;
+  std::vector<SchedulingKey> order;
   {
     const auto slot = executor.TryAcquireSlot();
-    for (const Tenant tenant : {1, 1, 1, 2, 2, 3}) {
-      ASSERT_TRUE(executor.TrySubmit(tenant, [&order, tenant] { order.push_back(tenant); }));
+    for (const SchedulingKey key : {1, 1, 1, 2, 2, 3}) {
+      ASSERT_TRUE(executor.TrySubmit(key, [&order, key] { order.push_back(key); }));
     }
   }
   executor.Stop();
-  EXPECT_EQ(order, (std::vector<Tenant>{1, 2, 3, 1, 2, 1}));
+  EXPECT_EQ(order, (std::vector<SchedulingKey>{1, 2, 3, 1, 2, 1}));
 }
 
 }  // namespace

@@ -38,21 +38,21 @@ template <typename Visit>
 Status ScanMembers(std::string_view text, JsonScanner* scanner_ptr, Visit visit) {
   JsonScanner& scanner = *scanner_ptr;
   scanner.SkipSpace();
-  VECTRON_RETURN_IF_ERROR(scanner.Take('{', "an object"));
+  VECTRON_RETURN_IF_ERROR(scanner.Consume('{', "an object"));
   scanner.SkipSpace();
-  if (!scanner.TryTake('}')) {
+  if (!scanner.TryConsume('}')) {
     for (;;) {
       scanner.SkipSpace();
       const size_t start = scanner.offset();
       std::string_view key;
-      VECTRON_RETURN_IF_ERROR(scanner.TakeString(&key));
+      VECTRON_RETURN_IF_ERROR(scanner.ConsumeString(&key));
       scanner.SkipSpace();
-      VECTRON_RETURN_IF_ERROR(scanner.Take(':', "':'"));
+      VECTRON_RETURN_IF_ERROR(scanner.Consume(':', "':'"));
       VECTRON_RETURN_IF_ERROR(scanner.SkipValue(1));
       visit(key, text.substr(start, scanner.offset() - start));
       scanner.SkipSpace();
-      if (scanner.TryTake('}')) break;
-      VECTRON_RETURN_IF_ERROR(scanner.Take(',', "',' or '}'"));
+      if (scanner.TryConsume('}')) break;
+      VECTRON_RETURN_IF_ERROR(scanner.Consume(',', "',' or '}'"));
     }
   }
   scanner.SkipSpace();
@@ -130,7 +130,7 @@ StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view p
                                        NullMember null_member) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, ParseMembers(base));
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> changes, ParseMembers(patch));
-  if (null_member == NullMember::kRemoves) {
+  if (null_member == NullMember::kRemovesKey) {
     for (Member& change : changes) {
       if (change.is_null()) change.text = {};  // Erased below, along with the member it replaces.
     }

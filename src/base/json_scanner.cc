@@ -75,13 +75,13 @@ Status JsonScanner::Error(std::string_view message) const {
   return InvalidArgument(fmt::format("{} at byte {}", message, offset()));
 }
 
-Status JsonScanner::Take(char c, std::string_view expected_token) {
-  if (TryTake(c)) return OkStatus();
+Status JsonScanner::Consume(char c, std::string_view expected_token) {
+  if (TryConsume(c)) return OkStatus();
   return Error(fmt::format("expected {}", expected_token));
 }
 
-Status JsonScanner::TakeString(std::string_view* raw) {
-  VECTRON_RETURN_IF_ERROR(Take('"', "a string"));
+Status JsonScanner::ConsumeString(std::string_view* raw) {
+  VECTRON_RETURN_IF_ERROR(Consume('"', "a string"));
   const char* const start = position_;
   for (;;) {
     while (end_ - position_ >= 8) {
@@ -116,15 +116,15 @@ Status JsonScanner::SkipEscape() {
   }
   ++position_;
   unsigned unit = 0;
-  VECTRON_RETURN_IF_ERROR(TakeHex4(&unit));
+  VECTRON_RETURN_IF_ERROR(ConsumeHex4(&unit));
   if (IsLowSurrogate(unit)) return Error("unpaired surrogate");
   if (!IsHighSurrogate(unit)) return OkStatus();
-  if (!TryTake('\\') || !TryTake('u')) return Error("unpaired surrogate");
-  VECTRON_RETURN_IF_ERROR(TakeHex4(&unit));
+  if (!TryConsume('\\') || !TryConsume('u')) return Error("unpaired surrogate");
+  VECTRON_RETURN_IF_ERROR(ConsumeHex4(&unit));
   return IsLowSurrogate(unit) ? OkStatus() : Error("unpaired surrogate");
 }
 
-Status JsonScanner::TakeHex4(unsigned* value) {
+Status JsonScanner::ConsumeHex4(unsigned* value) {
   if (end_ - position_ < 4) return Error("\\u needs four hexadecimal digits");
   for (int i = 0; i < 4; ++i) {
     if (HexDigit(position_[i]) < 0) return Error("\\u needs four hexadecimal digits");
@@ -137,7 +137,7 @@ Status JsonScanner::TakeHex4(unsigned* value) {
 Status JsonScanner::SkipNumber() {
   const char* const start = position_;
   bool may_overflow = false;
-  TryTake('-');
+  TryConsume('-');
   if (position_ == end_ || !IsDigit(*position_)) return Error("expected a value");
   if (*position_ == '0') {
     ++position_;
@@ -146,13 +146,13 @@ Status JsonScanner::SkipNumber() {
     while (position_ != end_ && IsDigit(*position_)) ++position_;
     may_overflow = position_ - start > 300;  // The largest double has 309 digits.
   }
-  if (TryTake('.')) {
+  if (TryConsume('.')) {
     if (position_ == end_ || !IsDigit(*position_)) return Error("expected a digit");
     while (position_ != end_ && IsDigit(*position_)) ++position_;
   }
   if (position_ != end_ && (*position_ == 'e' || *position_ == 'E')) {
     ++position_;
-    if (!TryTake('+')) TryTake('-');
+    if (!TryConsume('+')) TryConsume('-');
     if (position_ == end_ || !IsDigit(*position_)) return Error("expected a digit");
     while (position_ != end_ && IsDigit(*position_)) ++position_;
     may_overflow = true;
@@ -190,7 +190,7 @@ Status JsonScanner::SkipValue(size_t depth) {
     case '[':
       return SkipArray(depth + 1);
     case '"':
-      return TakeString(&ignored);
+      return ConsumeString(&ignored);
     case 't':
       return SkipLiteral("true");
     case 'f':
@@ -209,16 +209,16 @@ Status JsonScanner::SkipObject(size_t depth) {
   }
   ++position_;
   SkipSpace();
-  if (TryTake('}')) return OkStatus();
+  if (TryConsume('}')) return OkStatus();
   for (;;) {
     std::string_view key;
-    VECTRON_RETURN_IF_ERROR(TakeString(&key));
+    VECTRON_RETURN_IF_ERROR(ConsumeString(&key));
     SkipSpace();
-    VECTRON_RETURN_IF_ERROR(Take(':', "':'"));
+    VECTRON_RETURN_IF_ERROR(Consume(':', "':'"));
     VECTRON_RETURN_IF_ERROR(SkipValue(depth));
     SkipSpace();
-    if (TryTake('}')) return OkStatus();
-    VECTRON_RETURN_IF_ERROR(Take(',', "',' or '}'"));
+    if (TryConsume('}')) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(Consume(',', "',' or '}'"));
     SkipSpace();
   }
 }
@@ -230,12 +230,12 @@ Status JsonScanner::SkipArray(size_t depth) {
   }
   ++position_;
   SkipSpace();
-  if (TryTake(']')) return OkStatus();
+  if (TryConsume(']')) return OkStatus();
   for (;;) {
     VECTRON_RETURN_IF_ERROR(SkipValue(depth));
     SkipSpace();
-    if (TryTake(']')) return OkStatus();
-    VECTRON_RETURN_IF_ERROR(Take(',', "',' or ']'"));
+    if (TryConsume(']')) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(Consume(',', "',' or ']'"));
   }
 }
 

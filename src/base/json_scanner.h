@@ -38,15 +38,15 @@ class JsonScanner {
   // Skips `count` bytes that the caller has already inspected.
   void Advance(size_t count) { position_ += count; }
   // Consumes `c` if it is the next byte.
-  bool TryTake(char c) {
+  bool TryConsume(char c) {
     if (position_ == end_ || *position_ != c) return false;
     ++position_;
     return true;
   }
   // Consumes `c`, or fails with INVALID_ARGUMENT "expected <expected_token>".
-  Status Take(char c, std::string_view expected_token);
+  Status Consume(char c, std::string_view expected_token);
   // Consumes a string literal and sets `*raw` to its contents, without quotes and still escaped.
-  Status TakeString(std::string_view* raw);
+  Status ConsumeString(std::string_view* raw);
   // Skips one value of any type. `depth` is the number of enclosing containers.
   Status SkipValue(size_t depth);
 
@@ -59,7 +59,7 @@ class JsonScanner {
   Status SkipLiteral(std::string_view word);
   Status SkipEscape();
   // Consumes the four hex digits after "\u".
-  Status TakeHex4(unsigned* value);
+  Status ConsumeHex4(unsigned* value);
 
   const char* const begin_;
   const char* const end_;
@@ -72,7 +72,7 @@ class JsonScanner {
 // valid up to `offset`. Used to locate scanner errors.
 std::string JsonPathTo(std::string_view text, size_t offset);
 
-// Resolves the escapes in `raw`, which must come from TakeString.
+// Resolves the escapes in `raw`, which must come from ConsumeString.
 std::string UnescapeJsonString(std::string_view raw);
 
 }  // namespace vectron

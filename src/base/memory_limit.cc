@@ -61,19 +61,19 @@ MemoryPressure MemoryLimit::Pressure() const {
   return used >= critical_bytes_ ? MemoryPressure::kCritical : MemoryPressure::kFull;
 }
 
-void MemoryLimit::Cap(size_t* bytes, uint64_t divisor) const {
+void MemoryLimit::ClampToFraction(size_t* bytes, uint64_t divisor) const {
   *bytes = std::min<uint64_t>(*bytes, limit_bytes_ / divisor);
 }
 
 uint64_t MemoryLimit::GrowthBytesLeft() const {
   const uint64_t used = UsedBytes();
-  const uint64_t needed = used + restart_bytes_;
+  const uint64_t needed = used + recovery_reserved_bytes_;
   return IsFull(used) || needed >= high_watermark_bytes_ ? 0 : critical_bytes_ - needed;
 }
 
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
   if (bytes < GrowthBytesLeft()) return OkStatus();
-  const uint64_t restart_mib = restart_bytes_ >> 20;
+  const uint64_t restart_mib = recovery_reserved_bytes_ >> 20;
   const std::string restart =
       restart_mib == 0 ? std::string()
                        : fmt::format(" and {} MiB are kept for a restart until the next checkpoint",

@@ -42,19 +42,19 @@ class MemoryLimit {
   MemoryPressure Pressure() const;
 
   // Lowers `*bytes`, the configured size of a cache or queue, to at most limit_bytes() / divisor.
-  void Cap(size_t* bytes, uint64_t divisor) const;
+  void ClampToFraction(size_t* bytes, uint64_t divisor) const;
 
   // Returns how many bytes one write may add. At kNormal pressure, this is the number of bytes left
   // until the pressure would become kCritical. At higher pressure, it is 0. Memory reserved with
-  // UpdateRestartReservation counts as used.
+  // UpdateRecoveryMemoryReservation counts as used.
   uint64_t GrowthBytesLeft() const;
   // Returns MEMORY_FULL unless `bytes` is less than GrowthBytesLeft.
   Status CheckGrowth(uint64_t bytes) const;
   // A restart loads each shard's last checkpoint. If data was deleted after the checkpoint, the
   // restart needs more memory than is now in use, so the shard reserves the difference. This
   // function changes such a reservation from `from_bytes` to `to_bytes`.
-  void UpdateRestartReservation(uint64_t from_bytes, uint64_t to_bytes) {
-    restart_bytes_ += to_bytes - from_bytes;
+  void UpdateRecoveryMemoryReservation(uint64_t from_bytes, uint64_t to_bytes) {
+    recovery_reserved_bytes_ += to_bytes - from_bytes;
   }
 
   // Returns whether the pressure would stay below kCritical if the usage grew by `bytes` plus all
@@ -75,7 +75,7 @@ class MemoryLimit {
   const std::function<uint64_t()> measure_;
   mutable std::atomic<bool> was_full_{false};
   std::atomic<uint64_t> reserved_bytes_{0};
-  std::atomic<uint64_t> restart_bytes_{0};
+  std::atomic<uint64_t> recovery_reserved_bytes_{0};
 };
 
 }  // namespace vectron

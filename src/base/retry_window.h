@@ -14,7 +14,7 @@ namespace vectron {
 inline constexpr char kRecoveringDetail[] = "recovering";
 
 // Returns the UNAVAILABLE error of a replica that is recovering, for example by replaying its log.
-inline Status Recovering(std::string_view message) {
+inline Status RecoveringError(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{kRecoveringDetail, "true"}});
 }
 
@@ -22,7 +22,7 @@ inline Status Recovering(std::string_view message) {
 // deadline.
 //
 // Adds up the intervals between consecutive failures. The caller stops retrying once the sum
-// reaches kLength. A STARTING or Recovering() error resets the sum, so a request can wait for a
+// reaches kLength. A STARTING error or RecoveringError resets the sum, so a request can wait for a
 // recovering replica until the request's deadline. This class never interrupts an attempt in
 // flight. Not thread-safe.
 class RetryWindow {

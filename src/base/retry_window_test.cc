@@ -21,7 +21,7 @@ TEST(RetryWindowTest, IsExhaustedByRepeatedFailures) {
 TEST(RetryWindowTest, IsNotExhaustedWhileAnyReplicaIsRecovering) {
   RetryWindow window;
   for (int i = 0; i < 100; ++i) {
-    const Status recovering = Annotate(Recovering("replaying"), "shard 17");
+    const Status recovering = Annotate(RecoveringError("replaying"), "shard 17");
     window.RecordFailure(i % 3 == 0 ? recovering : kNoLeader, TimePoint(seconds(i)));
     EXPECT_FALSE(window.IsExhausted());
   }

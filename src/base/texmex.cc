@@ -124,8 +124,8 @@ void VectorFile::CopyRow(size_t row, std::span<float> out) const {
   for (uint32_t i = 0; i < dimension_; ++i) out[i] = components[i];
 }
 
-StatusOr<IdFile> IdFile::Open(const std::string& path) {
-  IdFile result;
+StatusOr<IvecsFile> IvecsFile::Open(const std::string& path) {
+  IvecsFile result;
   VECTRON_ASSIGN_OR_RETURN(result.file_, MappedFile::Open(path));
   VECTRON_ASSIGN_OR_RETURN(const Shape shape, CheckRecords(*result.file_, path, sizeof(int32_t)));
   result.count_ = shape.count;
@@ -133,23 +133,23 @@ StatusOr<IdFile> IdFile::Open(const std::string& path) {
   return result;
 }
 
-std::span<const int32_t> IdFile::Row(size_t row) const {
+std::span<const int32_t> IvecsFile::Row(size_t row) const {
   VECTRON_CHECK(row < count_);
   const char* record = file_->data() + row * (kDimensionBytes + width_ * sizeof(int32_t));
   return {reinterpret_cast<const int32_t*>(record + kDimensionBytes), width_};
 }
 
-StatusOr<std::unique_ptr<IdFileWriter>> IdFileWriter::Create(const std::string& path) {
+StatusOr<std::unique_ptr<IvecsFileWriter>> IvecsFileWriter::Create(const std::string& path) {
   std::FILE* file = std::fopen(path.c_str(), "wbe");
   if (file == nullptr) return FileError(path, "cannot create", errno);
-  return std::unique_ptr<IdFileWriter>(new IdFileWriter(path, file));
+  return std::unique_ptr<IvecsFileWriter>(new IvecsFileWriter(path, file));
 }
 
-IdFileWriter::~IdFileWriter() {
+IvecsFileWriter::~IvecsFileWriter() {
   if (file_ != nullptr) std::fclose(file_);
 }
 
-Status IdFileWriter::Append(std::span<const int32_t> row) {
+Status IvecsFileWriter::Append(std::span<const int32_t> row) {
   VECTRON_CHECK(file_ != nullptr);
   const auto width = static_cast<int32_t>(row.size());
   if (std::fwrite(&width, sizeof(width), 1, file_) != 1 ||
@@ -159,7 +159,7 @@ Status IdFileWriter::Append(std::span<const int32_t> row) {
   return OkStatus();
 }
 
-Status IdFileWriter::Close() {
+Status IvecsFileWriter::Close() {
   std::FILE* file = std::exchange(file_, nullptr);
   if (file != nullptr && std::fclose(file) != 0) return FileError(path_, "cannot write", errno);
   return OkStatus();

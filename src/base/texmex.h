@@ -55,10 +55,10 @@ class VectorFile {
 
 // The rows of an .ivecs file. In a ground truth file, row i lists the true neighbors of query i,
 // nearest first. Immutable and thread-safe.
-class IdFile {
+class IvecsFile {
  public:
   // Returns the same errors as VectorFile::Open.
-  static StatusOr<IdFile> Open(const std::string& path);
+  static StatusOr<IvecsFile> Open(const std::string& path);
 
   size_t count() const { return count_; }
   uint32_t width() const { return width_; }
@@ -71,19 +71,19 @@ class IdFile {
 };
 
 // Writes an .ivecs file, row by row. Not thread-safe.
-class IdFileWriter {
+class IvecsFileWriter {
  public:
-  static StatusOr<std::unique_ptr<IdFileWriter>> Create(const std::string& path);
-  ~IdFileWriter();
-  IdFileWriter(const IdFileWriter&) = delete;
-  IdFileWriter& operator=(const IdFileWriter&) = delete;
+  static StatusOr<std::unique_ptr<IvecsFileWriter>> Create(const std::string& path);
+  ~IvecsFileWriter();
+  IvecsFileWriter(const IvecsFileWriter&) = delete;
+  IvecsFileWriter& operator=(const IvecsFileWriter&) = delete;
 
   Status Append(std::span<const int32_t> row);
   // Must be called to complete the file.
   Status Close();
 
  private:
-  IdFileWriter(std::string path, std::FILE* file) : path_(std::move(path)), file_(file) {}
+  IvecsFileWriter(std::string path, std::FILE* file) : path_(std::move(path)), file_(file) {}
 
   const std::string path_;
   std::FILE* file_;

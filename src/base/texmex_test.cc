@@ -52,12 +52,12 @@ TEST_F(TexmexTest, ReadsFloatAndByteVectors) {
 
 TEST_F(TexmexTest, IdFileRoundTrips) {
   const std::string path = temp_.Join("t.ivecs");
-  auto writer = IdFileWriter::Create(path);
+  auto writer = IvecsFileWriter::Create(path);
   ASSERT_TRUE(writer.ok());
   ASSERT_TRUE((*writer)->Append(std::vector<int32_t>{7, 8}).ok());
   ASSERT_TRUE((*writer)->Append(std::vector<int32_t>{9, 1'000'000}).ok());
   ASSERT_TRUE((*writer)->Close().ok());
-  const auto file = IdFile::Open(path);
+  const auto file = IvecsFile::Open(path);
   ASSERT_TRUE(file.ok()) << file.status();
   EXPECT_EQ(file->width(), 2u);
   const auto row = file->Row(1);

@@ -17,7 +17,7 @@ vectron_library(vectron_cli
     backup/backup_command.cc
     bench/ack_log.cc
     bench/bench_command.cc
-    bench/dot_block.cc
+    bench/inner_product_matrix.cc
     bench/ground_truth.cc
     bench/ingest.cc
     bench/latency_histogram.cc

@@ -33,14 +33,14 @@ struct CertOptions {
 
 // Writes STEM.key and STEM.crt. Replacing them one after the other is safe, because a running
 // server reloads them only when the key matches the certificate.
-Status WriteKeyPair(const std::string& stem, const net::KeyPair& pair) {
+Status WriteCertificateAndKey(const std::string& stem, const net::CertificateAndKey& pair) {
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(stem + ".key", pair.private_key, FileAccess::kOwnerOnly));
   return WriteFileAtomically(stem + ".crt", pair.certificate);
 }
 
 // Returns nullopt if the CA's files do not exist yet.
-StatusOr<std::optional<net::KeyPair>> ReadAuthority(const std::string& stem) {
+StatusOr<std::optional<net::CertificateAndKey>> ReadAuthority(const std::string& stem) {
   VECTRON_ASSIGN_OR_RETURN(const auto certificate, ReadWholeFile(stem + ".crt"));
   VECTRON_ASSIGN_OR_RETURN(const auto key, ReadWholeFile(stem + ".key"));
   if (certificate.has_value() != key.has_value()) {
@@ -48,8 +48,8 @@ StatusOr<std::optional<net::KeyPair>> ReadAuthority(const std::string& stem) {
         "{0}.crt and {0}.key must both exist to use the CA, or both be absent to create one",
         stem));
   }
-  if (!key.has_value()) return std::optional<net::KeyPair>();
-  return std::optional<net::KeyPair>({*certificate, *key});
+  if (!key.has_value()) return std::optional<net::CertificateAndKey>();
+  return std::optional<net::CertificateAndKey>({*certificate, *key});
 }
 
 std::vector<std::string> CertificateNames(const std::string& host, const CertOptions& options) {
@@ -68,15 +68,17 @@ Status RunCert(const CertOptions& options) {
     return net::Validity{now - kClockSkewSeconds, now + days * 86'400};
   };
   const auto stem = [&](const std::string& name) { return options.dir + "/" + name; };
-  VECTRON_ASSIGN_OR_RETURN(std::optional<net::KeyPair> authority, ReadAuthority(stem("ca")));
+  VECTRON_ASSIGN_OR_RETURN(std::optional<net::CertificateAndKey> authority,
+                           ReadAuthority(stem("ca")));
   const bool is_new_authority = !authority.has_value();
   if (is_new_authority) {
     if (options.renew) return InvalidArgument("--renew needs the existing CA in " + options.dir);
-    VECTRON_ASSIGN_OR_RETURN(authority, net::CreateAuthority(valid_for(kCaValidityDays)));
+    VECTRON_ASSIGN_OR_RETURN(authority,
+                             net::CreateCertificateAuthority(valid_for(kCaValidityDays)));
   }
 
   // Issue all certificates before writing any, so that an invalid argument changes no file.
-  std::vector<net::KeyPair> issued;
+  std::vector<net::CertificateAndKey> issued;
   for (const std::string& host : options.hosts) {
     if (host == "ca") return InvalidArgument("the name 'ca' is reserved for the CA's files");
     VECTRON_ASSIGN_OR_RETURN(issued.emplace_back(),
@@ -90,13 +92,13 @@ Status RunCert(const CertOptions& options) {
 
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options.dir));
   if (is_new_authority) {
-    VECTRON_RETURN_IF_ERROR(WriteKeyPair(stem("ca"), *authority));
+    VECTRON_RETURN_IF_ERROR(WriteCertificateAndKey(stem("ca"), *authority));
     fmt::print("Created the CA {0}.crt. Keep {0}.key secret; do not copy it to the nodes.\n",
                stem("ca"));
   }
   for (size_t i = 0; i < issued.size(); ++i) {
     const std::string& host = options.hosts[i];
-    VECTRON_RETURN_IF_ERROR(WriteKeyPair(stem(host), issued[i]));
+    VECTRON_RETURN_IF_ERROR(WriteCertificateAndKey(stem(host), issued[i]));
     fmt::print("Wrote {0}.crt and {0}.key, valid for {1} days for {2}.\n", stem(host), options.days,
                fmt::join(CertificateNames(host, options), ", "));
   }

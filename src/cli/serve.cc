@@ -208,7 +208,7 @@ StatusOr<StartedNode> StartNode(const server::ServeConfig& config, server::DataD
   for (;;) {
     VECTRON_ASSIGN_OR_RETURN(auto node, server::Node::Listen(config, dir));
     const auto write_ports = [&] {
-      return dir == nullptr ? OkStatus() : dir->WritePorts(PortsJson(*node));
+      return dir == nullptr ? OkStatus() : dir->WritePortsFile(PortsJson(*node));
     };
     Status ports = write_ports();
     if (!ports.ok() && ReasonOf(ports) != Reason::kDiskFull) return ports;

@@ -112,7 +112,7 @@ void ToProto(const ShardReplica& replica, pb::Replica* out) {
   out->set_replica(replica.replica.value());
   out->set_node(replica.node.value());
   if (replica.state != ReplicaState::kMember) out->set_state(static_cast<uint32_t>(replica.state));
-  out->set_successor_of(replica.successor_of.value());
+  out->set_recovered_from(replica.recovered_from.value());
 }
 
 StatusOr<ShardReplica> FromProto(const pb::Replica& in) {
@@ -120,7 +120,7 @@ StatusOr<ShardReplica> FromProto(const pb::Replica& in) {
   const auto state =
       in.state() == 0 ? ReplicaState::kMember : static_cast<ReplicaState>(in.state());
   return ShardReplica{ReplicaId(in.replica()), NodeId(in.node()), state,
-                      ReplicaId(in.successor_of())};
+                      ReplicaId(in.recovered_from())};
 }
 
 void ToProto(const CollectionInfo& info, pb::Collection* out) {
@@ -134,8 +134,8 @@ void ToProto(const CollectionInfo& info, pb::Collection* out) {
     s->set_version(shard.epoch.version);
     s->set_conf_version(shard.epoch.conf_version);
     for (const ShardReplica& replica : shard.replicas) ToProto(replica, s->add_replicas());
-    s->set_fence_by_name(shard.fence.by_name);
-    s->set_fence_by_alias(shard.fence.by_alias);
+    s->set_fence_by_name(shard.fence.min_version_by_name);
+    s->set_fence_by_alias(shard.fence.min_version_by_alias);
   }
   out->set_created_at_ms(info.created_at_ms);
   for (const auto& [field, index] : info.payload_schema) {

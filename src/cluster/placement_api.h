@@ -36,7 +36,7 @@ struct ShardReplica {
   // Unsafe recovery (RecoverShard) creates a new replica as the shard's only member, from the data
   // of a surviving replica on the same node. This is the surviving replica's id, or 0 if this
   // replica was not created by unsafe recovery.
-  ReplicaId successor_of = {};
+  ReplicaId recovered_from = {};
 
   bool operator==(const ShardReplica&) const = default;
 };

@@ -21,7 +21,7 @@ namespace vectron::cluster {
 struct ShardRoute {
   ShardId shard;
   uint64_t version = 0;
-  CatalogStamp catalog = {};  // Lets the shard reject requests based on stale collection metadata.
+  CatalogLookup catalog = {};  // Lets the shard reject requests based on stale collection metadata.
 };
 
 struct ReadOptions {
@@ -150,19 +150,20 @@ struct AggregationResponse {
 
 // Appends a marker entry to the shard's log. Verify and Compact take the marker's log index, so
 // that all replicas act on the same position in the log.
-struct MarkRequest {
+// The RPC is named Mark on the wire.
+struct AppendMarkerRequest {
   ShardRoute route;
   Deadline deadline = kNoDeadline;
 };
 
-struct MarkResult {
+struct AppendMarkerResult {
   LogIndex index;
 };
 
 struct VerifyRequest {
   ShardRoute route;
-  ReadOptions read;  // `consistency` is ignored.
-  LogIndex mark;     // Log index of the marker entry (MarkResult::index).
+  ReadOptions read;       // `consistency` is ignored.
+  LogIndex marker_index;  // From AppendMarkerResult::index.
 };
 
 // An order-independent hash of the ids, versions, vectors and payloads of all points.
@@ -176,8 +177,8 @@ struct ContentHash {
 
 struct CompactRequest {
   ShardRoute route;
-  ReadOptions read;  // Only the deadline and the cancellation flag apply.
-  LogIndex mark;     // Log index of the marker entry (MarkResult::index).
+  ReadOptions read;       // Only the deadline and the cancellation flag apply.
+  LogIndex marker_index;  // From AppendMarkerResult::index.
 };
 
 struct CompactResult {
@@ -189,7 +190,7 @@ inline constexpr size_t kTransferChunkBytes = 1 << 20;
 // One step of copying a shard's files from or to a worker (ADR 61). The steps of a transfer must
 // not overlap. The worker discards a transfer after an error, a restart or a few minutes of
 // inactivity.
-struct TransferRequest {
+struct FileTransferRequest {
   enum class Step : uint8_t {
     // Starts an export by taking a snapshot that has every acknowledged write. `data` is an encoded
     // ShardDescriptor with the vector fields that the shard must have. Served by any replica.
@@ -203,16 +204,16 @@ struct TransferRequest {
     kImport = 5,
     kEnd = 6,  // Ends the transfer and discards its files.
   };
-  ShardRoute route;       // Only `route.shard` is used.
-  ReadOptions read;       // Only the deadline and the cancellation flag apply.
-  uint64_t transfer = 0;  // A random id that the caller chooses.
+  ShardRoute route;          // Only `route.shard` is used.
+  ReadOptions read;          // Only the deadline and the cancellation flag apply.
+  uint64_t transfer_id = 0;  // A random id that the caller chooses.
   Step step = Step::kEnd;
   std::string path = {};
   uint64_t offset = 0;
   std::string data = {};
 };
 
-struct TransferResponse {
+struct FileTransferResponse {
   uint64_t point_count = 0;      // For kExport and kImport.
   std::vector<ShardFile> files;  // For kExport.
   std::string data;              // For kRead. Empty at the end of the file.
@@ -237,7 +238,7 @@ class WorkerApi {
   virtual void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) = 0;
 
   // Returns the log index of the marker entry. Leader only.
-  virtual void Mark(MarkRequest request, Callback<MarkResult> done) = 0;
+  virtual void AppendMarker(AppendMarkerRequest request, Callback<AppendMarkerResult> done) = 0;
   // Reads and checks all of the replica's current data, then returns its content hash as of the
   // marker. Served by any replica, and may take minutes. Returns CORRUPTION if the check fails.
   virtual void Verify(VerifyRequest request, Callback<ContentHash> done) = 0;
@@ -246,7 +247,7 @@ class WorkerApi {
   // free space to rewrite the live data.
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
   // kExport and kImport may take minutes. May also fail with CORRUPTION, DISK_FULL or MEMORY_FULL.
-  virtual void TransferFiles(TransferRequest request, Callback<TransferResponse> done) = 0;
+  virtual void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) = 0;
 };
 
 }  // namespace vectron::cluster

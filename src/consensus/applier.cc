@@ -39,34 +39,34 @@ std::string EncodeSession(const WriteSession& session) {
   return context;
 }
 
-// The executor shares its threads fairly among tenants. A tenant is usually a collection.
+// The executor shares its threads fairly among scheduling keys, usually one per collection.
 void Applier::Push(const std::shared_ptr<Replica>& replica, ApplyTask task) {
   if (replica->Push(std::move(task))) {
-    executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
+    executor_->SubmitFor(replica->scheduling_key(), [this, replica] { Run(replica); });
   }
 }
 
 void Applier::Resume(const std::shared_ptr<Replica>& replica) {
   if (replica->Resume()) {
-    executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
+    executor_->SubmitFor(replica->scheduling_key(), [this, replica] { Run(replica); });
   }
 }
 
 void Applier::Run(const std::shared_ptr<Replica>& replica) {
-  std::vector<ApplyTask> tasks = replica->Take(kApplyBytes);
+  std::vector<ApplyTask> tasks = replica->DequeueApplyTasks(kApplyBytes);
   if (tasks.empty()) return;
   const bool is_restore = !tasks.front().snapshot_dir.empty();
   const Status status = is_restore ? Restore(replica, tasks.front()) : ApplyTasks(replica, tasks);
   if (!is_restore && ReasonOf(status) == Reason::kDeadlineExceeded) {
     // Here kDeadlineExceeded is not a failure: the state machine yielded so that other replicas can
     // use the thread. Requeue the tasks.
-    replica->PutBack(std::move(tasks));
+    replica->RequeueApplyTasks(std::move(tasks));
     return Resume(replica);
   }
   if (ReasonOf(status) == Reason::kDiskFull) {
     VECTRON_LOG_WARN("group {}: apply is waiting for free disk space: {}", replica->group().value(),
                      std::string(status.message()));
-    replica->PutBack(std::move(tasks));
+    replica->RequeueApplyTasks(std::move(tasks));
     return;
   }
   if (!status.ok()) {
@@ -76,7 +76,7 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
     report_({replica, replica->applied(), {}, is_restore, status});
   }
   // Resubmit instead of looping, so that other replicas get a turn.
-  executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
+  executor_->SubmitFor(replica->scheduling_key(), [this, replica] { Run(replica); });
 }
 
 Status Applier::Restore(const std::shared_ptr<Replica>& replica, const ApplyTask& task) {

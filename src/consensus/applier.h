@@ -21,7 +21,7 @@ struct AppliedChange {
 
 // One replica's progress in applying entries. Reported to the step worker, which is the thread that
 // drives the replica's Raft group.
-struct ApplyReport {
+struct ApplyProgress {
   std::shared_ptr<Replica> replica;
   // Index of the last entry applied to the state machine.
   LogIndex applied;
@@ -38,7 +38,7 @@ struct ApplyReport {
 // replicas run in parallel. Thread-safe.
 class Applier {
  public:
-  using Report = std::function<void(ApplyReport)>;
+  using Report = std::function<void(ApplyProgress)>;
 
   // `report` is called from the executor's threads.
   Applier(Executor* executor, const LogStore* log, Report report)

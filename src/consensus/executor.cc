@@ -13,8 +13,8 @@ class ThreadedExecutor final : public Executor {
  public:
   explicit ThreadedExecutor(FairExecutor::Options options) : threads_(std::move(options)) {}
 
-  void SubmitFor(Tenant tenant, std::function<void()> task) override {
-    (void)threads_.TrySubmit(tenant, std::move(task));  // Fails only after Stop.
+  void SubmitFor(SchedulingKey scheduling_key, std::function<void()> task) override {
+    (void)threads_.TrySubmit(scheduling_key, std::move(task));  // Fails only after Stop.
   }
   void Stop() override { threads_.Stop(); }
   bool RunOne() override { return false; }
@@ -26,7 +26,7 @@ class ThreadedExecutor final : public Executor {
 
 class ManualExecutor final : public Executor {
  public:
-  void SubmitFor(Tenant, std::function<void()> task) override {
+  void SubmitFor(SchedulingKey, std::function<void()> task) override {
     MutexLock lock(mutex_);
     if (!stopping_) queue_.push_back(std::move(task));
   }

@@ -9,14 +9,15 @@
 
 namespace vectron::consensus {
 
-// Runs background tasks. Each task belongs to a tenant, which is usually a collection. The tasks of
-// one tenant start in submission order (see FairExecutor). Thread-safe. Tasks must not throw.
+// Runs background tasks. Each task has a scheduling key, which usually stands for a collection.
+// Tasks with the same key start in submission order (see FairExecutor). Thread-safe. Tasks must not
+// throw.
 class Executor {
  public:
   virtual ~Executor() = default;
 
-  virtual void SubmitFor(Tenant tenant, std::function<void()> task) = 0;
-  void Submit(std::function<void()> task) { SubmitFor(kSystemTenant, std::move(task)); }
+  virtual void SubmitFor(SchedulingKey scheduling_key, std::function<void()> task) = 0;
+  void Submit(std::function<void()> task) { SubmitFor(kSystemSchedulingKey, std::move(task)); }
   // Runs the queued tasks, then joins the threads. Tasks submitted later are dropped. Idempotent.
   virtual void Stop() = 0;
   // Runs one queued task on the calling thread. Returns false if the queue is empty or the executor

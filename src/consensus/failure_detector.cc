@@ -147,7 +147,7 @@ Status FailureDetector::CheckDiskQuorum(const std::vector<Member>& members, Disk
     const auto it = peers_.find(member.node);
     const Peer peer = it == peers_.end() ? Peer() : it->second;
     const bool is_full =
-        peer.disk_full_ticks > 0 && (use == DiskSpaceUse::kGrowth || peer.is_disk_exhausted);
+        peer.disk_full_ticks > 0 && (use == DiskSpaceUse::kAddData || peer.is_disk_exhausted);
     const bool is_stalled =
         peer.disk_stalled_ticks > 0 || (stalled_self_ != NodeId() && member.node == stalled_self_);
     if (is_full) full = member.node;

@@ -39,7 +39,9 @@ struct GroupServices {
   std::function<bool()> disk_full;
 
   // Returns one group's equal share of `total`, a node-wide limit in bytes.
-  uint64_t ShareOf(uint64_t total) const { return total / std::max<size_t>(log->GroupCount(), 1); }
+  uint64_t PerGroupShareOf(uint64_t total) const {
+    return total / std::max<size_t>(log->GroupCount(), 1);
+  }
 };
 
 }  // namespace vectron::consensus

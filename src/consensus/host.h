@@ -44,10 +44,10 @@ struct GroupOptions {
   // For unsafe recovery after a permanent loss of quorum: the ID of the group's surviving replica
   // on this node. `self` takes over that replica's log and becomes the only member. Ignored once
   // recovery is done. 0 means no recovery.
-  ReplicaId successor_of = {};
-  // Apply threads are shared fairly between tenants, so one tenant's groups cannot starve
-  // another's.
-  Tenant tenant = kSystemTenant;
+  ReplicaId recovered_from = {};
+  // Apply threads are shared fairly between scheduling keys, so the groups with one key cannot
+  // starve those with another.
+  SchedulingKey scheduling_key = kSystemSchedulingKey;
   // The applied index of a state machine that was loaded from a backup. The new log begins after
   // this index, as if a snapshot had been installed. Used only with `initial_members`.
   LogIndex start_index = {};
@@ -64,9 +64,9 @@ struct LocalReplica {
 struct Proposal {
   WriteSession session;  // Identifies the write, so that a retry is not applied twice.
   std::string command;
-  DiskSpaceUse space_use = DiskSpaceUse::kGrowth;
+  DiskSpaceUse space_use = DiskSpaceUse::kAddData;
   // Extra memory that every voter needs to apply the proposal, beyond a few copies of `command`.
-  uint64_t expansion_bytes = 0;
+  uint64_t apply_memory_bytes = 0;
 };
 
 struct ProposalResult {
@@ -76,9 +76,9 @@ struct ProposalResult {
 
 struct MembershipChange {
   std::vector<Member> members;  // The complete new membership.
-  // The GroupStatus::members_index that this change is based on. The change is rejected if the
+  // The GroupStatus::membership_index that this change is based on. The change is rejected if the
   // membership has changed since, which makes a delayed request harmless. 0 skips the check.
-  LogIndex based_on;
+  LogIndex expected_membership_index;
 };
 
 struct GroupStatus {
@@ -94,7 +94,7 @@ struct GroupStatus {
   // True during joint consensus. `members` is the new configuration, and the outgoing voters also
   // count until the change completes.
   bool is_joint = false;
-  LogIndex members_index;  // Index of the last membership change.
+  LogIndex membership_index;  // Index of the last membership change.
   // This replica was removed from the group and is no longer needed.
   bool is_removed = false;
   // A log write has been pending for seconds. The other replicas continue without this one.
@@ -121,24 +121,26 @@ struct HostOptions {
   std::chrono::milliseconds heartbeat{50};
   std::chrono::milliseconds election_min{300};
   std::chrono::milliseconds election_max{600};
-  std::chrono::milliseconds maintenance{1000};  // Interval between log truncation checks.
-  uint64_t seed = 0;                            // Seed for election timeouts.
-  size_t inflight_bytes_max = 256 << 20;        // Limit on unapplied proposals, across all groups.
-  size_t command_bytes_max = 96 << 20;          // Size limit of one proposal.
+  // Interval between log truncation checks.
+  std::chrono::milliseconds maintenance_interval{1000};
+  uint64_t seed = 0;                      // Seed for election timeouts.
+  size_t inflight_bytes_max = 256 << 20;  // Limit on unapplied proposals, across all groups.
+  size_t command_bytes_max = 96 << 20;    // Size limit of one proposal.
   // When a group's log exceeds this size, its state machine is flushed so that the log can be
   // truncated.
-  uint64_t log_bytes_flush = 512ull << 20;
-  uint64_t log_entries_flush = 1 << 20;   // The same limit, in entries.
-  uint64_t log_segment_bytes = 64 << 20;  // Size of one log segment file.
-  // Log size budget, shared equally by all groups. When a group exceeds its share, its state
-  // machine is flushed and lagging replicas receive snapshots instead of entries.
+  uint64_t flush_threshold_bytes = 512ull << 20;
+  uint64_t flush_threshold_entries = 1 << 20;  // The same limit, in entries.
+  uint64_t log_segment_bytes = 64 << 20;       // Size of one log segment file.
+  // Log size budget, shared equally by all groups, subject to a minimum per group. When a group
+  // exceeds its share, its state machine is flushed and lagging replicas receive snapshots instead
+  // of entries.
   uint64_t log_bytes_total = 16ull << 30;
   size_t log_cache_bytes = 256 << 20;  // Entry cache for slightly lagging replicas.
   // Size limit for each of two queues: the peer messages waiting for a step worker, and the
   // committed entries waiting to be applied. Above the limit, incoming entries are dropped and the
   // leader resends them.
   size_t backlog_bytes_max = 256 << 20;
-  int snapshots_max = 4;  // Maximum number of outgoing snapshots on disk at a time.
+  int outgoing_snapshots_max = 4;  // Maximum number of outgoing snapshots on disk at a time.
   // Proposals are rejected with DISK_FULL when free space is below this reserve. Proposals that
   // delete data have a lower threshold (base/disk_space.h). Part of the reserve is preallocated as
   // ballast files (log/ballast.h), to keep space for writes that must succeed on a full disk.

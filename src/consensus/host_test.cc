@@ -447,7 +447,7 @@ TEST_F(HostTest, RequestsRacingWithStopComplete) {
 }
 
 TEST_F(HostTest, LogIsTruncatedUpToDurableIndex) {
-  options_.log_bytes_flush = 4 << 20;
+  options_.flush_threshold_bytes = 4 << 20;
   options_.log_segment_bytes = 1 << 20;
   OpenAndStart();
   for (int i = 0; i < 200; ++i) ASSERT_TRUE(Propose(std::string(100'000, 'a' + i % 26)).ok());

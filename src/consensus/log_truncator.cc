@@ -27,8 +27,8 @@ bool LogTruncator::ExceedsRetentionLimit() const {
 // Returns this group's log size limit. All groups on the node share `log_bytes_total` equally.
 uint64_t LogTruncator::LogBytesLimit() const {
   const HostOptions& options = *services_->options;
-  return std::min(options.log_bytes_flush,
-                  std::max(services_->ShareOf(options.log_bytes_total), kLogBytesLimitMin));
+  return std::min(options.flush_threshold_bytes,
+                  std::max(services_->PerGroupShareOf(options.log_bytes_total), kLogBytesLimitMin));
 }
 
 // A follower retains some entries because it may become leader and need to send them. Returns how
@@ -48,11 +48,12 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
   // the disk is full, truncate them anyway; the follower will then need a newer snapshot.
   if (services_->disk_full()) return point;
   point = outgoing_snapshots_->LimitTruncation(point);
-  // `released_index_` is the index up to which Host::RequestLogTruncation has asked for truncation.
-  // Entries up to it are retained only by a leader, for followers that are actively catching up.
+  // `requested_truncation_index_` is the index up to which Host::RequestLogTruncation has asked for
+  // truncation. Entries up to it are retained only by a leader, for followers that are actively
+  // catching up.
   if (!status.is_leader()) {
     const uint64_t keep = status.is_sole_voter ? 0 : FollowerRetainedEntries(entries, bytes);
-    return std::max(std::min(point, released_index_),
+    return std::max(std::min(point, requested_truncation_index_),
                     LogIndex(point.value() > keep ? point.value() - keep : 0));
   }
   const uint64_t limit = LogBytesLimit();
@@ -61,7 +62,8 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
     // Retain less log for an inactive follower than for one that is merely lagging.
     if (bytes > (p.recent_active ? kLaggingLogFactor : 1) * limit) continue;
     const bool is_stuck = peers_->IsUnreachable(p.replica) || peers_->IsCatchUpPaused(p.replica);
-    point = std::min(point, is_stuck ? std::max(p.matched, released_index_) : p.matched);
+    point =
+        std::min(point, is_stuck ? std::max(p.matched, requested_truncation_index_) : p.matched);
   }
   return point;
 }
@@ -74,9 +76,9 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
   const uint64_t entries = status.last_index.value() - status.first_index.value() + 1;
   const LogIndex point = TruncationPoint(status, durable, entries, bytes);
   const uint64_t threshold_bytes =
-      std::min(kTruncateThresholdBytes, services_->options->log_bytes_flush / 4);
+      std::min(kTruncateThresholdBytes, services_->options->flush_threshold_bytes / 4);
   const bool should_truncate = bytes >= threshold_bytes || entries >= kTruncateThresholdEntries ||
-                               released_index_ >= status.first_index;
+                               requested_truncation_index_ >= status.first_index;
   Plan plan{std::nullopt, bytes, entries, durable};
   if (should_truncate && point >= status.first_index) plan.truncate_to = point;
   return plan;
@@ -84,7 +86,7 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
 
 void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
   const bool is_large =
-      plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
+      plan.bytes > LogBytesLimit() || plan.entries > services_->options->flush_threshold_entries;
   const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateThresholdBytes;
   if (!is_large && !must_free_space) return;
   // A flush helps only with entries that are applied but not yet durable. Skip it if there are

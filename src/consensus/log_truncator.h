@@ -24,7 +24,7 @@ namespace vectron::consensus {
 //   applied index.
 // - Unless the disk is full, the truncation point never exceeds the index of a snapshot that is
 //   being sent to a follower.
-// - The index set by Release never decreases.
+// - The index set by RequestTruncation never decreases.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class LogTruncator {
@@ -49,7 +49,9 @@ class LogTruncator {
   // Allows truncation up to `index` even if an unreachable or paused follower will then need a
   // snapshot. Entries that an active follower needs are still retained. See
   // Host::RequestLogTruncation.
-  void Release(LogIndex index) { released_index_ = std::max(released_index_, index); }
+  void RequestTruncation(LogIndex index) {
+    requested_truncation_index_ = std::max(requested_truncation_index_, index);
+  }
   // Returns true if the log exceeds the maximum size that a leader retains for a lagging follower.
   bool ExceedsRetentionLimit() const;
 
@@ -72,7 +74,7 @@ class LogTruncator {
   const OutgoingSnapshots* const outgoing_snapshots_;
 
   // Entries up to this index are retained only for replicas that are actively catching up.
-  LogIndex released_index_;
+  LogIndex requested_truncation_index_;
   // Durable index and time of the last flush request.
   std::optional<std::pair<LogIndex, TimePoint>> last_flush_request_;
 };

@@ -8,21 +8,25 @@
 
 namespace vectron::consensus {
 
-Status MembershipChanger::CheckCanBegin(const Membership& target, LogIndex based_on) const {
-  VECTRON_RETURN_IF_ERROR(CheckChange(target, based_on));
+Status MembershipChanger::CheckCanBegin(const Membership& target,
+                                        LogIndex expected_membership_index) const {
+  VECTRON_RETURN_IF_ERROR(CheckChange(target, expected_membership_index));
   if (change_.has_value() && !change_->waiter->completed()) {
     return MakeError(Reason::kUnavailable, "another membership change is in progress");
   }
   return OkStatus();
 }
 
-void MembershipChanger::Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter,
-                              TimePoint now) {
-  change_ = Request{std::move(target), based_on, std::move(waiter), now, {}, {}, false};
+void MembershipChanger::Begin(Membership target, LogIndex expected_membership_index,
+                              WaiterPtr<LogIndex> waiter, TimePoint now) {
+  change_ =
+      Request{std::move(target), expected_membership_index, std::move(waiter), now, {}, {}, false};
 }
 
-Status MembershipChanger::CheckChange(const Membership& target, LogIndex based_on) const {
-  if (based_on != LogIndex() && based_on != history_->latest_index()) {
+Status MembershipChanger::CheckChange(const Membership& target,
+                                      LogIndex expected_membership_index) const {
+  if (expected_membership_index != LogIndex() &&
+      expected_membership_index != history_->latest_index()) {
     return MakeError(Reason::kStaleEpoch,
                      "the membership has changed since the request was created");
   }
@@ -43,7 +47,8 @@ Status MembershipChanger::ProposeIfReady() {
     return OkStatus();
   }
   // Another change may have been applied since this one was requested.
-  if (const Status validation = CheckChange(change_->target, change_->based_on); !validation.ok()) {
+  if (const Status validation = CheckChange(change_->target, change_->expected_membership_index);
+      !validation.ok()) {
     change_->waiter->Complete(validation);
     change_.reset();
     return OkStatus();

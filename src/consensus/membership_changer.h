@@ -34,11 +34,13 @@ class MembershipChanger {
 
   bool has_request() const { return change_.has_value(); }
 
-  // Returns an error if the change is invalid or another one is in progress. `based_on` is the log
-  // index of the membership that the change was computed from, or 0 to skip the staleness check.
-  Status CheckCanBegin(const Membership& target, LogIndex based_on) const;
+  // Returns an error if the change is invalid or another one is in progress.
+  // `expected_membership_index` is the log index of the membership that the change was computed
+  // from, or 0 to skip the staleness check.
+  Status CheckCanBegin(const Membership& target, LogIndex expected_membership_index) const;
   // Requires that CheckCanBegin succeeded.
-  void Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter, TimePoint now);
+  void Begin(Membership target, LogIndex expected_membership_index, WaiterPtr<LogIndex> waiter,
+             TimePoint now);
   // Proposes the pending membership change if the new voters have caught up. Call it each time the
   // Raft group is processed. If the Raft library (raft-rs) rejects the proposal, returns the
   // library's error and keeps the request pending.
@@ -59,7 +61,7 @@ class MembershipChanger {
  private:
   struct Request {
     Membership target;
-    LogIndex based_on;
+    LogIndex expected_membership_index;
     WaiterPtr<LogIndex> waiter;
     TimePoint started_at;
     LogIndex index;  // Index of the change's entry, or 0 until it is proposed.
@@ -68,7 +70,7 @@ class MembershipChanger {
   };
 
   // Validates the change against the current membership.
-  Status CheckChange(const Membership& target, LogIndex based_on) const;
+  Status CheckChange(const Membership& target, LogIndex expected_membership_index) const;
 
   RawNode* const node_;
   const Replica* const replica_;

@@ -32,8 +32,8 @@ bool HasDesiredMembers(const GroupStatus& status, std::span<const Member> desire
          });
 }
 
-std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
-                                               std::span<const Member> desired) {
+std::optional<std::vector<Member>> NextMembershipStep(const GroupStatus& status,
+                                                      std::span<const Member> desired) {
   if (!status.is_leader || status.is_joint || desired.empty()) return std::nullopt;
   if (HasDesiredMembers(status, desired)) return std::nullopt;
 

@@ -20,8 +20,8 @@ namespace vectron::consensus {
 //
 // Returns nullopt on a non-leader, during joint consensus, once the group has the desired members,
 // or if `desired` is empty (a group must keep at least one member).
-std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
-                                               std::span<const Member> desired);
+std::optional<std::vector<Member>> NextMembershipStep(const GroupStatus& status,
+                                                      std::span<const Member> desired);
 
 // Returns true if, according to `status`, the group has exactly the desired voters and is not in
 // joint consensus. From that point on, the replicas that were removed can be deleted.

@@ -33,43 +33,46 @@ using Members = std::vector<Member>;
 
 TEST(MembershipPlanTest, MissingReplicaJoinsAsLearnerFirst) {
   const Members desired = {Voter(1), Voter(2), Voter(3)};
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1)}), desired),
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1)}), desired),
             (Members{Voter(1), Learner(2), Learner(3)}));
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Learner(2), Learner(3)}), desired), desired);
-  EXPECT_EQ(NextMembers(LeaderStatus(1, desired), desired), std::nullopt);
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1), Learner(2), Learner(3)}), desired),
+            desired);
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, desired), desired), std::nullopt);
   EXPECT_TRUE(HasDesiredMembers(LeaderStatus(1, desired), desired));
 }
 
 TEST(MembershipPlanTest, ReplacedVoterStaysUntilReplacementIsPromoted) {
   const Members desired = {Voter(1), Voter(2), Voter(4)};
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2), Voter(3)}), desired),
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1), Voter(2), Voter(3)}), desired),
             (Members{Voter(1), Voter(2), Voter(3), Learner(4)}));
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2), Voter(3), Learner(4)}), desired),
-            desired);
+  EXPECT_EQ(
+      NextMembershipStep(LeaderStatus(1, {Voter(1), Voter(2), Voter(3), Learner(4)}), desired),
+      desired);
 }
 
 TEST(MembershipPlanTest, SingleReplicaMovesThroughTwoVoters) {
   const Members desired = {Voter(2)};
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1)}), desired), (Members{Voter(1), Learner(2)}));
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Learner(2)}), desired),
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1)}), desired),
+            (Members{Voter(1), Learner(2)}));
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1), Learner(2)}), desired),
             (Members{Voter(2), Voter(1)}));
   // The last step removes replica 1. The Raft host (consensus::Host) first transfers leadership to
   // replica 2, so both leaders must propose the same step.
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2)}), desired), desired);
-  EXPECT_EQ(NextMembers(LeaderStatus(2, {Voter(1), Voter(2)}), desired), desired);
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1), Voter(2)}), desired), desired);
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(2, {Voter(1), Voter(2)}), desired), desired);
 }
 
 TEST(MembershipPlanTest, NoChangeOnFollowerOrDuringJointConsensus) {
   GroupStatus status = LeaderStatus(1, {Voter(1), Voter(2)});
   const Members desired = {Voter(1)};
   status.is_joint = true;
-  EXPECT_EQ(NextMembers(status, desired), std::nullopt);
+  EXPECT_EQ(NextMembershipStep(status, desired), std::nullopt);
   status.members = desired;
   EXPECT_FALSE(HasDesiredMembers(status, desired));  // The outgoing voter is still needed.
   status = LeaderStatus(1, {Voter(1), Voter(2)});
   status.is_leader = false;
-  EXPECT_EQ(NextMembers(status, desired), std::nullopt);
-  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2)}), {}), std::nullopt);
+  EXPECT_EQ(NextMembershipStep(status, desired), std::nullopt);
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1), Voter(2)}), {}), std::nullopt);
 }
 
 // Simulates how consensus::Host executes each step, with random initial and desired memberships and
@@ -95,7 +98,7 @@ TEST(MembershipPlanTest, ConvergesFromAnyMembership) {
     for (;; ++steps) {
       ASSERT_LT(steps, 8);
       const GroupStatus status = LeaderStatus(leader, members);
-      const auto next = NextMembers(status, desired);
+      const auto next = NextMembershipStep(status, desired);
       ASSERT_EQ(next.has_value(), !HasDesiredMembers(status, desired));
       if (!next.has_value()) break;
       const std::set<ReplicaId> next_voters = VotersOf(*next);

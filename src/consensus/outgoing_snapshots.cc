@@ -10,10 +10,10 @@
 namespace vectron::consensus {
 namespace {
 
-// A saved snapshot is "offered" to the Raft core (RawNode), which can then send it to followers. It
-// is deleted after it has been unused for this long. The log cannot be truncated past the
-// snapshot's index, so the shorter timeout applies when the log is large. If a follower still needs
-// a snapshot after the deletion, the core requests a new one after the next heartbeat.
+// A saved snapshot is made available to the Raft core (RawNode), which can then send it to
+// followers. It is deleted after it has been unused for this long. The log cannot be truncated past
+// the snapshot's index, so the shorter timeout applies when the log is large. If a follower still
+// needs a snapshot after the deletion, the core requests a new one after the next heartbeat.
 constexpr std::chrono::seconds kSnapshotIdleTimeout{10};
 constexpr std::chrono::seconds kSnapshotIdleTimeoutWithLargeLog{1};
 
@@ -34,26 +34,26 @@ void OutgoingSnapshots::OnSaved(const StatusOr<LogIndex>& index) {
   saved_->is_complete = true;
 }
 
-// The snapshot's index may be higher than the core's applied index. Offering a snapshot requires
+// The snapshot's index may be higher than the core's applied index. Making it available requires
 // the membership at its index, which is known only after the core's applied index has reached it.
-Status OutgoingSnapshots::OfferIfReady() {
+Status OutgoingSnapshots::MakeAvailableIfReady() {
   if (!saved_.has_value() || !saved_->is_complete || saved_->index > node_->GetStatus().applied) {
     return OkStatus();
   }
   const SavedSnapshot saved = *std::exchange(saved_, std::nullopt);
   const Membership* const membership = history_->At(saved.index);
   if (membership == nullptr) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(node_->OfferSnapshot(saved.index, *membership));
+  VECTRON_RETURN_IF_ERROR(node_->SetAvailableSnapshot(saved.index, *membership));
   // An earlier snapshot may still be in flight. Its transfers keep its directory alive.
-  offered_ = OfferedSnapshot{saved.directory, saved.index, clock_->Now()};
+  available_ = AvailableSnapshot{saved.directory, saved.index, clock_->Now()};
   return OkStatus();
 }
 
 SnapshotDirectories::DirectoryPtr OutgoingSnapshots::BeginSend(ReplicaId to, LogIndex index) {
-  // The offered snapshot may have changed since the core created the message.
-  if (!offered_.has_value() || offered_->index != index) return nullptr;
+  // The available snapshot may have changed since the core created the message.
+  if (!available_.has_value() || available_->index != index) return nullptr;
   sending_[to] = index;
-  return offered_->directory;
+  return available_->directory;
 }
 
 Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint now) {
@@ -63,29 +63,29 @@ Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint n
                      std::string(status.message()));
   }
   // Restart the idle timeout, so that a failed transfer can be resumed from the same snapshot.
-  if (offered_.has_value()) offered_->last_used = now;
-  if (status.ok() && sending_.empty()) Withdraw();
+  if (available_.has_value()) available_->last_used = now;
+  if (status.ok() && sending_.empty()) DiscardAvailable();
   return node_->ReportSnapshot(to, status.ok());
 }
 
-void OutgoingSnapshots::WithdrawIfIdle(bool is_log_large, TimePoint now) {
+void OutgoingSnapshots::DiscardIfIdle(bool is_log_large, TimePoint now) {
   const Duration idle_max = is_log_large ? kSnapshotIdleTimeoutWithLargeLog : kSnapshotIdleTimeout;
-  if (offered_->last_used + idle_max <= now) Withdraw();
+  if (available_->last_used + idle_max <= now) DiscardAvailable();
 }
 
-void OutgoingSnapshots::Withdraw() {
-  node_->WithdrawSnapshot();
-  offered_.reset();
+void OutgoingSnapshots::DiscardAvailable() {
+  node_->ClearAvailableSnapshot();
+  available_.reset();
 }
 
 void OutgoingSnapshots::Clear() {
   saved_.reset();
-  offered_.reset();
+  available_.reset();
 }
 
 LogIndex OutgoingSnapshots::LimitTruncation(LogIndex truncate_index) const {
   if (saved_.has_value()) truncate_index = std::min(truncate_index, saved_->index);
-  if (offered_.has_value()) truncate_index = std::min(truncate_index, offered_->index);
+  if (available_.has_value()) truncate_index = std::min(truncate_index, available_->index);
   for (const auto& [replica, index] : sending_) truncate_index = std::min(truncate_index, index);
   return truncate_index;
 }

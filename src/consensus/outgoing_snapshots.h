@@ -13,15 +13,15 @@
 namespace vectron::consensus {
 
 // The snapshots that a leader makes for lagging followers (Raft thesis chapter 5). A snapshot is
-// saved, then offered to the Raft core (made available for it to send), sent to any number of
-// followers, and finally withdrawn. The caller runs the save and the transfers in the background
+// saved, then made available for the Raft core to send, sent to any number of
+// followers, and finally discarded. The caller runs the save and the transfers in the background
 // and reports their results.
 //
 // Invariants:
-// - At most one snapshot is being saved, and at most one is offered.
-// - A snapshot is offered only after the core's applied index has reached the snapshot's index.
-// - Log entries after a snapshot's index are kept while that snapshot is being saved, offered or
-//   sent (see LimitTruncation).
+// - At most one snapshot is being saved, and at most one is available.
+// - A snapshot becomes available only after the core's applied index has reached its index.
+// - Log entries after a snapshot's index are kept while that snapshot is being saved, is available
+//   or is being sent (see LimitTruncation).
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class OutgoingSnapshots {
@@ -30,26 +30,26 @@ class OutgoingSnapshots {
                     const Clock* clock)
       : group_(group), node_(node), history_(history), clock_(clock) {}
 
-  // True from BeginSave until the snapshot is offered or discarded.
+  // True from BeginSave until the snapshot is made available or discarded.
   bool is_saving() const { return saved_.has_value(); }
   // `applied` is the state machine's applied index before the save starts.
   void BeginSave(SnapshotDirectories::DirectoryPtr directory, LogIndex applied);
   void OnSaved(const StatusOr<LogIndex>& index);
-  // Offers the saved snapshot to the core if possible. Returns the core's error, if any.
-  Status OfferIfReady();
+  // Makes the saved snapshot available to the core if possible. Returns the core's error, if any.
+  Status MakeAvailableIfReady();
 
   // Records a transfer and returns the snapshot's directory, which the caller must hold until the
-  // transfer ends. Returns null if no snapshot at `index` is offered.
+  // transfer ends. Returns null if no snapshot at `index` is available.
   SnapshotDirectories::DirectoryPtr BeginSend(ReplicaId to, LogIndex index);
   // Reports the result of a transfer to the core. Returns the core's error, if any.
   Status OnSent(ReplicaId to, const Status& status, TimePoint now);
 
-  // Returns true if a snapshot is offered and no transfer is running.
-  bool HasUnusedOffer() const { return offered_.has_value() && sending_.empty(); }
-  // Withdraws the offered snapshot after an idle timeout. The timeout is shorter if the log is
-  // large, because the snapshot blocks log truncation. Requires HasUnusedOffer().
-  void WithdrawIfIdle(bool is_log_large, TimePoint now);
-  // Releases the saved and offered snapshots because the group is stopping.
+  // Returns true if a snapshot is available and no transfer is running.
+  bool HasIdleSnapshot() const { return available_.has_value() && sending_.empty(); }
+  // Discards the available snapshot after an idle timeout. The timeout is shorter if the log is
+  // large, because the snapshot blocks log truncation. Requires HasIdleSnapshot().
+  void DiscardIfIdle(bool is_log_large, TimePoint now);
+  // Releases the saved and available snapshots because the group is stopping.
   void Clear();
 
   // Returns the index up to which the log may be truncated: `truncate_index` or the index of the
@@ -63,13 +63,13 @@ class OutgoingSnapshots {
     LogIndex index;  // A lower bound until the save completes.
     bool is_complete = false;
   };
-  struct OfferedSnapshot {
+  struct AvailableSnapshot {
     SnapshotDirectories::DirectoryPtr directory;
     LogIndex index;
     TimePoint last_used;
   };
 
-  void Withdraw();
+  void DiscardAvailable();
 
   const GroupId group_;
   RawNode* const node_;
@@ -77,7 +77,7 @@ class OutgoingSnapshots {
   const Clock* const clock_;
 
   std::optional<SavedSnapshot> saved_;
-  std::optional<OfferedSnapshot> offered_;
+  std::optional<AvailableSnapshot> available_;
   std::map<ReplicaId, LogIndex> sending_;  // Snapshot index of each running transfer.
 };
 

@@ -229,14 +229,14 @@ absl::Status RawNode::ApplyMembershipChange(std::string_view entry_data) {
   return OkStatus();
 }
 
-std::string RawNode::EncodeAddition(const Member& member) {
+std::string RawNode::EncodeAddMemberChange(const Member& member) {
   Membership one;
   one.nodes[member.replica] = member.node;
   return ToString(
       core::encode_addition(member.replica.value(), member.learner, ToRust(EncodeMembership(one))));
 }
 
-std::string RawNode::EncodeRemoval(ReplicaId replica) {
+std::string RawNode::EncodeRemoveMemberChange(ReplicaId replica) {
   return ToString(core::encode_removal(replica.value()));
 }
 
@@ -252,7 +252,7 @@ absl::Status RawNode::OnFetched(uint64_t id, LogIndex first, std::string_view bl
   return core_->ToStatus(core_->node->on_fetched(id, first.value(), ToRust(block)));
 }
 
-void RawNode::Evict(size_t bytes_max) { core_->node->evict(bytes_max); }
+void RawNode::EvictCachedEntries(size_t bytes_max) { core_->node->evict(bytes_max); }
 
 absl::Status RawNode::Truncate(LogIndex index) {
   return core_->ToStatus(core_->node->truncate(index.value()));
@@ -260,12 +260,12 @@ absl::Status RawNode::Truncate(LogIndex index) {
 
 bool RawNode::TakeSnapshotRequest() { return core_->node->take_snapshot_request(); }
 
-absl::Status RawNode::OfferSnapshot(LogIndex index, const Membership& membership) {
+absl::Status RawNode::SetAvailableSnapshot(LogIndex index, const Membership& membership) {
   return core_->ToStatus(core_->node->offer_snapshot(index.value(), ToRust(membership),
                                                      ToRust(EncodeMembership(membership))));
 }
 
-void RawNode::WithdrawSnapshot() { core_->node->withdraw_snapshot(); }
+void RawNode::ClearAvailableSnapshot() { core_->node->withdraw_snapshot(); }
 
 Term RawNode::TermAt(LogIndex index) const { return Term(core_->node->term_at(index.value())); }
 

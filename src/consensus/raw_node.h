@@ -161,25 +161,25 @@ class RawNode {
   absl::Status ApplyMembershipChange(std::string_view entry_data);
 
   // Returns the data of an entry that adds `member`. Used to bootstrap a group's log.
-  static std::string EncodeAddition(const Member& member);
+  static std::string EncodeAddMemberChange(const Member& member);
   // Returns the data of an entry that removes `replica`.
-  static std::string EncodeRemoval(ReplicaId replica);
+  static std::string EncodeRemoveMemberChange(ReplicaId replica);
 
   std::vector<Fetch> TakeFetches();
   // Completes a Fetch. `block` holds the encoded entries, starting at index `first`. If the read
   // failed, pass an empty `block`, and Raft will repeat the Fetch or send a snapshot.
   absl::Status OnFetched(uint64_t id, LogIndex first, std::string_view block);
   // Shrinks the in-memory cache of log entries to `bytes_max`. Only applied entries are evicted.
-  void Evict(size_t bytes_max);
+  void EvictCachedEntries(size_t bytes_max);
   // Reports that the entries up to `index` were truncated from the log.
   absl::Status Truncate(LogIndex index);
 
-  // Returns true if, since the last call, a follower needed a snapshot and OfferSnapshot had not
-  // provided a suitable one.
+  // Returns true if, since the last call, a follower needed a snapshot and SetAvailableSnapshot had
+  // not provided a suitable one.
   bool TakeSnapshotRequest();
   // Makes a snapshot of the state at `index` available to followers that need one.
-  absl::Status OfferSnapshot(LogIndex index, const Membership& membership);
-  void WithdrawSnapshot();
+  absl::Status SetAvailableSnapshot(LogIndex index, const Membership& membership);
+  void ClearAvailableSnapshot();
 
   // Returns 0 if `index` is outside the log.
   Term TermAt(LogIndex index) const;

@@ -18,7 +18,7 @@ void ReadIndexQueue::Add(WaiterPtr<LogIndex> waiter, TimePoint now) {
   queued_.push_back({std::move(waiter), now});
 }
 
-Status ReadIndexQueue::Issue(TimePoint now) {
+Status ReadIndexQueue::RequestReadIndex(TimePoint now) {
   if (queued_.empty()) return OkStatus();
   // Batch all waiting reads into one request, because each request costs at least a round trip
   // (Raft thesis section 6.4).

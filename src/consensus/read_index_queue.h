@@ -39,7 +39,7 @@ class ReadIndexQueue {
   void Add(WaiterPtr<LogIndex> waiter, TimePoint now);
   // Requests one read index for all queued reads. Returns the RawNode's error, if any, in which
   // case the reads stay queued.
-  Status Issue(TimePoint now);
+  Status RequestReadIndex(TimePoint now);
   void OnReadState(const RawNode::ReadState& state);
   // Requeues all reads that are in flight.
   void RetryAll() { RequeueTimedOut(TimePoint::max()); }

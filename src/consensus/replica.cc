@@ -82,7 +82,7 @@ bool Replica::HasWaiters() const {
   return !waiters_.empty();
 }
 
-void Replica::Publish(GroupStatus status) {
+void Replica::PublishStatus(GroupStatus status) {
   MutexLock lock(mutex_);
   status.health = std::move(status_.health);
   status_ = std::move(status);
@@ -133,12 +133,12 @@ bool Replica::Push(ApplyTask task) {
   if (closed_ || !status_.health.ok()) return false;
   AddQueuedBytes(task.block.size());
   queue_.push_back(std::move(task));
-  // After a failed apply (see PutBack), the queue waits for the next periodic call to Resume. A new
-  // task does not trigger a retry.
+  // After a failed apply (see RequeueApplyTasks), the queue waits for the next periodic call to
+  // Resume. A new task does not trigger a retry.
   return !stalled_ && !std::exchange(applying_, true);
 }
 
-void Replica::PutBack(std::vector<ApplyTask> tasks) {
+void Replica::RequeueApplyTasks(std::vector<ApplyTask> tasks) {
   {
     MutexLock lock(mutex_);
     applying_ = false;
@@ -158,7 +158,7 @@ bool Replica::Resume() {
   return !std::exchange(applying_, true);
 }
 
-std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
+std::vector<ApplyTask> Replica::DequeueApplyTasks(size_t bytes_max) {
   std::vector<ApplyTask> batch;
   size_t bytes = 0;
   MutexLock lock(mutex_);
@@ -219,7 +219,7 @@ bool Replica::IsIdle() const {
   return !applying_ && active_calls_ == 0;
 }
 
-void Replica::Release() {
+void Replica::ReleaseStateMachine() {
   std::shared_ptr<StateMachine> machine;
   MutexLock lock(mutex_);
   VECTRON_CHECK(closed_ && !applying_ && active_calls_ == 0);

@@ -42,13 +42,13 @@ struct ApplyTask {
 // Thread-safe.
 class Replica {
  public:
-  // `tenant` identifies the owner of the replica, usually a collection, for fair scheduling.
+  // `scheduling_key` selects the replica's queue in the executor, usually one per collection.
   // `queued_bytes_total` counts the bytes in the apply queues of all replicas on this node.
-  Replica(GroupId group, ReplicaId self, Tenant tenant, std::shared_ptr<StateMachine> machine,
-          std::atomic<size_t>* queued_bytes_total)
+  Replica(GroupId group, ReplicaId self, SchedulingKey scheduling_key,
+          std::shared_ptr<StateMachine> machine, std::atomic<size_t>* queued_bytes_total)
       : group_(group),
         self_(self),
-        tenant_(tenant),
+        scheduling_key_(scheduling_key),
         machine_(std::move(machine)),
         queued_bytes_total_(queued_bytes_total) {
     applied_ = machine_->AppliedIndex().value();
@@ -56,7 +56,7 @@ class Replica {
 
   GroupId group() const { return group_; }
   ReplicaId self() const { return self_; }
-  Tenant tenant() const { return tenant_; }
+  SchedulingKey scheduling_key() const { return scheduling_key_; }
   StateMachine& machine() const { return *machine_; }
 
   LogIndex applied() const { return LogIndex(applied_.load(std::memory_order_acquire)); }
@@ -83,7 +83,7 @@ class Replica {
   bool HasWaiters() const;
 
   // Sets the status that GetStatus returns. Ignores `status.health`, which only Fail changes.
-  void Publish(GroupStatus status);
+  void PublishStatus(GroupStatus status);
   GroupStatus GetStatus() const;
   // Marks the replica as failed, which stops the group. Only the first error is kept.
   void Fail(const Status& status);
@@ -95,10 +95,10 @@ class Replica {
   // Dequeues the next batch of tasks. A task that restores a snapshot is always returned alone.
   // An empty result means that the queue is empty or that the replica is closed or failed. After an
   // empty result, the caller must stop processing the queue.
-  std::vector<ApplyTask> Take(size_t bytes_max);
+  std::vector<ApplyTask> DequeueApplyTasks(size_t bytes_max);
   // Requeues tasks that could not be applied, for example on a full disk. The queue is paused until
   // Resume, which returns true if the caller must schedule the Applier.
-  void PutBack(std::vector<ApplyTask> tasks);
+  void RequeueApplyTasks(std::vector<ApplyTask> tasks);
   bool Resume();
   size_t queued_bytes() const { return queued_bytes_.load(std::memory_order_relaxed); }
   size_t queued_bytes_total() const { return queued_bytes_total_->load(std::memory_order_relaxed); }
@@ -109,12 +109,12 @@ class Replica {
   void EndStateMachineCall();
 
   // Shutdown sequence. Close stops applying and fails all waiters. AwaitIdle blocks until the state
-  // machine is no longer in use. Release then drops the reference to the state machine. This is not
+  // machine is no longer in use. ReleaseStateMachine then drops the reference to it. This is not
   // left to the destructor, because other threads may still hold references to the Replica.
   void Close(const Status& error);
   void AwaitIdle();
   bool IsIdle() const;
-  void Release();
+  void ReleaseStateMachine();
 
  private:
   void AddQueuedBytes(size_t bytes);
@@ -123,7 +123,7 @@ class Replica {
 
   const GroupId group_;
   const ReplicaId self_;
-  const Tenant tenant_;
+  const SchedulingKey scheduling_key_;
   std::shared_ptr<StateMachine> machine_;
   std::atomic<uint64_t> applied_{0};
   std::atomic<uint64_t> readable_from_{UINT64_MAX};

@@ -43,7 +43,7 @@ StepWorker::StepWorker(const GroupServices& services, LogWriter* log_writer,
   }
   const TimePoint now = services_.clock->Now();
   next_tick_ = now + services_.options->tick;
-  next_maintenance_ = now + services_.options->maintenance;
+  next_maintenance_ = now + services_.options->maintenance_interval;
 }
 
 void StepWorker::Add(std::unique_ptr<Group> group) {
@@ -217,7 +217,7 @@ void StepWorker::TickIfDue(RoundContext* round) {
   if (next_tick_ <= round->now) next_tick_ = round->now + services_.options->tick;
   election_logger_.Tick(round->now);
   if (next_maintenance_ > round->now) return;
-  next_maintenance_ = round->now + services_.options->maintenance;
+  next_maintenance_ = round->now + services_.options->maintenance_interval;
   for (const auto& [id, group] : groups_) group->Maintain(round);
 }
 

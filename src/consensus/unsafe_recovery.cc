@@ -15,14 +15,14 @@
 namespace vectron::consensus {
 namespace {
 
-// Creates a RawNode for the surviving replica, whose ID is `options.successor_of`, and applies all
-// membership changes in that replica's log.
+// Creates a RawNode for the surviving replica, whose ID is `options.recovered_from`, and applies
+// all membership changes in that replica's log.
 StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options, LogIndex applied,
                                                     const LogStore& log, const GroupLogState& state,
                                                     const Membership& initial_membership) {
   RawNode::Options node_options;
   node_options.group = options.group;
-  node_options.self = options.successor_of;
+  node_options.self = options.recovered_from;
   node_options.applied = applied;
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<RawNode> node,
                            RawNode::Create(node_options, state, initial_membership));
@@ -45,9 +45,10 @@ StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options,
 std::vector<std::string> ChangesToSoleMember(const Member& new_member, const Membership& from) {
   std::vector<std::string> changes;
   if (from.IsJoint()) changes.emplace_back();  // An empty change exits joint consensus.
-  changes.push_back(RawNode::EncodeAddition(new_member));
+  changes.push_back(RawNode::EncodeAddMemberChange(new_member));
   for (const auto* replicas : {&from.voters, &from.learners, &from.learners_next}) {
-    for (const ReplicaId replica : *replicas) changes.push_back(RawNode::EncodeRemoval(replica));
+    for (const ReplicaId replica : *replicas)
+      changes.push_back(RawNode::EncodeRemoveMemberChange(replica));
   }
   return changes;
 }
@@ -59,10 +60,10 @@ Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
                      LogBatch* batch) {
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<RawNode> raw_node,
                            ReplayMembership(options, applied, log, *state, local->membership));
-  if (!raw_node->membership().HasReplica(options.successor_of)) {
+  if (!raw_node->membership().HasReplica(options.recovered_from)) {
     return InvalidArgument(
         fmt::format("cannot recover from replica {} of group {}: it is not a member",
-                    options.successor_of.value(), options.group.value()));
+                    options.recovered_from.value(), options.group.value()));
   }
   const LogIndex old_last_index = state->last_index;
   const Term last_term =
@@ -82,7 +83,7 @@ Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
   VECTRON_LOG_WARN(
       "group {}: unsafe recovery: replica {} continues as sole replica {} after entry {}; {} "
       "entries were not known to be committed",
-      options.group.value(), options.successor_of.value(), options.self.value(),
+      options.group.value(), options.recovered_from.value(), options.self.value(),
       old_last_index.value(),
       old_last_index.value() - std::min(old_last_index, state->hard_state.commit).value());
   state->hard_state = {term, ReplicaId(), state->last_index};

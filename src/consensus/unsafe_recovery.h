@@ -9,8 +9,8 @@
 namespace vectron::consensus {
 
 // Unsafe recovery. After a group permanently loses quorum, a new replica takes over the log of a
-// surviving replica on the same node and becomes the only member. GroupOptions::successor_of holds
-// the ID of the surviving replica.
+// surviving replica on the same node and becomes the only member. GroupOptions::recovered_from
+// holds the ID of the surviving replica.
 //
 // All entries in the log are treated as committed. This keeps the most data: any of them may have
 // been committed, and no quorum remains to decide. The membership change is written as ordinary log

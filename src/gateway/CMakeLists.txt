@@ -14,7 +14,7 @@ vectron_library(vectron_gateway
     merge.cc
     partial_write.cc
     query/distance_matrix.cc
-    query/example_vectors.cc
+    query/vector_math.cc
     query/formula.cc
     query/fusion.cc
     query/group_executor.cc

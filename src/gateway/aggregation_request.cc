@@ -4,7 +4,7 @@
 #include <map>
 
 #include "gateway/strict_mode.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 #include "model/validation.h"
 
 namespace vectron::gateway {
@@ -22,7 +22,7 @@ void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, ui
 
 AggregationOperation::AggregationOperation(std::string collection, AggregationQuery query,
                                            RequestOptions options,
-                                           Reply<MergedAggregationResult> reply)
+                                           InstrumentedCallback<MergedAggregationResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       query_(std::move(query)),
       reply_(std::move(reply)) {}

@@ -16,7 +16,7 @@ class AggregationOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   AggregationOperation(std::string collection, AggregationQuery query, RequestOptions options,
-                       Reply<MergedAggregationResult> reply);
+                       InstrumentedCallback<MergedAggregationResult> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
@@ -27,14 +27,14 @@ class AggregationOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
             Callback<cluster::AggregationResponse> done) const;
-  size_t BytesPerShard() const { return query_.filter.ByteSize(); }
+  size_t MemoryBytesPerShard() const { return query_.filter.ByteSize(); }
   void Finish(Core& core, const std::vector<Part<AggregationOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
  private:
   AggregationQuery query_;
   AggregationQuery sent_query_;  // `query_` as sent to the shards in the current attempt.
-  Reply<MergedAggregationResult> reply_;
+  InstrumentedCallback<MergedAggregationResult> reply_;
   // How many of the most frequent values to keep after merging the shards' counts. 0 means all.
   uint32_t limit_ = 0;
 };

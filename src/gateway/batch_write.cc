@@ -84,7 +84,7 @@ void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteReques
   options.write_session = {};
   // All writes of the batch use the same version of the collection's metadata. The version is fixed
   // once a shard or the placement driver has confirmed that it is current.
-  EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
+  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   ContinueBatch(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
                                               std::move(options), std::move(done),
                                               std::move(wrap_callback)}));

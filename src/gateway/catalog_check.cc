@@ -48,7 +48,7 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   probe.guard = nullptr;  // The probe returns no data.
   StatsOperation read(
       name, FilterRef(), std::move(probe),
-      [snapshot, done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
+      [snapshot, done = std::move(done)](const StatusOr<CollectionInfoWithStats>&) mutable {
         done(!snapshot->FindUnconfirmed().has_value());
       });
   read.is_probe = true;
@@ -63,7 +63,9 @@ CachedMap MapBeforeFence(const cluster::CollectionInfo& fenced_collection,
                          const std::string& name) {
   const Fence& fence = fenced_collection.shards.front().fence;
   auto map = std::make_shared<cluster::ClusterMap>();
-  map->version = (fenced_collection.config.name == name ? fence.by_name : fence.by_alias) - 1;
+  map->version = (fenced_collection.config.name == name ? fence.min_version_by_name
+                                                        : fence.min_version_by_alias) -
+                 1;
   map->collections.emplace(fenced_collection.config.name, fenced_collection)
       .first->second.pending_change_scope = FenceScope::kNone;
   return {std::move(map)};
@@ -107,9 +109,9 @@ class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
   std::atomic<bool> is_finished_{false};
 };
 
-// Implements ConfirmName for a snapshot that the shards cannot confirm. Replaces the snapshot's map
-// with the current map or, while the placement driver is down, with a newer cached map that is
-// usable for `name`.
+// Implements ConfirmOrRefreshMetadata for a snapshot that the shards cannot confirm. Replaces the
+// snapshot's map with the current map or, while the placement driver is down, with a newer cached
+// map that is usable for `name`.
 void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& options,
                    Deadline deadline, Callback<bool> done) {
   const CachedMap cached = core->routing().Cached();
@@ -166,8 +168,8 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
               });
 }
 
-void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
-                 Callback<bool> done) {
+void ConfirmOrRefreshMetadata(Core* core, const std::string& name, const RequestOptions& options,
+                              Callback<bool> done) {
   const CatalogSnapshot::Resolution resolved = options.catalog->Resolve(name, core->routing());
   if (!resolved.is_usable || resolved.is_provisional) {
     return RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),

@@ -29,18 +29,18 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
 // Passes false to `done` if the existing snapshot was confirmed. Passes true if the snapshot was
 // replaced. The caller must then repeat its work, and `name` may not be confirmed yet in the new
 // snapshot. Fails with UNAVAILABLE if neither source can confirm the metadata.
-void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
-                 Callback<bool> done);
+void ConfirmOrRefreshMetadata(Core* core, const std::string& name, const RequestOptions& options,
+                              Callback<bool> done);
 
 // Runs all stages of a read with the same CatalogSnapshot, and repeats the read if that snapshot
 // turns out to be outdated. The snapshot is checked even if the read failed, because the outdated
 // metadata may have caused the failure, for example through a query limit that was since raised.
 template <typename T>
-class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
+class CatalogCheckedRead : public std::enable_shared_from_this<CatalogCheckedRead<T>> {
  public:
   using Attempt = absl::AnyInvocable<void(RequestOptions, Callback<T>)>;
 
-  SnapshotRead(Core* core, RequestOptions options, Attempt attempt, Callback<T> done)
+  CatalogCheckedRead(Core* core, RequestOptions options, Attempt attempt, Callback<T> done)
       : core_(core),
         options_(std::move(options)),
         attempt_(std::move(attempt)),
@@ -61,12 +61,12 @@ class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
     if (!name.has_value() || is_outage || is_final) {
       return done_(std::move(result));
     }
-    ConfirmName(core_, *name, options_,
-                [self = this->shared_from_this(),
-                 result = std::move(result)](const StatusOr<bool>& replaced) mutable {
-                  if (!replaced.ok()) return self->done_(replaced.status());
-                  *replaced ? self->Run() : self->Finish(std::move(result));
-                });
+    ConfirmOrRefreshMetadata(core_, *name, options_,
+                             [self = this->shared_from_this(),
+                              result = std::move(result)](const StatusOr<bool>& replaced) mutable {
+                               if (!replaced.ok()) return self->done_(replaced.status());
+                               *replaced ? self->Run() : self->Finish(std::move(result));
+                             });
   }
 
   Core* const core_;

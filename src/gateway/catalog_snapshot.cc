@@ -47,7 +47,7 @@ CatalogSnapshot::Resolution CatalogSnapshot::Resolve(const std::string& name,
     return resolved;
   }
   const FenceScope pending_scope = PendingChangeScope(*resolved.collection.info, name);
-  resolved.stamp = {cached_.map->version, resolved.collection->config.name != name};
+  resolved.catalog_lookup = {cached_.map->version, resolved.collection->config.name != name};
   resolved.is_usable = IsUsable(pending_scope, cached_);
   resolved.is_provisional = resolved.is_usable && pending_scope != FenceScope::kNone;
   return resolved;

@@ -40,9 +40,8 @@ class CatalogSnapshot {
   struct Resolution {
     CollectionView collection;
     // The version of the cluster map that resolved the name, and whether the name is an alias. It
-    // is
-    // sent with each shard request, so that the shard can detect stale metadata.
-    CatalogStamp stamp;
+    // is sent with each shard request, so that the shard can detect stale metadata.
+    CatalogLookup catalog_lookup;
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
@@ -93,7 +92,8 @@ class CatalogSnapshot {
 };
 
 // Creates `*snapshot` unless an enclosing request has done so.
-inline void EnsureSnapshot(CatalogSnapshot::Pin pin, std::shared_ptr<CatalogSnapshot>* snapshot) {
+inline void EnsureCatalogSnapshot(CatalogSnapshot::Pin pin,
+                                  std::shared_ptr<CatalogSnapshot>* snapshot) {
   if (*snapshot == nullptr) *snapshot = std::make_shared<CatalogSnapshot>(pin);
 }
 

@@ -72,7 +72,8 @@ class StaleGatewayTest : public GatewayFixture {
   }
   size_t PointCountIn(const std::string& name) {
     const cluster::CollectionInfo info = cluster_.Info(name);
-    return cluster_.IdsOn(info.shards[0].id).size() + cluster_.IdsOn(info.shards[1].id).size();
+    return cluster_.IdsOnShard(info.shards[0].id).size() +
+           cluster_.IdsOnShard(info.shards[1].id).size();
   }
 };
 
@@ -118,7 +119,7 @@ TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
 TEST_F(StaleGatewayTest, MultiStageQueryStaysInOneCollection) {
   ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   cluster_.AfterRead(BlueShard(0), [&] { FenceAndMoveAlias(); });
-  const uint64_t id = cluster_.IdsOn(BlueShard(0)).front().number();
+  const uint64_t id = cluster_.IdsOnShard(BlueShard(0)).front().number();
   EXPECT_EQ(QueryNearPoint(id)->results[0].size(), 10u);
   EXPECT_EQ(ReasonOf(QueryNearPoint(id).status()), Reason::kPointNotFound);
 }

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "gateway/partial_write.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 
 namespace vectron::gateway {
 namespace {
@@ -22,13 +22,13 @@ void CountIndexedFields(Gateway* gateway, Deadline deadline,
   // A count request waits until the payload index is built. If more than this many payloads are
   // still unindexed, skip the counts, so that clients polling the indexing progress do not wait.
   constexpr uint64_t kUnindexedCountMax = 10'000;
-  const CollectionReport& report = details->report;
+  const CollectionInfoWithStats& report = details->report;
   if (field == report.info.payload_schema.end() ||
       details->indexed_counts.size() == kCountedFieldsMax ||
       report.stats.unindexed_payload_count > kUnindexedCountMax) {
     return done(std::move(*details));
   }
-  gateway->Count(report.info.config.name, WithField(field->first),
+  gateway->Count(report.info.config.name, NonEmptyFieldFilter(field->first),
                  {.deadline = deadline, .catalog = report.catalog},
                  [gateway, deadline, details, field,
                   done = std::move(done)](const StatusOr<CountResult>& counted) mutable {
@@ -61,7 +61,8 @@ void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
                         Callback<CollectionDetails> done) {
   gateway->GetCollection(
       std::move(name), deadline,
-      [gateway, deadline, done = std::move(done)](StatusOr<CollectionReport> report) mutable {
+      [gateway, deadline,
+       done = std::move(done)](StatusOr<CollectionInfoWithStats> report) mutable {
         if (!report.ok()) return done(report.status());
         const auto details =
             std::make_shared<CollectionDetails>(CollectionDetails{*std::move(report), {}});
@@ -81,7 +82,7 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
                            done = std::move(done)](StatusOr<uint64_t> version) mutable {
     if (!version.ok()) return done(version.status());
     gateway->Count(collection, filter,
-                   {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
+                   {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
                    [version, done = std::move(done)](const StatusOr<CountResult>& built) mutable {
                      if (built.ok()) return done(version);
                      done(PartialWriteError(built.status(),

@@ -14,7 +14,7 @@
 namespace vectron::gateway {
 
 struct CollectionDetails {
-  CollectionReport report;
+  CollectionInfoWithStats report;
   // For each payload field that has an index, the number of points with a value in that field.
   // Fields may be missing from this map in three cases: the payload indexes are still being built,
   // a shard failed to respond, or the collection has more than 32 payload indexes.

@@ -16,7 +16,7 @@ Core::Core(GatewayOptions options)
           RoutingTable::Options{.placement = options_.placement,
                                 .clock = options_.clock,
                                 .timers = &timers_,
-                                .poll_peers = options_.poll_peers,
+                                .poll_peers_for_map = options_.poll_peers_for_map,
                                 .key_staleness_max = options_.key_staleness_max})) {
   routing_->Start();
 }
@@ -40,9 +40,10 @@ const std::shared_ptr<Budget>& Core::BudgetOf(RequestOptions* request) const {
   return request->budget;
 }
 
-void Core::Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage) {
+void Core::RunOnComputePool(SchedulingKey scheduling_key, std::shared_ptr<Budget> budget,
+                            FairExecutor::Task stage) {
   auto is_abandoned = [budget = std::move(budget)] { return !budget->Check().ok(); };
-  if (compute_.TrySubmit(tenant, std::move(stage), std::move(is_abandoned))) return;
+  if (compute_.TrySubmit(scheduling_key, std::move(stage), std::move(is_abandoned))) return;
   stage();  // NOLINT(bugprone-use-after-move): not moved if TrySubmit fails
 }
 

@@ -54,7 +54,7 @@ class Core {
   RequestMetrics& metrics() { return metrics_; }
   RoutingTable& routing() { return *routing_; }
   const RoutingTable& routing() const { return *routing_; }
-  WriteSessions& sessions() { return sessions_; }
+  WriteSessionManager& sessions() { return sessions_; }
   TimerQueue& timers() { return timers_; }
   LeaderHints& leaders() { return leaders_; }
   ReplicaSelector& replica_selector() { return replica_selector_; }
@@ -63,7 +63,8 @@ class Core {
   const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
   // Runs a stage of a query on a compute thread. The stage must call `budget->Check()` first,
   // because the stage is run even if its request has already been cancelled or has timed out.
-  void Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage);
+  void RunOnComputePool(SchedulingKey scheduling_key, std::shared_ptr<Budget> budget,
+                        FairExecutor::Task stage);
 
   // Returns the delay before attempt `attempt` (zero-based). It grows exponentially and has jitter,
   // so requests that failed together do not retry together.
@@ -72,7 +73,7 @@ class Core {
  private:
   const GatewayOptions options_;
   RequestMetrics metrics_;
-  WriteSessions sessions_;
+  WriteSessionManager sessions_;
   LeaderHints leaders_;
   ReplicaSelector replica_selector_;
   Mutex mutex_;

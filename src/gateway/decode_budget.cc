@@ -49,13 +49,13 @@ StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax)
   VECTRON_RETURN_IF_ERROR(ChargeDecodedBytes(estimate));
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ParseFilterJson(json, syntax));
   VECTRON_RETURN_IF_ERROR(
-      ChargeDecodedBytes(std::max(filter.shape().memory_bytes, estimate) - estimate));
+      ChargeDecodedBytes(std::max(filter.size_stats().memory_bytes, estimate) - estimate));
   return filter;
 }
 
 StatusOr<FilterRef> DecodeFilter(FilterRef filter) {
-  VECTRON_RETURN_IF_ERROR(CheckFilterShape(filter.shape()));
-  VECTRON_RETURN_IF_ERROR(ChargeDecodedBytes(filter.shape().memory_bytes));
+  VECTRON_RETURN_IF_ERROR(CheckFilterLimits(filter.size_stats()));
+  VECTRON_RETURN_IF_ERROR(ChargeDecodedBytes(filter.size_stats().memory_bytes));
   VECTRON_RETURN_IF_ERROR(RunDecoder([&] { return CompileFilter(filter).status(); }));
   return filter;
 }

@@ -35,9 +35,11 @@ struct Part {
   // Writes only: an attempt ended without a response, so the write may have been applied or may
   // still be applied.
   bool maybe_applied = false;
-  CatalogStamp stamp;  // The version of the cluster map in which the collection was looked up.
+  // The version of the cluster map in which the collection was looked up.
+  CatalogLookup catalog_lookup;
   // Why the request's metadata turned out to be outdated.
-  // - kFenced: `stamp` is below the shard's fence, the minimum map version that the shard accepts.
+  // - kFenced: `catalog_lookup` is below the shard's fence, the minimum map version that the shard
+  //   accepts.
   // - kDropped: the collection was dropped.
   enum class StaleReason : uint8_t { kNone, kFenced, kDropped } stale_reason = StaleReason::kNone;
   // The parts that replace this one after its shard was split.
@@ -55,11 +57,11 @@ struct Part {
   std::optional<NodeId> leader;  // The leader hint from the last error.
   FanOut<Op>* owner = nullptr;
 
-  cluster::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
+  cluster::ShardRoute Route() const { return {shard->id, shard->epoch.version, catalog_lookup}; }
 };
 
 // The node that served a read, for each shard with several replicas.
-using ReadSources = absl::flat_hash_map<ShardId, NodeId>;
+using ServingNodeByShard = absl::flat_hash_map<ShardId, NodeId>;
 
 // Base class of the operations that FanOut executes.
 struct OperationBase {
@@ -71,13 +73,13 @@ struct OperationBase {
   // A search can have two phases: the first finds the best hits, and the fetch phase reads their
   // payloads and vectors. For the fetch phase, this holds the replicas that served the first phase.
   // They are tried first, because they are known to be up to date and need no second ReadIndex.
-  ReadSources sources = {};
+  ServingNodeByShard sources = {};
 
   // Memory estimates: the bytes needed to split the request, the bytes of each shard's copy, and
   // the extra bytes for each shard on another node. Operations that can be large redefine these.
-  size_t BytesToSplit() const { return 0; }
-  size_t BytesPerShard() const { return 0; }
-  size_t BytesPerRemoteShard() const { return 0; }
+  size_t MemoryBytesToSplit() const { return 0; }
+  size_t MemoryBytesPerShard() const { return 0; }
+  size_t MemoryBytesPerRemoteShard() const { return 0; }
   // Rejects a request that uses a feature which not all nodes of the cluster support yet.
   Status CheckFeatures(const CollectionView&) const { return OkStatus(); }
 };
@@ -113,7 +115,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
  public:
   FanOut(Core* core, Op op)
       : core_(*core), op_(std::move(op)), memory_(core->BudgetOf(&op_.options)) {
-    EnsureSnapshot(CatalogSnapshot::Pin::kNever, &op_.options.catalog);
+    EnsureCatalogSnapshot(CatalogSnapshot::Pin::kNever, &op_.options.catalog);
   }
 
   void Run() {
@@ -130,7 +132,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       if (is_final) return op_.Fail(core_, std::move(rejection));
     } else if (resolved.is_usable) {
       rejection = Validate(resolved.collection);
-      stamp_ = resolved.stamp;
+      catalog_lookup_ = resolved.catalog_lookup;
       if (rejection.ok()) return Begin(std::move(resolved.collection));
     } else if (resolved.collection) {
       catalog().Invalidate();
@@ -143,10 +145,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     if (resolved.is_confirmed || catalog().is_pinned())
       return op_.Fail(core_, std::move(rejection));
     // The rejection is based on cached metadata. Make sure that the metadata is current, and retry.
-    ConfirmName(&core_, op_.collection, op_.options,
-                [self = this->shared_from_this()](const StatusOr<bool>& confirmed) {
-                  confirmed.ok() ? self->Run() : self->op_.Fail(self->core_, confirmed.status());
-                });
+    ConfirmOrRefreshMetadata(&core_, op_.collection, op_.options,
+                             [self = this->shared_from_this()](const StatusOr<bool>& replaced) {
+                               replaced.ok() ? self->Run()
+                                             : self->op_.Fail(self->core_, replaced.status());
+                             });
   }
 
  private:
@@ -188,7 +191,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     constexpr size_t kInlineShardsMax = 8;
     if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
     op_.Begin(core_, collection);
-    if (stamp_.version == 0) {
+    if (catalog_lookup_.version == 0) {
       // Version 0 means that an earlier step of this client request already confirmed the metadata.
       // Replicas may have moved since then, so route with the gateway's latest cluster map.
       CollectionView latest = FindSameCollection(core_.routing().Map(), *collection.info);
@@ -204,13 +207,13 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   Status ChargeRequestCopies(const std::vector<cluster::ShardInfo>& shards) {
-    VECTRON_RETURN_IF_ERROR(memory_.Add(op_.BytesToSplit()));
+    VECTRON_RETURN_IF_ERROR(memory_.Add(op_.MemoryBytesToSplit()));
     if (shards.size() == 1) return OkStatus();
     const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
       return shard.replicas.size() != 1 || shard.replicas[0].node != core_.options().node;
     });
-    return memory_.Add(shards.size() * op_.BytesPerShard() +
-                       remote_count * op_.BytesPerRemoteShard());
+    return memory_.Add(shards.size() * op_.MemoryBytesPerShard() +
+                       remote_count * op_.MemoryBytesPerRemoteShard());
   }
 
   void MakeParts(const CollectionView& collection, typename Op::Input input,
@@ -224,7 +227,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       part.shard = shard;
       part.input = std::move(piece);
       part.owner = this;
-      part.stamp = stamp_;
+      part.catalog_lookup = catalog_lookup_;
       if (Op::kIsWrite || shard->replicas.size() <= 1) continue;
       if (!ranking_seed.has_value()) ranking_seed = core_.replica_selector().NewRankingSeed();
       part.first_replica = PickReadReplica(*shard, *ranking_seed);
@@ -249,7 +252,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   void RecordLatency(const PartType& part) {
     if (ShouldRecordLatency(part)) {
-      core_.replica_selector().Record(part.target, part.sent_at, core_.clock().Now());
+      core_.replica_selector().RecordLatency(part.target, part.sent_at, core_.clock().Now());
     }
   }
 
@@ -331,7 +334,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     part->retry_window.RecordFailure(status, core_.clock().Now());
     switch (ClassifyError(status, Op::kIsWrite, part->shard->replicas.size())) {
-      case RetryAction::kFinal:
+      case RetryAction::kDoNotRetry:
         return FailPart(part);
       case RetryAction::kRetry:
         core_.metrics().RecordRetry(status);
@@ -437,8 +440,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     if (Op::kIsWrite || parts_.size() == 1 || memory_.bytes() <= kInlineMergeBytesMax) {
       return OnAllPartsFinished();
     }
-    core_.Compute(TenantOf(op_.collection), op_.options.budget,
-                  [self = this->shared_from_this()] { self->OnAllPartsFinished(); });
+    core_.RunOnComputePool(SchedulingKeyOf(op_.collection), op_.options.budget,
+                           [self = this->shared_from_this()] { self->OnAllPartsFinished(); });
   }
 
   void OnAllPartsFinished() {
@@ -504,10 +507,10 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     std::erase_if(parts,
                   [](const PartType* part) { return part->stale_reason != StaleReason::kFenced; });
     const auto self = this->shared_from_this();
-    stamp_ = {};
+    catalog_lookup_ = {};
     pending_parts_.store(parts.size(), std::memory_order_relaxed);
     for (PartType* part : parts) {
-      part->stamp = {};
+      part->catalog_lookup = {};
       part->stale_reason = StaleReason::kNone;
       Send(part);
     }
@@ -533,7 +536,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   // them.
   std::vector<std::vector<PartType>> replaced_parts_;
   std::atomic<size_t> pending_parts_{0};
-  CatalogStamp stamp_;  // Given to new parts.
+  CatalogLookup catalog_lookup_;  // Given to new parts.
 };
 
 template <typename Op>

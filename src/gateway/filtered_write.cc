@@ -55,7 +55,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
       retry_batch_size_ = std::min(retry_batch_size_, retry_ids_.size());
       // Restricted to these ids, the filter is cheap to evaluate.
       const auto ids = std::span(retry_ids_).first(retry_batch_size_);
-      query = {std::nullopt, kPagePoints, AllOf(WithIds({ids.begin(), ids.end()}), filter_)};
+      query = {std::nullopt, kPagePoints, AllOf(HasIdFilter({ids.begin(), ids.end()}), filter_)};
     }
     gateway_.Scroll(collection_, std::move(query), {}, options_,
                     [self = shared_from_this()](StatusOr<RecordsResult> page) {
@@ -89,7 +89,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
       versions->emplace(record.id, record.version);
     }
     RequestOptions options = options_;
-    options.versions = std::move(versions);
+    options.expected_versions = std::move(versions);
     WriteOp op = op_;
     std::visit(
         [&](auto& body) {
@@ -195,7 +195,7 @@ void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterR
   // pages cannot use that session.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
-  EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
+  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   std::make_shared<FilteredWrite>(gateway, std::move(collection), std::move(op), std::move(filter),
                                   std::move(options), std::move(done))
       ->Run();

@@ -63,7 +63,7 @@ TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
 TEST_F(FilteredWriteTest, StopsAtFirstError) {
   Create(Config(1));
   ASSERT_TRUE(Write(PointsOnLine(0, 10)).ok());
-  EXPECT_EQ(ReasonOf(WriteWhere(WithField("a..b"), DeletePoints{}).status()),
+  EXPECT_EQ(ReasonOf(WriteWhere(NonEmptyFieldFilter("a..b"), DeletePoints{}).status()),
             Reason::kInvalidArgument);
   const auto rejected = WriteWhere(MatchAll(), ClearPayload{});  // Not supported by FakeCluster.
   EXPECT_EQ(ReasonOf(rejected.ok() ? rejected->status : rejected.status()), Reason::kUnsupported);

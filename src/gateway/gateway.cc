@@ -40,7 +40,8 @@ class GatewayImpl final : public Gateway {
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void ListCollections(Deadline deadline,
                        Callback<std::vector<cluster::CollectionInfo>> done) override;
-  void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
+  void GetCollection(std::string name, Deadline deadline,
+                     Callback<CollectionInfoWithStats> done) override;
   void FindCollection(std::string name, RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
@@ -60,13 +61,13 @@ class GatewayImpl final : public Gateway {
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
                    Callback<GroupsResult> done) override;
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                   Callback<Matrix> done) override;
+                   Callback<DistanceMatrixResult> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
-  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override {
-    return core_.routing().MapForAuth();
+  StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const override {
+    return core_.routing().ClusterMapForAuth();
   }
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
@@ -76,8 +77,8 @@ class GatewayImpl final : public Gateway {
 
  private:
   template <typename T>
-  Reply<T> WithMetrics(Operation operation, Callback<T> done) {
-    return Reply<T>(&core_.metrics(), operation, std::move(done));
+  InstrumentedCallback<T> WithMetrics(Operation operation, Callback<T> done) {
+    return InstrumentedCallback<T>(&core_.metrics(), operation, std::move(done));
   }
 
   // Gives a read a budget (its limits on CPU work and memory), and wraps `done` so that the memory
@@ -90,16 +91,18 @@ class GatewayImpl final : public Gateway {
   Callback<Result> WithBudget(std::string_view collection, RequestOptions* options,
                               Callback<Result> done) {
     const bool is_subrequest = options->budget != nullptr;
-    return [this, is_subrequest, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
+    return [this, is_subrequest, scheduling_key = SchedulingKeyOf(collection),
+            budget = core_.BudgetOf(options),
             done = std::move(done)](StatusOr<Result> result) mutable {
       if (result.ok()) {
         if (Status charge_status = ChargeResult(budget, &*result); !charge_status.ok())
           result = std::move(charge_status);
       }
       if (!is_subrequest) return done(std::move(result));
-      core_.Compute(tenant, budget, [done = std::move(done), result = std::move(result)]() mutable {
-        done(std::move(result));
-      });
+      core_.RunOnComputePool(scheduling_key, budget,
+                             [done = std::move(done), result = std::move(result)]() mutable {
+                               done(std::move(result));
+                             });
     };
   }
 
@@ -117,7 +120,7 @@ class GatewayImpl final : public Gateway {
   // metadata), so that later requests see the change, and then replies with `result`. Replies even
   // if the refresh fails, because the gateway also watches the map and will get the change later.
   template <typename T>
-  void RefreshMapAndReply(Deadline deadline, T result, Reply<T> reply) {
+  void RefreshMapAndReply(Deadline deadline, T result, InstrumentedCallback<T> reply) {
     // The change has succeeded, so end the refresh early enough that the client does not time out.
     const TimePoint now = core_.clock().Now();
     deadline = now + std::min<Duration>((deadline - now) / 2, kRefreshAfterChangeTimeout);
@@ -129,9 +132,11 @@ class GatewayImpl final : public Gateway {
 
   // Confirms that the cached metadata of the collection is current, then collects its statistics.
   void ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
-                                  Reply<CollectionReport> reply);
-  void SendClusterChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
-  void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
+                                  InstrumentedCallback<CollectionInfoWithStats> reply);
+  void SendClusterChange(cluster::ClusterChange change, Deadline deadline,
+                         InstrumentedCallback<uint64_t> reply);
+  void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
+                       InstrumentedCallback<uint64_t> reply);
 
   // Looks up the collection in the request's snapshot of the metadata, which may be outdated.
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
@@ -183,7 +188,7 @@ class GatewayImpl final : public Gateway {
   }
 
   Gateway* GatewayForStages(const RequestOptions& options) {
-    return options.stage_gateway != nullptr ? options.stage_gateway : this;
+    return options.subrequest_gateway != nullptr ? options.subrequest_gateway : this;
   }
 
   // Executes a multi-stage read by calling run(request, options, done). Repeats the read if the
@@ -192,7 +197,7 @@ class GatewayImpl final : public Gateway {
   template <typename T, typename Request, typename Check, typename Run>
   void RunStages(const std::string& collection, Request request, RequestOptions options,
                  Check check, Run run, Callback<T> done) {
-    EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+    EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
     auto attempt = [this, collection, request = std::move(request), check, run = std::move(run)](
                        RequestOptions stage, Callback<T> finish) {
       const StatusOr<CollectionView> view = Resolve(collection, stage);
@@ -201,11 +206,11 @@ class GatewayImpl final : public Gateway {
           *view->info, stage,
           [&](const StrictModeChecker& strict) { return check(strict, request); });
       if (!allowed.ok()) return finish(allowed);
-      stage.origin = RequestOptions::Origin::kQuery;
+      stage.origin = RequestOptions::Origin::kInternalRead;
       run(request, std::move(stage), std::move(finish));
     };
-    std::make_shared<SnapshotRead<T>>(&core_, std::move(options), std::move(attempt),
-                                      std::move(done))
+    std::make_shared<CatalogCheckedRead<T>>(&core_, std::move(options), std::move(attempt),
+                                            std::move(done))
         ->Run();
   }
 
@@ -258,7 +263,7 @@ void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline
 
 // Resolves aliases and enforces strict mode here, because the placement driver does neither.
 void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
-                                  Reply<uint64_t> reply) {
+                                  InstrumentedCallback<uint64_t> reply) {
   auto send = [this, change = std::move(change), deadline,
                reply = std::move(reply)](StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
@@ -275,7 +280,7 @@ void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline dead
 }
 
 void GatewayImpl::SendClusterChange(cluster::ClusterChange change, Deadline deadline,
-                                    Reply<uint64_t> reply) {
+                                    InstrumentedCallback<uint64_t> reply) {
   core_.placement().ChangeCluster(
       std::move(change), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
@@ -314,18 +319,18 @@ void GatewayImpl::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> d
 }
 
 void GatewayImpl::GetCollection(std::string name, Deadline deadline,
-                                Callback<CollectionReport> done) {
+                                Callback<CollectionInfoWithStats> done) {
   auto reply = WithMetrics(Operation::kGetCollection, std::move(done));
   Status status = ValidateCollectionName(name);
   if (!status.ok()) return reply(std::move(status));
   RequestOptions options{.deadline = ReadDeadline(deadline)};
-  EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
+  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
 }
 
 void GatewayImpl::ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
-                                             Reply<CollectionReport> reply) {
-  ConfirmName(
+                                             InstrumentedCallback<CollectionInfoWithStats> reply) {
+  ConfirmOrRefreshMetadata(
       &core_, name, options,
       [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
         if (!confirmed.ok()) return reply(confirmed.status());
@@ -349,9 +354,9 @@ void GatewayImpl::FindCollection(std::string name, RequestOptions options,
   };
   if (options.catalog != nullptr) return find(options, std::move(reply));
   options.deadline = ReadDeadline(options.deadline);
-  EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
-  std::make_shared<SnapshotRead<cluster::CollectionInfo>>(&core_, std::move(options),
-                                                          std::move(find), std::move(reply))
+  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+  std::make_shared<CatalogCheckedRead<cluster::CollectionInfo>>(&core_, std::move(options),
+                                                                std::move(find), std::move(reply))
       ->Run();
 }
 
@@ -367,14 +372,15 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
   // has authorized the request. An error from counting is ignored, because its cause, such as a
   // missing collection, normally makes the write fail too.
   std::string name = write.collection;
-  auto run = [this, write = std::move(write)](const StatusOr<CollectionReport>& report) mutable {
+  auto run = [this,
+              write = std::move(write)](const StatusOr<CollectionInfoWithStats>& report) mutable {
     if (report.ok()) write.set_stored_point_count(report->stats.point_count);
     RunOperation(&core_, std::move(write));
   };
-  RunOperation(&core_,
-               StatsOperation(std::move(name), FilterRef(),
-                              {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
-                              std::move(run)));
+  RunOperation(&core_, StatsOperation(
+                           std::move(name), FilterRef(),
+                           {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
+                           std::move(run)));
 }
 
 void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
@@ -413,7 +419,7 @@ void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions
       &core_,
       StatsOperation(std::move(collection), std::move(filter), std::move(options),
                      [reply = WithMetrics(Operation::kCount, std::move(done))](
-                         StatusOr<CollectionReport> report) mutable {
+                         StatusOr<CollectionInfoWithStats> report) mutable {
                        if (!report.ok()) return reply(report.status());
                        if (!report->failed_shards.empty()) {
                          return reply(report->failed_shards.front().second);
@@ -444,13 +450,14 @@ void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, 
   const auto run = [this, collection, select](std::vector<QueryTree> trees,
                                               const RequestOptions& stage,
                                               Callback<SearchResult> finish) {
-    core_.Compute(TenantOf(collection), stage.budget,
-                  [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
-                    RunQueries(GatewayForStages(stage), core_.limits(), collection,
-                               std::move(trees), select, stage, std::move(finish));
-                  });
+    core_.RunOnComputePool(
+        SchedulingKeyOf(collection), stage.budget,
+        [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
+          RunQueries(GatewayForStages(stage), core_.limits(), collection, std::move(trees), select,
+                     stage, std::move(finish));
+        });
   };
-  if (options.origin == RequestOptions::Origin::kQuery) {
+  if (options.origin == RequestOptions::Origin::kInternalRead) {
     return run(std::move(queries), options, std::move(reply));
   }
   RunStages<SearchResult>(collection, std::move(queries), std::move(options),
@@ -479,10 +486,10 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
 }
 
 void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                              Callback<Matrix> done) {
+                              Callback<DistanceMatrixResult> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = WithBudget(collection, &options, std::move(done));
-  RunStages<Matrix>(
+  RunStages<DistanceMatrixResult>(
       collection, std::move(query), std::move(options),
       [](const StrictModeChecker& strict, const MatrixQuery& matrix) {
         return strict.CheckRead(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);

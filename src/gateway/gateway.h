@@ -59,11 +59,12 @@ struct RequestOptions {
   WriteSession write_session;
   // Only for writes that list point ids. If not null, holds the version at which the caller read
   // each point. The write skips points that have been modified or deleted since then.
-  std::shared_ptr<const std::map<PointId, uint64_t>> versions;
+  std::shared_ptr<const std::map<PointId, uint64_t>> expected_versions;
   std::optional<uint64_t> timeout_s;  // The timeout that the client specified, if any.
-  // Who issued the request: a client, or the gateway itself while it executes a write by filter or
-  // a query. kQuery requests are exempt from strict mode (a collection's limits on requests).
-  enum class Origin : uint8_t { kClient, kFilteredWrite, kQuery };
+  // Who issued the request: a client, or the server itself, either as part of a write by filter or
+  // as another internal read, such as a stage of a query. kInternalRead requests are exempt from
+  // strict mode (a collection's limits on requests).
+  enum class Origin : uint8_t { kClient, kFilteredWrite, kInternalRead };
   Origin origin = Origin::kClient;
   // The request's work and memory limits. Set by the gateway and shared by all reads that make up a
   // query.
@@ -73,7 +74,7 @@ struct RequestOptions {
   std::shared_ptr<CollectionGuard> guard = nullptr;  // Null allows every collection.
   // If not null, a query sends its stages to this wrapper of the gateway, which may apply access
   // restrictions to them. Must remain valid until the callback runs.
-  Gateway* stage_gateway = nullptr;
+  Gateway* subrequest_gateway = nullptr;
   // If true, reads normalize the returned vectors of fields that use the cosine metric, as Qdrant
   // does. If false, they return the vectors as they were written.
   bool normalize_cosine = false;
@@ -89,7 +90,7 @@ struct MergedWriteResult {
   uint64_t changed_count = 0;
   SessionToken token;
   // One entry for each shard that committed its part of the write: the ids sent to the shard, and
-  // the shard's result. Filled only if RequestOptions::versions is set.
+  // the shard's result. Filled only if RequestOptions::expected_versions is set.
   struct CommittedPart {
     std::vector<PointId> ids;
     WriteResult result;
@@ -116,7 +117,7 @@ struct SearchResult {
 };
 
 // The result of a distance matrix query.
-struct Matrix {
+struct DistanceMatrixResult {
   std::vector<PointId> ids;                        // The sampled points, sorted.
   std::vector<std::vector<ScoredRecord>> nearest;  // The neighbors of each id, excluding itself.
   SessionToken token;
@@ -153,7 +154,7 @@ struct RecordsResult {
   ResultMemory memory = nullptr;
 };
 
-struct CollectionReport {
+struct CollectionInfoWithStats {
   cluster::CollectionInfo info;
   // Totals over the shards, excluding failed ones.
   ShardStats stats;
@@ -203,7 +204,7 @@ class Gateway {
   // Returns the collection's metadata and statistics. Confirms that the metadata is current by
   // asking the placement driver or, if that is down, the collection's shards.
   virtual void GetCollection(std::string name, Deadline deadline,
-                             Callback<CollectionReport> done) = 0;
+                             Callback<CollectionInfoWithStats> done) = 0;
   // Like GetCollection, but without shard statistics. If `options.catalog` is set, the result comes
   // from that snapshot, and the caller must confirm that the snapshot is current.
   virtual void FindCollection(std::string name, RequestOptions options,
@@ -232,7 +233,7 @@ class Gateway {
   virtual void QueryGroups(std::string collection, GroupQuery query, Select select,
                            RequestOptions options, Callback<GroupsResult> done) = 0;
   virtual void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                           Callback<Matrix> done) = 0;
+                           Callback<DistanceMatrixResult> done) = 0;
 
   // Returns the status from the placement driver. If that is unavailable, returns this node's local
   // view with placement_error set.
@@ -250,7 +251,7 @@ class Gateway {
   // Returns the cached cluster map, for looking up API keys. Never blocks or returns null. Returns
   // UNAVAILABLE if the map may be more than GatewayOptions::key_staleness_max out of date, because
   // it could still contain a revoked key.
-  virtual StatusOr<cluster::ClusterMapPtr> MapForAuth() const = 0;
+  virtual StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const = 0;
 
   // Makes every replica of the shard read and hash all of its data. This may take minutes, and the
   // default timeout is one hour. Errors: COLLECTION_NOT_FOUND, or INVALID_ARGUMENT if the
@@ -282,7 +283,7 @@ struct GatewayOptions {
   // Called repeatedly while the placement driver is down. Returns the newest cluster map that other
   // nodes have sent, or null if there is none. Also asks them for a newer map, without waiting for
   // the response. May be unset.
-  std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;
+  std::function<cluster::ClusterMapPtr()> poll_peers_for_map = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
@@ -294,8 +295,8 @@ struct GatewayOptions {
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};
   std::chrono::milliseconds verify_timeout{3'600'000};
-  // How long MapForAuth trusts the cached map after the placement driver last confirmed it. 0 means
-  // forever.
+  // How long ClusterMapForAuth trusts the cached map after the placement driver last confirmed it.
+  // 0 means forever.
   std::chrono::milliseconds key_staleness_max{0};
 };
 

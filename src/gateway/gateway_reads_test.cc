@@ -82,7 +82,7 @@ TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
   const auto result = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_EQ(result->missing_shards, std::vector<ShardId>{dead});
-  EXPECT_EQ(result->results[0].size(), 60 - cluster_.IdsOn(dead).size());
+  EXPECT_EQ(result->results[0].size(), 60 - cluster_.IdsOnShard(dead).size());
 
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50))).status()),
             Reason::kUnavailable);
@@ -342,7 +342,7 @@ class GatewayReplicasTest : public GatewayFixture {
 
   // Returns the shard that holds point 0.
   ShardId ShardOfPointZero() {
-    const std::vector<PointId> ids = cluster_.IdsOn(info_.shards[0].id);
+    const std::vector<PointId> ids = cluster_.IdsOnShard(info_.shards[0].id);
     const bool is_first = std::find(ids.begin(), ids.end(), PointId(uint64_t{0})) != ids.end();
     return info_.shards[is_first ? 0 : 1].id;
   }

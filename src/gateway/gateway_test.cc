@@ -34,10 +34,10 @@ TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
   EXPECT_THAT(result->token.seen, SizeIs(4));
   size_t total = 0;
   for (const cluster::ShardInfo& shard : info.shards) {
-    const auto ids = cluster_.IdsOn(shard.id);
+    const auto ids = cluster_.IdsOnShard(shard.id);
     EXPECT_GT(ids.size(), 150u);
     total += ids.size();
-    for (const PointId& id : ids) EXPECT_TRUE(shard.range.Contains(id.RingHash()));
+    for (const PointId& id : ids) EXPECT_TRUE(shard.range.Contains(id.ShardingHash()));
   }
   EXPECT_EQ(total, 1000u);
   EXPECT_EQ(Count(), 1000u);
@@ -155,7 +155,7 @@ TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   EXPECT_EQ(result->changed_count, result->done.size());
   const auto all_in = [&](const std::vector<PointId>& ids, const cluster::ShardInfo& shard) {
     return !ids.empty() && std::all_of(ids.begin(), ids.end(), [&](const PointId& id) {
-      return shard.range.Contains(id.RingHash());
+      return shard.range.Contains(id.ShardingHash());
     });
   };
   EXPECT_TRUE(all_in(result->done, info.shards[0]));
@@ -267,7 +267,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(PointsOnLine(0, 30))->status.ok());
   const auto get = [&] {
-    return Await<CollectionReport>(
+    return Await<CollectionInfoWithStats>(
         [&](auto done) { gateway_->GetCollection(kName, kNoDeadline, std::move(done)); });
   };
   EXPECT_EQ(get()->stats.point_count, 30u);
@@ -392,7 +392,7 @@ TEST_F(GatewayTest, SeesOwnCollectionChangesImmediately) {
   EXPECT_EQ(ReasonOf(Await<cluster::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
   Create(Config(2));
   EXPECT_TRUE(Await<cluster::CollectionInfo>(find).ok());
-  const auto report = Await<CollectionReport>(
+  const auto report = Await<CollectionInfoWithStats>(
       [&](auto done) { gateway_->GetCollection(kName, kNoDeadline, std::move(done)); });
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->info.shards, SizeIs(2));
@@ -422,7 +422,7 @@ TEST_F(GatewayTest, PayloadIndexIsVisibleImmediatelyUnderCanonicalPath) {
     });
   };
   const auto schema = [&] {
-    const auto report = Await<CollectionReport>(
+    const auto report = Await<CollectionInfoWithStats>(
         [&](auto done) { gateway_->GetCollection(kName, kNoDeadline, std::move(done)); });
     EXPECT_TRUE(report.ok()) << report.status();
     return report->info.payload_schema;

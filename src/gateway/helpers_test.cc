@@ -70,7 +70,7 @@ TEST(SplitWriteTest, IdSetChangeGoesToEveryShard) {
   for (const auto& [shard, part] : parts) {
     const auto& set = std::get<ChangeIdSet>(part);
     EXPECT_EQ(set.name, "team");
-    EXPECT_EQ(set.ids.size(), shard->range.Contains(PointId(7).RingHash()) ? 1u : 0u);
+    EXPECT_EQ(set.ids.size(), shard->range.Contains(PointId(7).ShardingHash()) ? 1u : 0u);
   }
   EXPECT_TRUE(IdsOf(change).empty()) << "changing an id set does not write to any point";
   EXPECT_EQ(SplitWrite(DeletePoints{{PointId(7)}}, shards).size(), 1u);
@@ -92,14 +92,14 @@ TEST(MergeSessionTokenTest, KeepsLargerLogIndexPerShard) {
 // sequence number of the session's oldest unfinished write. A session is replaced once it has
 // issued kWindow sequence numbers from there.
 TEST(WriteSessionsTest, SessionIsReplacedIfAWriteNeverFinishes) {
-  WriteSessions sessions(1);
+  WriteSessionManager sessions(1);
   const auto stuck = sessions.Begin();
   EXPECT_EQ(stuck.identity.sequence, 1u);
   uint64_t last_session = stuck.identity.session;
   int changes = 0;
   for (int i = 0; i < 2000; ++i) {
     const auto ticket = sessions.Begin();
-    EXPECT_LT(ticket.identity.sequence - ticket.identity.acked_below, WriteSessions::kWindow);
+    EXPECT_LT(ticket.identity.sequence - ticket.identity.acked_below, WriteSessionManager::kWindow);
     changes += ticket.identity.session != last_session;
     last_session = ticket.identity.session;
     sessions.End(ticket);
@@ -110,7 +110,7 @@ TEST(WriteSessionsTest, SessionIsReplacedIfAWriteNeverFinishes) {
 }
 
 TEST(WriteSessionsTest, AckedBelowAdvancesOnlyWhenOldestWriteFinishes) {
-  WriteSessions sessions(1);
+  WriteSessionManager sessions(1);
   const auto first = sessions.Begin();
   const auto second = sessions.Begin();
   sessions.End(second);
@@ -131,19 +131,19 @@ TEST(RetryTest, RetriesOnlyWhenSafeAndUseful) {
     EXPECT_EQ(classify(Reason::kStaleEpoch, is_write), RetryAction::kReroute);
     EXPECT_EQ(classify(Reason::kShardNotFound, is_write), RetryAction::kReroute);
     EXPECT_EQ(classify(Reason::kShuttingDown, is_write), RetryAction::kRetry);
-    EXPECT_EQ(classify(Reason::kShuttingDown, is_write, 1), RetryAction::kFinal);
+    EXPECT_EQ(classify(Reason::kShuttingDown, is_write, 1), RetryAction::kDoNotRetry);
     for (Reason reason : {Reason::kInvalidArgument, Reason::kOverloaded, Reason::kDeadlineExceeded,
                           Reason::kInternal, Reason::kPointNotFound, Reason::kLimitExceeded}) {
-      EXPECT_EQ(classify(reason, is_write), RetryAction::kFinal) << ReasonName(reason);
+      EXPECT_EQ(classify(reason, is_write), RetryAction::kDoNotRetry) << ReasonName(reason);
     }
   }
   EXPECT_EQ(classify(Reason::kDiskFull, true), RetryAction::kRetry);
-  EXPECT_EQ(classify(Reason::kDiskFull, true, 1), RetryAction::kFinal);
+  EXPECT_EQ(classify(Reason::kDiskFull, true, 1), RetryAction::kDoNotRetry);
   EXPECT_EQ(classify(Reason::kOutcomeUnknown, true), RetryAction::kRetry);
   EXPECT_EQ(ClassifyError(Corruption("corrupt"), false, 3), RetryAction::kRetry);
-  EXPECT_EQ(ClassifyError(Corruption("corrupt"), false, 1), RetryAction::kFinal);
+  EXPECT_EQ(ClassifyError(Corruption("corrupt"), false, 1), RetryAction::kDoNotRetry);
   EXPECT_EQ(ClassifyError(MakeError(Reason::kOutcomeForgotten, "forgotten"), true, 3),
-            RetryAction::kFinal);
+            RetryAction::kDoNotRetry);
 }
 
 }  // namespace

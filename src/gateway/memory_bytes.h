@@ -58,7 +58,7 @@ inline size_t MemoryBytes(const cluster::AggregationResponse& r) {
 inline size_t MemoryBytes(const SearchResult& r) { return MemoryBytes(r.results); }
 inline size_t MemoryBytes(const RecordsResult& r) { return MemoryBytes(r.records); }
 inline size_t MemoryBytes(const MergedAggregationResult& r) { return MemoryBytes(r.aggregation); }
-inline size_t MemoryBytes(const Matrix& r) { return MemoryBytes(r.nearest); }
+inline size_t MemoryBytes(const DistanceMatrixResult& r) { return MemoryBytes(r.nearest); }
 inline size_t MemoryBytes(const GroupsResult::Group& group) { return MemoryBytes(group.hits); }
 inline size_t MemoryBytes(const GroupsResult& r) { return MemoryBytes(r.groups); }
 

@@ -7,15 +7,15 @@
 #include <iterator>
 #include <type_traits>
 
-#include "base/charged_sort.h"
 #include "base/check.h"
+#include "base/interruptible_sort.h"
 #include "model/payload/order.h"
 
 namespace vectron::gateway {
 namespace {
 
 size_t ShardIndexOf(const ShardPointers& shards, const PointId& id) {
-  const uint64_t hash = id.RingHash();
+  const uint64_t hash = id.ShardingHash();
   const auto it = std::partition_point(
       shards.begin(), shards.end(),
       [hash](const cluster::ShardInfo* shard) { return shard->range.last < hash; });
@@ -140,9 +140,9 @@ std::vector<ScoredRecord> MergeTopK(const std::vector<std::vector<ScoredRecord>*
     return a.record.id < b.record.id;
   };
   const size_t result_count = std::min<size_t>(k, merged.size());
-  // ChargedSort is a partial sort that returns false if the request is cancelled, times out or
-  // exceeds its work budget.
-  if (!ChargedSort(&merged, better, result_count)) return {};
+  // InterruptibleSort is a partial sort that returns false if the request is cancelled, times out
+  // or exceeds its work budget.
+  if (!InterruptibleSort(&merged, better, result_count)) return {};
   merged.resize(result_count);
   return merged;
 }
@@ -152,8 +152,8 @@ ScoreOrder ScoreOrderOf(const SearchQuery& query, Metric metric) {
   return largest_first ? ScoreOrder::kLargestFirst : ScoreOrder::kSmallestFirst;
 }
 
-std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_descending,
-                                 uint32_t limit) {
+std::vector<Record> MergeByOrderValue(const std::vector<ScrollPage*>& pages, bool is_descending,
+                                      uint32_t limit) {
   std::vector<Record> merged;
   for (ScrollPage* page : pages) {
     std::move(page->records.begin(), page->records.end(), std::back_inserter(merged));
@@ -166,7 +166,7 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
     return a.id < b.id;
   };
   const size_t result_count = std::min<size_t>(limit, merged.size());
-  if (!ChargedSort(&merged, is_before, result_count)) return {};
+  if (!InterruptibleSort(&merged, is_before, result_count)) return {};
   merged.resize(result_count);
   return merged;
 }
@@ -182,7 +182,7 @@ ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
     std::move(page->records.begin(), page->records.end(), std::back_inserter(merged.records));
   }
   const auto is_before = [](const Record& a, const Record& b) { return a.id < b.id; };
-  if (!ChargedSort(&merged.records, is_before)) return {};
+  if (!InterruptibleSort(&merged.records, is_before)) return {};
   const auto complete_end = std::partition_point(
       merged.records.begin(), merged.records.end(),
       [&](const Record& record) { return !merged.next.has_value() || record.id < *merged.next; });

@@ -44,8 +44,8 @@ ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit);
 
 // Returns the first `limit` records by order_value, with ties in id order. Moves the records out of
 // `pages`.
-std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_descending,
-                                 uint32_t limit);
+std::vector<Record> MergeByOrderValue(const std::vector<ScrollPage*>& pages, bool is_descending,
+                                      uint32_t limit);
 
 // Truncates the page to at most `bytes_max` bytes of records, but always keeps the first record.
 void TruncatePage(size_t bytes_max, ScrollPage* page);

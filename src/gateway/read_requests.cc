@@ -43,13 +43,13 @@ struct FetchTarget {
   std::string collection;
   CollectionId id;
   std::vector<PointId> ids;
-  ReadSources sources;
+  ServingNodeByShard sources;
 };
 
 // Returns the node that served each shard's part of the request, for shards with several replicas.
 template <typename Op>
-ReadSources SourcesOf(const std::vector<Part<Op>*>& parts) {
-  ReadSources sources;
+ServingNodeByShard SourcesOf(const std::vector<Part<Op>*>& parts) {
+  ServingNodeByShard sources;
   for (const Part<Op>* part : parts) {
     if (part->shard->replicas.size() > 1) sources.emplace(part->shard->id, part->target);
   }
@@ -130,7 +130,7 @@ struct PageFetch {
   RequestOptions options;  // The scroll's options.
   int attempt = 1;         // The scroll's attempt number.
   RecordsResult result;
-  Reply<RecordsResult> reply;
+  InstrumentedCallback<RecordsResult> reply;
 };
 
 // Returns true if the scroll has an order other than the default order by id.
@@ -242,7 +242,8 @@ cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& optio
 }
 
 SearchOperation::SearchOperation(std::string collection, std::vector<SearchQuery> queries,
-                                 Select select, RequestOptions options, Reply<SearchResult> reply)
+                                 Select select, RequestOptions options,
+                                 InstrumentedCallback<SearchResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       queries_(std::move(queries)),
       select_(std::move(select)),
@@ -297,8 +298,8 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   for (const VectorConfig& vector : collection->config.vectors) {
     ef_search_.push_back(vector.hnsw.ef_search);
   }
-  fetch_top_hits_ =
-      collection->shards.size() > 1 && select_.includes_content() && attempt_ < kReadAttemptsMax;
+  fetch_top_hits_ = collection->shards.size() > 1 && select_.includes_payload_or_vectors() &&
+                    attempt_ < kReadAttemptsMax;
 }
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
@@ -308,7 +309,7 @@ void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperatio
                 std::move(done));
 }
 
-size_t SearchOperation::BytesPerRemoteShard() const {
+size_t SearchOperation::MemoryBytesPerRemoteShard() const {
   size_t bytes = 0;
   for (const SearchQuery& query : queries_) bytes += MemoryBytes(query);
   return bytes;
@@ -378,8 +379,8 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
   }
 }
 
-void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources first_phase_sources,
-                                   SearchResult result) {
+void SearchOperation::FetchTopHits(Core& core, CollectionId id,
+                                   ServingNodeByShard first_phase_sources, SearchResult result) {
   std::vector<PointId> ids;
   for (const auto& hits : result.results) {
     for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
@@ -448,7 +449,7 @@ Status GetOperation::Validate(const cluster::CollectionInfo& info, const Limits&
   return ValidateIds(ids_);
 }
 
-size_t GetOperation::BytesToSplit() const {
+size_t GetOperation::MemoryBytesToSplit() const {
   // The ids are deduplicated in a hash set, and copied into the parts and into their requests.
   constexpr size_t kCopies = 5;
   return source_collection_.has_value() ? 0 : ids_.size() * kCopies * sizeof(PointId);
@@ -494,7 +495,8 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
 }
 
 ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Select select,
-                                 RequestOptions options, Reply<RecordsResult> reply, int attempt)
+                                 RequestOptions options, InstrumentedCallback<RecordsResult> reply,
+                                 int attempt)
     : OperationBase{std::move(collection), std::move(options)},
       query_(std::move(query)),
       select_(std::move(select)),
@@ -516,14 +518,14 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
   // A page may end early to stay within the memory budget. This is not allowed if the scroll is a
   // stage of a query, because the query does not request further pages.
-  if (options.origin != RequestOptions::Origin::kQuery) {
+  if (options.origin != RequestOptions::Origin::kInternalRead) {
     page_memory_bytes_max_ =
         options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
   }
   // A point may stop matching the filter between the two phases, so a filtered scroll in id order
   // reads everything in the first phase. A scroll with `order_by` or `sample_seed` can use a fetch
   // phase even with a filter, because it restarts if the version of a point has changed.
-  fetch_records_ = collection->shards.size() > 1 && select_.includes_content() &&
+  fetch_records_ = collection->shards.size() > 1 && select_.includes_payload_or_vectors() &&
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kReadAttemptsMax;
 }
 
@@ -569,7 +571,7 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
                                     const std::vector<ScrollPage*>& pages, RecordsResult result) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
   const Status merged = MergeWithBudget(
-      options, [&] { result.records = MergeOrdered(pages, is_descending, query_.limit); });
+      options, [&] { result.records = MergeByOrderValue(pages, is_descending, query_.limit); });
   if (!merged.ok()) return reply_(merged);
   if (query_.sample_seed.has_value()) {
     for (Record& record : result.records) record.order_value.reset();
@@ -593,7 +595,7 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
 }
 
 StatsOperation::StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
-                               Callback<CollectionReport> done)
+                               Callback<CollectionInfoWithStats> done)
     : OperationBase{std::move(collection), std::move(options)},
       filter_(std::move(filter)),
       done_(std::move(done)) {}
@@ -605,7 +607,7 @@ void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>
 }
 
 void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& parts) {
-  CollectionReport report;
+  CollectionInfoWithStats report;
   report.info = *collection_.info;
   report.catalog = options.catalog;
   report.token = SessionTokenOf(parts);

@@ -10,7 +10,7 @@
 #include "base/callback.h"
 #include "gateway/fan_out.h"
 #include "model/payload/filter.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 
 // The read operations that FanOut executes. FanOut splits a request into parts, one per shard.
 
@@ -66,7 +66,7 @@ class SearchOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   SearchOperation(std::string collection, std::vector<SearchQuery> queries, Select select,
-                  RequestOptions options, Reply<SearchResult> reply);
+                  RequestOptions options, InstrumentedCallback<SearchResult> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
@@ -77,14 +77,14 @@ class SearchOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
             Callback<cluster::SearchResponse> done) const;
-  size_t BytesPerShard() const { return MemoryBytes(select_); }
-  size_t BytesPerRemoteShard() const;
+  size_t MemoryBytesPerShard() const { return MemoryBytes(select_); }
+  size_t MemoryBytesPerRemoteShard() const;
   void Finish(Core& core, const std::vector<Part<SearchOperation>*>& parts);
   void Fail(Core& core, Status status);
 
  private:
   void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchResult* result) const;
-  void FetchTopHits(Core& core, CollectionId id, ReadSources first_phase_sources,
+  void FetchTopHits(Core& core, CollectionId id, ServingNodeByShard first_phase_sources,
                     SearchResult result);
   void OnFetched(Core& core, SearchResult result, StatusOr<RecordsResult> fetched);
   void RestartSearch(Core& core);
@@ -95,7 +95,7 @@ class SearchOperation : public OperationBase {
   cluster::SharedQueries sent_queries_ = queries_;
   std::vector<uint32_t> ef_search_;  // One value per vector field of the collection.
   Select select_;
-  Reply<SearchResult> reply_;
+  InstrumentedCallback<SearchResult> reply_;
   int attempt_ = 1;
   bool fetch_top_hits_ = false;
 };
@@ -112,7 +112,7 @@ class GetOperation : public OperationBase {
   // Marks this as the fetch phase of a search or scroll on collection `collection_id`, so the point
   // ids are not validated or counted against the memory budget again. The fetch fails with
   // UNAVAILABLE if the collection name now refers to another collection.
-  void MarkAsFetchPhase(CollectionId collection_id, ReadSources first_phase_sources) {
+  void MarkAsFetchPhase(CollectionId collection_id, ServingNodeByShard first_phase_sources) {
     source_collection_ = collection_id;
     sources = std::move(first_phase_sources);
   }
@@ -124,8 +124,8 @@ class GetOperation : public OperationBase {
       std::vector<PointId> ids, const ShardPointers& shards) const;
   void Send(cluster::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
             Callback<cluster::GetResponse> done) const;
-  size_t BytesToSplit() const;
-  size_t BytesPerShard() const { return MemoryBytes(select_); }
+  size_t MemoryBytesToSplit() const;
+  size_t MemoryBytesPerShard() const { return MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<GetOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
@@ -145,7 +145,7 @@ class ScrollOperation : public OperationBase {
   static constexpr bool kIsWrite = false;
 
   ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-                  Reply<RecordsResult> reply, int attempt = 1);
+                  InstrumentedCallback<RecordsResult> reply, int attempt = 1);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
@@ -156,7 +156,7 @@ class ScrollOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
             Callback<cluster::ScrollResponse> done) const;
-  size_t BytesPerShard() const { return query_.filter.ByteSize() + MemoryBytes(select_); }
+  size_t MemoryBytesPerShard() const { return query_.filter.ByteSize() + MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
@@ -168,7 +168,7 @@ class ScrollOperation : public OperationBase {
   ScrollQuery query_;
   ScrollQuery sent_query_;  // `query_` with the payload index options added to its filter.
   Select select_;
-  Reply<RecordsResult> reply_;
+  InstrumentedCallback<RecordsResult> reply_;
   int attempt_ = 1;
   bool fetch_records_ = false;
   std::optional<uint64_t> page_memory_bytes_max_;  // Per shard.
@@ -183,10 +183,10 @@ class StatsOperation : public OperationBase {
 
   // `filter` affects only the point count.
   StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
-                 Callback<CollectionReport> done);
+                 Callback<CollectionInfoWithStats> done);
 
   Status Validate(const cluster::CollectionInfo&, const Limits&) const {
-    return CheckFilterShape(filter_.shape());
+    return CheckFilterLimits(filter_.size_stats());
   }
   void Begin(Core&, const CollectionView& collection) {
     collection_ = collection;
@@ -200,7 +200,7 @@ class StatsOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
             Callback<cluster::CountResponse> done) const;
-  size_t BytesPerShard() const { return filter_.ByteSize(); }
+  size_t MemoryBytesPerShard() const { return filter_.ByteSize(); }
   void Finish(Core& core, const std::vector<Part<StatsOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
@@ -208,7 +208,7 @@ class StatsOperation : public OperationBase {
   CollectionView collection_;
   FilterRef filter_;
   FilterRef sent_filter_;  // `filter_` with the payload index options added.
-  Callback<CollectionReport> done_;
+  Callback<CollectionInfoWithStats> done_;
 };
 
 }  // namespace vectron::gateway

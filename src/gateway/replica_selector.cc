@@ -61,7 +61,7 @@ size_t ReplicaSelector::Choose(const std::vector<cluster::ShardReplica>& replica
   return kRemoteSpeedupMin * load.latency < latency ? other : preferred;
 }
 
-void ReplicaSelector::Record(NodeId node, TimePoint sent, TimePoint now) {
+void ReplicaSelector::RecordLatency(NodeId node, TimePoint sent, TimePoint now) {
   MutexLock lock(mutex_);
   NodeLoad& load = loads_[node];
   const Duration sample = now - sent;

@@ -45,7 +45,7 @@ class ReplicaSelector {
   size_t Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking_seed,
                 TimePoint now);
   // Records a read on `node`, whether it succeeded or not.
-  void Record(NodeId node, TimePoint sent, TimePoint now);
+  void RecordLatency(NodeId node, TimePoint sent, TimePoint now);
 
  private:
   struct NodeLoad {

@@ -31,7 +31,7 @@ class ReplicaSelectorTest : public ::testing::Test {
           replicas[selector_.Choose(replicas, selector_.NewRankingSeed(), now_)].node;
       shares[node.value()] += 1.0 / kReadCount;
       const auto latency = latencies.find(node.value());
-      if (latency != latencies.end()) selector_.Record(node, now_ - latency->second, now_);
+      if (latency != latencies.end()) selector_.RecordLatency(node, now_ - latency->second, now_);
     }
     return shares;
   }

@@ -59,9 +59,9 @@ class RequestMetrics {
 
 // Wraps a request's callback to record its outcome and latency on completion.
 template <typename T>
-class Reply {
+class InstrumentedCallback {
  public:
-  Reply(RequestMetrics* metrics, Operation operation, Callback<T> done)
+  InstrumentedCallback(RequestMetrics* metrics, Operation operation, Callback<T> done)
       : metrics_(metrics), operation_(operation), start_(metrics->Now()), done_(std::move(done)) {}
 
   void operator()(StatusOr<T> result) { Respond(std::move(result), OkStatus()); }

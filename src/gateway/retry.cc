@@ -25,20 +25,20 @@ RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_co
       return RetryAction::kReroute;
     case Reason::kOutcomeUnknown:
       // Retrying a write is safe, because the shard deduplicates writes within a client session.
-      return is_write ? RetryAction::kRetry : RetryAction::kFinal;
+      return is_write ? RetryAction::kRetry : RetryAction::kDoNotRetry;
     case Reason::kDiskFull:  // The placement driver moves leaders off nodes with a full disk.
     case Reason::kShuttingDown:
     case Reason::kCorruption:
     case Reason::kIncompatibleFormat:
       // Another replica may be able to serve the request.
-      return replica_count > 1 ? RetryAction::kRetry : RetryAction::kFinal;
+      return replica_count > 1 ? RetryAction::kRetry : RetryAction::kDoNotRetry;
     case Reason::kNone:
       // An error without a Vectron reason comes from the transport. If a write had already been
       // sent when the transport failed, the RPC client reports kOutcomeUnknown instead.
       return status.code() == absl::StatusCode::kUnavailable ? RetryAction::kRetry
-                                                             : RetryAction::kFinal;
+                                                             : RetryAction::kDoNotRetry;
     default:
-      return RetryAction::kFinal;
+      return RetryAction::kDoNotRetry;
   }
 }
 

@@ -8,9 +8,9 @@ namespace vectron::gateway {
 // What to do when one part of a request fails. The gateway splits a request into one part per
 // shard.
 enum class RetryAction {
-  kFinal,    // Return the error. Either a retry cannot help, or retrying is up to the client.
-  kRetry,    // Resend the part, possibly to another replica.
-  kReroute,  // Refresh the cluster map (which nodes host which shards), then resend the part.
+  kDoNotRetry,  // Return the error. Either a retry cannot help, or retrying is up to the client.
+  kRetry,       // Resend the part, possibly to another replica.
+  kReroute,     // Refresh the cluster map (which nodes host which shards), then resend the part.
 };
 
 // Decides how to handle a worker's error for one part of a request. `replica_count` is the number

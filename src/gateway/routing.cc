@@ -60,7 +60,7 @@ CachedMap RoutingTable::Cached() const {
   return cached_;
 }
 
-StatusOr<cluster::ClusterMapPtr> RoutingTable::MapForAuth() const {
+StatusOr<cluster::ClusterMapPtr> RoutingTable::ClusterMapForAuth() const {
   const TimePoint now = options_.clock->Now();
   MutexLock lock(mutex_);
   const bool is_fresh =
@@ -131,7 +131,8 @@ void RoutingTable::OnWatchResponse(StatusOr<cluster::ClusterMapPtr> result) {
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("watching the cluster map: {}", result.status().ToString());
     if (!BeginCall()) return;
-    Install({options_.poll_peers ? options_.poll_peers() : nullptr, /*is_placement_down=*/true});
+    Install({options_.poll_peers_for_map ? options_.poll_peers_for_map() : nullptr,
+             /*is_placement_down=*/true});
     EndCall();
     RunAfter(delay, &RoutingTable::Watch);
     return;

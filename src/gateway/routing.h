@@ -57,8 +57,8 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
     cluster::PlacementApi* placement = nullptr;
     const Clock* clock = nullptr;
     TimerQueue* timers = nullptr;
-    std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;  // See GatewayOptions.
-    Duration key_staleness_max = Duration::zero();                 // See GatewayOptions.
+    std::function<cluster::ClusterMapPtr()> poll_peers_for_map = nullptr;  // See GatewayOptions.
+    Duration key_staleness_max = Duration::zero();                         // See GatewayOptions.
   };
 
   explicit RoutingTable(const Options& options);
@@ -71,8 +71,9 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   CachedMap Cached() const;
   cluster::ClusterMapPtr Map() const { return Cached().map; }
-  // Returns the cached map if it is recent enough to verify API keys. See Gateway::MapForAuth.
-  StatusOr<cluster::ClusterMapPtr> MapForAuth() const;
+  // Returns the cached map if it is recent enough to verify API keys.
+  // See Gateway::ClusterMapForAuth.
+  StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const;
 
   // Reads the map from the placement driver. The result includes every change made before the call.
   void Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done);

@@ -10,8 +10,8 @@
 namespace vectron::gateway {
 namespace {
 
-// MapForAuth returns the cached cluster map only if it is recent enough to verify API keys against.
-class MapForAuthTest : public ::testing::Test {
+// ClusterMapForAuth returns the cached cluster map only if it is recent enough to verify API keys.
+class ClusterMapForAuthTest : public ::testing::Test {
  protected:
   struct ManualClock final : Clock {
     TimePoint Now() const override { return now; }
@@ -34,18 +34,18 @@ class MapForAuthTest : public ::testing::Test {
       .placement = &cluster_, .clock = &clock_, .key_staleness_max = kStalenessMax});
 };
 
-TEST_F(MapForAuthTest, FailsOnceLastSuccessfulRefreshIsTooOld) {
-  EXPECT_EQ(ReasonOf(table_->MapForAuth().status()), Reason::kUnavailable);
+TEST_F(ClusterMapForAuthTest, FailsOnceLastSuccessfulRefreshIsTooOld) {
+  EXPECT_EQ(ReasonOf(table_->ClusterMapForAuth().status()), Reason::kUnavailable);
   Refresh();
   clock_.now += kStalenessMax;
   cluster_.FailGetMap(MakeError(Reason::kUnavailable, "no quorum"));
   Refresh();
-  EXPECT_TRUE(table_->MapForAuth().ok());
+  EXPECT_TRUE(table_->ClusterMapForAuth().ok());
   clock_.now += std::chrono::seconds(1);
-  EXPECT_EQ(ReasonOf(table_->MapForAuth().status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(table_->ClusterMapForAuth().status()), Reason::kUnavailable);
   cluster_.FailGetMap(OkStatus());
   Refresh();
-  EXPECT_TRUE(table_->MapForAuth().ok());
+  EXPECT_TRUE(table_->ClusterMapForAuth().ok());
 }
 
 }  // namespace

@@ -50,7 +50,7 @@ void StartingGateway::ListCollections(Deadline deadline,
 }
 
 void StartingGateway::GetCollection(std::string name, Deadline deadline,
-                                    Callback<CollectionReport> done) {
+                                    Callback<CollectionInfoWithStats> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->GetCollection(std::move(name), deadline, std::move(done));
   }
@@ -126,7 +126,7 @@ void StartingGateway::QueryGroups(std::string collection, GroupQuery query, Sele
 }
 
 void StartingGateway::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                                  Callback<Matrix> done) {
+                                  Callback<DistanceMatrixResult> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->QueryMatrix(std::move(collection), std::move(query), std::move(options),
                          std::move(done));
@@ -148,10 +148,10 @@ void StartingGateway::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey
   if (Gateway* gateway = GatewayOrFail(&done)) gateway->ListApiKeys(deadline, std::move(done));
 }
 
-StatusOr<cluster::ClusterMapPtr> StartingGateway::MapForAuth() const {
+StatusOr<cluster::ClusterMapPtr> StartingGateway::ClusterMapForAuth() const {
   const Gateway* const gateway = gateway_.load(std::memory_order_acquire);
   if (gateway == nullptr) return StartingError();
-  return gateway->MapForAuth();
+  return gateway->ClusterMapForAuth();
 }
 
 void StartingGateway::VerifyShard(std::string collection, ShardId shard, RequestOptions options,

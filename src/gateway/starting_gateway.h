@@ -25,7 +25,8 @@ class StartingGateway final : public Gateway {
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void ListCollections(Deadline deadline,
                        Callback<std::vector<cluster::CollectionInfo>> done) override;
-  void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
+  void GetCollection(std::string name, Deadline deadline,
+                     Callback<CollectionInfoWithStats> done) override;
   void FindCollection(std::string name, RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
@@ -45,14 +46,14 @@ class StartingGateway final : public Gateway {
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
                    Callback<GroupsResult> done) override;
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                   Callback<Matrix> done) override;
+                   Callback<DistanceMatrixResult> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
-  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override;
+  StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                    Callback<VerifyReport> done) override;
   NodeId node() const override;

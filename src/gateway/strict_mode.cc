@@ -378,7 +378,7 @@ Status StrictModeChecker::CheckVectorSize(const NamedVector& vector) const {
   return check(mode_.sparse_config, vector.indices.size(), "values");
 }
 
-Status StrictModeChecker::CheckGrowth(uint64_t point_count) const {
+Status StrictModeChecker::CheckCollectionSize(uint64_t point_count) const {
   const auto check = [](const std::optional<uint64_t>& limit, uint64_t size,
                         std::string_view name) {
     if (!limit.has_value() || size < *limit) return OkStatus();

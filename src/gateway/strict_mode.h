@@ -85,7 +85,7 @@ class StrictModeChecker {
   Status CheckGroups(const GroupQuery& query) const;
   Status CheckWrite(const WriteOp& op) const;
   // Checks that a collection with `point_count` points has not reached its size limits.
-  Status CheckGrowth(uint64_t point_count) const;
+  Status CheckCollectionSize(uint64_t point_count) const;
   Status CheckNewPayloadIndex(const std::string& field) const;
 
  private:
@@ -110,7 +110,8 @@ class StrictModeChecker {
 template <typename Check>
 Status EnforceStrictMode(const cluster::CollectionInfo& info, const RequestOptions& options,
                          const Check& check) {
-  if (info.attributes.strict_mode.empty() || options.origin == RequestOptions::Origin::kQuery) {
+  if (info.attributes.strict_mode.empty() ||
+      options.origin == RequestOptions::Origin::kInternalRead) {
     return OkStatus();
   }
   VECTRON_ASSIGN_OR_RETURN(const std::optional<StrictModeChecker> strict,

@@ -41,7 +41,7 @@ TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClientRequests) {
   EXPECT_EQ(ErrorMessage(search), "") << "the offset does not count toward the limit";
   SetMode(R"({"enabled":true,"max_query_limit":4})");
   EXPECT_THAT(ErrorMessage(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
-  EXPECT_EQ(ErrorMessage(search, {.origin = RequestOptions::Origin::kQuery}), "")
+  EXPECT_EQ(ErrorMessage(search, {.origin = RequestOptions::Origin::kInternalRead}), "")
       << "the internal subrequests of a query are exempt";
   SetMode(R"({"enabled":true,"search_max_hnsw_ef":8})");
   EXPECT_THAT(ErrorMessage(search), HasSubstr("hnsw_ef"));

@@ -48,7 +48,7 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
     Done done;
   };
   const auto pending = std::make_shared<Pending>(replicas.size(), std::move(done));
-  pending->report.index = request.mark;
+  pending->report.index = request.marker_index;
   pending->report.replicas.resize(replicas.size());
   for (size_t i = 0; i < replicas.size(); ++i) {
     const auto respond = [pending, i, replica = replicas[i]](StatusOr<Response> response) {
@@ -87,14 +87,16 @@ void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactRep
 
 }  // namespace
 
-VerifyOrCompactOperation::VerifyOrCompactOperation(std::string collection, ShardId shard, Deadline replica_deadline,
-                             RequestOptions options, AnyReply reply)
+VerifyOrCompactOperation::VerifyOrCompactOperation(std::string collection, ShardId shard,
+                                                   Deadline replica_deadline,
+                                                   RequestOptions options, AnyReply reply)
     : OperationBase{std::move(collection), std::move(options)},
       shard_(shard),
       replica_deadline_(replica_deadline),
       reply_(std::move(reply)) {}
 
-Status VerifyOrCompactOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
+Status VerifyOrCompactOperation::Validate(const cluster::CollectionInfo& info,
+                                          const Limits&) const {
   const bool has_shard =
       std::any_of(info.shards.begin(), info.shards.end(),
                   [this](const cluster::ShardInfo& shard) { return shard.id == shard_; });
@@ -112,41 +114,43 @@ std::vector<std::pair<const cluster::ShardInfo*, ShardId>> VerifyOrCompactOperat
   return {{it == shards.end() ? shards.front() : *it, shard_id}};
 }
 
-void VerifyOrCompactOperation::Send(cluster::WorkerApi& worker, const Part<VerifyOrCompactOperation>& part,
-                         Deadline deadline, Callback<cluster::MarkResult> done) const {
+void VerifyOrCompactOperation::Send(cluster::WorkerApi& worker,
+                                    const Part<VerifyOrCompactOperation>& part, Deadline deadline,
+                                    Callback<cluster::AppendMarkerResult> done) const {
   // Append a marker entry to the shard's Raft log. Finish then asks every replica to verify or
   // compact its data at the log index of that entry.
-  worker.Mark({part.Route(), deadline}, std::move(done));
+  worker.AppendMarker({part.Route(), deadline}, std::move(done));
 }
 
-void VerifyOrCompactOperation::Finish(Core& core, const std::vector<Part<VerifyOrCompactOperation>*>& parts) {
+void VerifyOrCompactOperation::Finish(Core& core,
+                                      const std::vector<Part<VerifyOrCompactOperation>*>& parts) {
   const Part<VerifyOrCompactOperation>& part = *parts.front();
   if (!part.outcome.ok()) return Fail(core, part.outcome.status());
   cluster::ReadOptions read;
   read.deadline = replica_deadline_;
   read.cancelled = options.cancelled;
-  const LogIndex mark = part.outcome->index;
-  if (auto* verify_reply = std::get_if<Reply<VerifyReport>>(&reply_)) {
+  const LogIndex marker_index = part.outcome->index;
+  if (auto* verify_reply = std::get_if<InstrumentedCallback<VerifyReport>>(&reply_)) {
     return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &cluster::WorkerApi::Verify,
-                                         {part.Route(), read, mark}, /*retry_until=*/Deadline(),
-                                         std::move(*verify_reply));
+                                         {part.Route(), read, marker_index},
+                                         /*retry_until=*/Deadline(), std::move(*verify_reply));
   }
-  auto on_compacted =
-      [&core, shard = shard_, replica_deadline = replica_deadline_,
-       reply = std::get<Reply<CompactReport>>(std::move(reply_))](CompactReport report) mutable {
-        constexpr std::chrono::seconds kMapTimeout{10};
-        core.routing().Refresh(
-            std::min(replica_deadline, core.clock().Now() + kMapTimeout),
-            [shard, report = std::move(report),
-             reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
-              if (!map.ok())
-                return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
-              AddMissedReplicas(**map, shard, &report);
-              reply(std::move(report));
-            });
-      };
+  auto on_compacted = [&core, shard = shard_, replica_deadline = replica_deadline_,
+                       reply = std::get<InstrumentedCallback<CompactReport>>(std::move(reply_))](
+                          CompactReport report) mutable {
+    constexpr std::chrono::seconds kMapTimeout{10};
+    core.routing().Refresh(
+        std::min(replica_deadline, core.clock().Now() + kMapTimeout),
+        [shard, report = std::move(report),
+         reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
+          if (!map.ok())
+            return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
+          AddMissedReplicas(**map, shard, &report);
+          reply(std::move(report));
+        });
+  };
   CallAllReplicas<CompactReport>(
-      core, part.shard->replicas, &cluster::WorkerApi::Compact, {part.Route(), read, mark},
+      core, part.shard->replicas, &cluster::WorkerApi::Compact, {part.Route(), read, marker_index},
       std::min(replica_deadline_, core.clock().Now() + kCompactRetryTime), std::move(on_compacted));
 }
 

@@ -10,31 +10,32 @@
 
 namespace vectron::gateway {
 
-// Verifies or compacts every replica of a shard. The leader first appends a marker entry (the
-// "mark") to the Raft log. Each replica then verifies or compacts its data as of that log index.
+// Verifies or compacts every replica of a shard. The leader first appends a marker entry to the
+// Raft log. Each replica then verifies or compacts its data as of that log index.
 // FanOut (fan_out.h) runs the operation and documents the methods below.
 class VerifyOrCompactOperation : public OperationBase {
  public:
   using Input = ShardId;
-  using Response = cluster::MarkResult;
-  // Treated as a write so that it is routed to the leader. A duplicate mark is harmless.
+  using Response = cluster::AppendMarkerResult;
+  // Treated as a write so that it is routed to the leader. A duplicate marker is harmless.
   static constexpr bool kIsWrite = true;
 
   // The type of the reply selects verification or compaction.
-  using AnyReply = std::variant<Reply<VerifyReport>, Reply<CompactReport>>;
+  using AnyReply =
+      std::variant<InstrumentedCallback<VerifyReport>, InstrumentedCallback<CompactReport>>;
 
-  // `options.deadline` applies to writing the mark, and `replica_deadline` applies to the replicas'
-  // work.
+  // `options.deadline` applies to appending the marker, and `replica_deadline` applies to the
+  // replicas' work.
   VerifyOrCompactOperation(std::string collection, ShardId shard, Deadline replica_deadline,
-                RequestOptions options, AnyReply reply);
+                           RequestOptions options, AnyReply reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
   ShardId TakeInput() const { return shard_; }
   std::vector<std::pair<const cluster::ShardInfo*, ShardId>> Split(
       ShardId shard_id, const ShardPointers& shards) const;
-  void Send(cluster::WorkerApi& worker, const Part<VerifyOrCompactOperation>& part, Deadline deadline,
-            Callback<cluster::MarkResult> done) const;
+  void Send(cluster::WorkerApi& worker, const Part<VerifyOrCompactOperation>& part,
+            Deadline deadline, Callback<cluster::AppendMarkerResult> done) const;
   void Finish(Core& core, const std::vector<Part<VerifyOrCompactOperation>*>& parts);
   void Fail(Core&, Status status) {
     std::visit([&](auto& reply) { reply(std::move(status)); }, reply_);

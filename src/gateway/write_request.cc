@@ -8,7 +8,7 @@
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
 #include "gateway/strict_mode.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 #include "model/validation.h"
 #include "model/vector_values.h"
 
@@ -77,7 +77,7 @@ Status FailedWriteStatus(const MergedWriteResult& result, const Status& worst) {
 }  // namespace
 
 WriteOperation::WriteOperation(std::string collection, WriteOp op, RequestOptions options,
-                               Reply<MergedWriteResult> reply)
+                               InstrumentedCallback<MergedWriteResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       op_(std::move(op)),
       reply_(std::move(reply)) {}
@@ -88,7 +88,7 @@ Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limit
     VECTRON_RETURN_IF_ERROR(
         EnforceStrictMode(info, options, [this](const StrictModeChecker& strict) -> Status {
           VECTRON_RETURN_IF_ERROR(strict.CheckWrite(op_));
-          return stored_point_count_.has_value() ? strict.CheckGrowth(*stored_point_count_)
+          return stored_point_count_.has_value() ? strict.CheckCollectionSize(*stored_point_count_)
                                                  : OkStatus();
         }));
   }
@@ -127,30 +127,31 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split
 
 void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
-  // If set, options.versions holds the version of each point when the caller read it, and the shard
-  // must skip points that have changed since. A version is the log index of the point's last
-  // change. Sending only the highest version is enough: all of a shard's versions were read from
-  // the same state, so any later change has a higher version.
+  // If set, options.expected_versions holds the version of each point when the caller read it, and
+  // the shard must skip points that have changed since. A version is the log index of the point's
+  // last change. Sending only the highest version is enough: all of a shard's versions were read
+  // from the same state, so any later change has a higher version.
   uint64_t max_mod_index = 0;
-  if (options.versions != nullptr) {
+  if (options.expected_versions != nullptr) {
     for (const PointId& id : IdsOf(part.input)) {
-      max_mod_index = std::max(max_mod_index, options.versions->at(id));
+      max_mod_index = std::max(max_mod_index, options.expected_versions->at(id));
     }
   }
   // Send a copy, because the part may be retried.
   WriteOp op = part.input;
-  RoundVectors(part.collection->config, &op);
+  RoundVectorsToDatatype(part.collection->config, &op);
   worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index}, std::move(done));
 }
 
-size_t WriteOperation::BytesPerShard() const {
+size_t WriteOperation::MemoryBytesPerShard() const {
   return std::visit(
       [](const auto& op) {
         size_t bytes = 0;
         if constexpr (requires { op.condition; }) bytes += op.condition.ByteSize();
         if constexpr (requires { op.keys; }) {
-          for (const std::string& key : op.keys) bytes += kDeletedKeyBytes + key.size();
-          for (const PayloadPath& path : op.paths) bytes += path.steps.size() * kDeletedKeyBytes;
+          for (const std::string& key : op.keys) bytes += kMemoryBytesPerDeletedKey + key.size();
+          for (const PayloadPath& path : op.paths)
+            bytes += path.steps.size() * kMemoryBytesPerDeletedKey;
         }
         return bytes;
       },
@@ -165,7 +166,7 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
     if (part->outcome.ok()) {
       result.changed_count += part->outcome->changed_count;
       result.token.seen.emplace_back(part->shard->id, part->outcome->index);
-      if (options.versions != nullptr) {
+      if (options.expected_versions != nullptr) {
         result.committed_parts.push_back({IdsOf(part->input), *part->outcome});
       }
     } else if (worst == nullptr ||

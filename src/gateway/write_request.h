@@ -18,7 +18,7 @@ class WriteOperation : public OperationBase {
   static constexpr bool kIsWrite = true;
 
   WriteOperation(std::string collection, WriteOp op, RequestOptions options,
-                 Reply<MergedWriteResult> reply);
+                 InstrumentedCallback<MergedWriteResult> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   Status CheckFeatures(const CollectionView& collection) const;
@@ -32,7 +32,7 @@ class WriteOperation : public OperationBase {
       WriteOp op, const ShardPointers& shards) const;
   void Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part, Deadline deadline,
             Callback<WriteResult> done) const;
-  size_t BytesPerShard() const;
+  size_t MemoryBytesPerShard() const;
   void Finish(Core& core, const std::vector<Part<WriteOperation>*>& parts);
   void Fail(Core& core, Status status);
 
@@ -40,9 +40,9 @@ class WriteOperation : public OperationBase {
   WriteOp op_;
   std::optional<uint64_t> stored_point_count_;
   FilterRef original_condition_;  // For a conditional write, the filter as the client sent it.
-  Reply<MergedWriteResult> reply_;
+  InstrumentedCallback<MergedWriteResult> reply_;
   WriteSession session_;
-  WriteSessions::Ticket ticket_;  // Empty if the client supplied its own session.
+  WriteSessionManager::Ticket ticket_;  // Empty if the client supplied its own session.
 };
 
 }  // namespace vectron::gateway

@@ -4,7 +4,7 @@
 
 namespace vectron::gateway {
 
-WriteSessions::Ticket WriteSessions::Begin() {
+WriteSessionManager::Ticket WriteSessionManager::Begin() {
   MutexLock lock(mutex_);
   if (current_ == nullptr || current_->is_finished.size() >= kWindow) {
     current_ = std::make_shared<Window>();
@@ -17,7 +17,7 @@ WriteSessions::Ticket WriteSessions::Begin() {
           current_};
 }
 
-void WriteSessions::End(const Ticket& ticket) {
+void WriteSessionManager::End(const Ticket& ticket) {
   MutexLock lock(mutex_);
   Window& window = *ticket.window;
   VECTRON_CHECK(ticket.identity.sequence >= window.acked_below);

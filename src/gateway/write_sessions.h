@@ -23,12 +23,12 @@ namespace vectron::gateway {
 // One write that is retried for a long time keeps acked_below from advancing, but a shard retains
 // only a bounded number of outcomes per session. To stay within that bound, a session is replaced
 // by a new one once it has issued kWindow sequence numbers beyond acked_below.
-class WriteSessions {
+class WriteSessionManager {
  public:
   // Must be below the 1,024 outcomes per session that consensus::SessionTable retains.
   static constexpr uint64_t kWindow = 512;
 
-  explicit WriteSessions(uint64_t seed) : random_(seed) {}
+  explicit WriteSessionManager(uint64_t seed) : random_(seed) {}
 
  private:
   struct Window {

@@ -36,7 +36,7 @@ vectron_library(vectron_index
     search/example_search.cc
     search/full_scan.cc
     search/search_cursor.cc
-    search/search_within.cc
+    search/range_search.cc
     search/searcher.cc
     sparse/posting_list.cc
     sparse/epoch_allocator.cc

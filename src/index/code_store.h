@@ -82,8 +82,8 @@ class CodeStore {
   // Frees generations that are no longer in use. Thread-safe.
   void FreeOldGenerations();
 
-  // Releases the memory of the codes of slots [first, first + count). See SlabArray::Discard.
-  uint64_t Discard(uint64_t first, uint64_t count);
+  // Releases the memory of the codes of slots [first, first + count). See SlabArray::ReleaseMemory.
+  uint64_t ReleaseMemory(uint64_t first, uint64_t count);
 
   uint64_t memory_bytes() const;
 

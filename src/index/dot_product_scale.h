@@ -28,7 +28,9 @@ class DotProductScale {
   // Converts a distance to vector() into the distance to the original vector. If the result's
   // magnitude is below FLT_MIN, returns a subnormal float instead. Its value is not accurate, but
   // such distances still sort in the correct order.
-  float ToMetric(float distance) const { return factor_ == 1 ? distance : Unscale(distance); }
+  float ToOriginalDistance(float distance) const {
+    return factor_ == 1 ? distance : Unscale(distance);
+  }
 
  private:
   float Unscale(float distance) const;

@@ -43,7 +43,7 @@ void ExternalVectors::Write(Slot slot, const float* vector) {
 }
 
 void ExternalVectors::Read(Slot slot, float* vector) const {
-  if (!TryRead(slot, vector)) context_.substitute(slot, vector);
+  if (!TryRead(slot, vector)) context_.approximate_vector(slot, vector);
 }
 
 bool ExternalVectors::TryRead(Slot slot, float* vector) const {
@@ -62,7 +62,9 @@ bool ExternalVectors::TryRead(Slot slot, float* vector) const {
   return false;
 }
 
-Status ExternalVectors::TakeError() { return std::exchange(ThreadReadError(), OkStatus()); }
+Status ExternalVectors::TakeThreadLocalError() {
+  return std::exchange(ThreadReadError(), OkStatus());
+}
 
 bool ExternalVectors::ReadCache(Slot slot, float* vector) const {
   CacheEntry* const entry = cache_.At<CacheEntry>(slot % kCacheEntryCount);

@@ -34,7 +34,7 @@ class ExternalVectors {
     // vector is deleted.
     std::function<std::optional<uint64_t>(Slot slot)> live_label;
     // Fills `vector` with an approximation of a vector that cannot be read. All values are finite.
-    std::function<void(Slot slot, float* vector)> substitute;
+    std::function<void(Slot slot, float* vector)> approximate_vector;
   };
 
   ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source, Context context);
@@ -55,7 +55,7 @@ class ExternalVectors {
   // errors, so Read substitutes an approximation and records the error instead. An operation that
   // must return exact results calls this twice: at the start to discard any earlier error, and at
   // the end to check whether one of its own reads failed.
-  static Status TakeError();
+  static Status TakeThreadLocalError();
   // Returns how many reads from the source have failed, on all threads. Reading a vector that no
   // longer exists does not count as a failure.
   uint64_t failed_read_count() const { return failed_read_count_.load(std::memory_order_relaxed); }

@@ -50,7 +50,7 @@ void FreeSlots::Add(std::span<const Slot> slots) {
   }
 }
 
-std::vector<FreeSlots::Range> FreeSlots::PlanEvacuation() {
+std::vector<FreeSlots::Range> FreeSlots::PlanDefragmentation() {
   MutexLock lock(mutex_);
   uint64_t free_count = 0;
   for (const uint64_t group_index : resident_) free_count += groups_[group_index].slots.size();

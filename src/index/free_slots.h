@@ -41,7 +41,7 @@ class FreeSlots {
   // Chooses partly free groups that can be emptied by moving their vectors into the free slots of
   // lower-numbered groups. Returns the slot range of each chosen group. The caller moves the
   // vectors to slots from Take(), so that the chosen groups can be released.
-  std::vector<Range> PlanEvacuation();
+  std::vector<Range> PlanDefragmentation();
 
   // Bytes returned to the OS and not yet reused.
   uint64_t released_bytes() const { return released_bytes_.load(std::memory_order_relaxed); }

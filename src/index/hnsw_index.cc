@@ -152,12 +152,13 @@ HnswIndex::HnswIndex(const IndexOptions& options)
                      [this] { return core_.MakeRepairScorer(); },
                      [this] { return OldestSnapshot(); }, [this] { return MakeSnapshotPinCheck(); },
                      core_.slot_count, core_.indexed_vector_count, core_.dead_count,
-                     core_.obstructed_search_count}),
+                     core_.mostly_deleted_search_count}),
       free_(
           [this](uint64_t first, uint64_t count) {
             const EpochManager::Guard guard = core_.epochs.Enter();
-            return core_.vectors.Discard(first, count) + core_.codes.Discard(first, count) +
-                   core_.graph.Discard(first, count);
+            return core_.vectors.ReleaseMemory(first, count) +
+                   core_.codes.ReleaseMemory(first, count) +
+                   core_.graph.ReleaseMemory(first, count);
           },
           SlotsPerGroup(options.dimension)) {}
 
@@ -177,13 +178,13 @@ auto HnswIndex::WithReadErrorCheck(const Read& read) const -> decltype(read()) {
   if (core_.external == nullptr) return read();
   // The vectors are on disk, and a failed read is recorded in a thread-local error. Discard any
   // error that earlier background work left on this thread.
-  ExternalVectors::TakeError().IgnoreError();
+  ExternalVectors::TakeThreadLocalError().IgnoreError();
   auto result = read();
-  VECTRON_RETURN_IF_ERROR(ExternalVectors::TakeError());
+  VECTRON_RETURN_IF_ERROR(ExternalVectors::TakeThreadLocalError());
   return result;
 }
 
-StatusOr<Slot> HnswIndex::TakeSlot() {
+StatusOr<Slot> HnswIndex::AllocateSlot() {
   if (const auto free = free_.Take()) return *free;
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
   if (slot >= core_.options.slots_max) {
@@ -203,7 +204,7 @@ Status HnswIndex::OutOfMemoryError() const {
 
 StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
   VECTRON_RETURN_IF_ERROR(core_.space.Validate(vector, "vector"));
-  VECTRON_ASSIGN_OR_RETURN(const Slot slot, TakeSlot());
+  VECTRON_ASSIGN_OR_RETURN(const Slot slot, AllocateSlot());
   const bool is_new = slot == core_.slot_count.load(std::memory_order_relaxed);
   if (!core_.vectors.Write(slot, vector.data())) {
     if (!is_new) free_.Add({&slot, 1});
@@ -215,7 +216,7 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
   core_.unindexed_vector_count.fetch_add(1, std::memory_order_relaxed);
   core_.codes.Encode(slot, vector.data(), [&] {
     if (is_new) core_.slot_count.store(slot + uint64_t{1}, std::memory_order_release);
-    core_.graph.AddState(slot, Graph::kUsed);
+    core_.graph.AddState(slot, Graph::kOccupied);
     core_.live.Set(slot);
   });
   core_.unindexed.Append(slot);
@@ -239,8 +240,8 @@ void HnswIndex::Delete(Slot slot) {
   core_.dead_count.fetch_add(1, std::memory_order_relaxed);
   core_.live.Clear(slot);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
-  // LinkOne may set kIndexed while this thread sets kDead. Only the thread that sets its bit first
-  // decrements unindexed_vector_count, because the other thread sees that bit.
+  // IndexClaimedEntry may set kIndexed while this thread sets kDead. Only the thread that sets its
+  // bit first decrements unindexed_vector_count, because the other thread sees that bit.
   if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kIndexed)) {
     core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
   }
@@ -257,7 +258,7 @@ size_t HnswIndex::IndexPending(size_t count_max) {
   size_t count = 0;
   UnindexedQueue::ClaimedEntry claimed;
   while (count < count_max && core_.unindexed.Claim(&claimed)) {
-    LinkOne(claimed, scratch.get());
+    IndexClaimedEntry(claimed, scratch.get());
     ++count;
   }
   core_.epochs.Collect();
@@ -274,16 +275,17 @@ size_t HnswIndex::IndexPending(size_t count_max) {
   return count;
 }
 
-void HnswIndex::LinkOne(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch* scratch) {
+void HnswIndex::IndexClaimedEntry(const UnindexedQueue::ClaimedEntry& claimed,
+                                  LinkScratch* scratch) {
   const EpochManager::Guard guard = core_.epochs.Enter();
   const uint8_t state = core_.graph.State(claimed.slot);
   if (state & Graph::kDead) {
     // Deleted vectors do not need to be added to the graph.
   } else if (state & Graph::kIndexed) {
     // The node is already in the graph but has lost many links. Find new neighbors for it.
-    builder_.Link(core_.MakeBuildScorer(), claimed.slot, scratch);
+    builder_.InsertNode(core_.MakeBuildScorer(), claimed.slot, scratch);
   } else {
-    builder_.Link(core_.MakeBuildScorer(), claimed.slot, scratch);
+    builder_.InsertNode(core_.MakeBuildScorer(), claimed.slot, scratch);
     core_.indexed_vector_count.fetch_add(1, std::memory_order_relaxed);
     if (!(core_.graph.AddState(claimed.slot, Graph::kIndexed) & Graph::kDead)) {
       core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
@@ -310,10 +312,10 @@ bool HnswIndex::PurgeDeleted(const Snapshot& snapshot) {
   return consolidator_.RequestPurge(static_cast<const SnapshotImpl&>(snapshot).sequence());
 }
 
-std::vector<uint64_t> HnswIndex::FragmentedLabels() {
+std::vector<uint64_t> HnswIndex::LabelsToRelocate() {
   const EpochManager::Guard guard = core_.epochs.Enter();
   std::vector<uint64_t> labels;
-  for (const FreeSlots::Range& range : free_.PlanEvacuation()) {
+  for (const FreeSlots::Range& range : free_.PlanDefragmentation()) {
     for (uint64_t slot = range.begin; slot < std::min(range.end, core_.SlotCount()); ++slot) {
       if (core_.live.Test(static_cast<Slot>(slot))) labels.push_back(core_.labels[slot]);
     }
@@ -352,7 +354,7 @@ StatusOr<std::vector<Hit>> HnswIndex::SearchOne(std::span<const float> query,
     return Searcher(core_, options, scale, filter, scratch).Run(scale.vector());
   };
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, WithReadErrorCheck(run));
-  for (Hit& hit : hits) hit.distance = scale.ToMetric(hit.distance);
+  for (Hit& hit : hits) hit.distance = scale.ToOriginalDistance(hit.distance);
   return hits;
 }
 
@@ -404,7 +406,7 @@ float HnswIndex::DistanceTo(std::span<const float> query, const std::byte* row) 
   core_.space.Prepare(scale.vector().data(), &scratch.get()->exact_query);
   float distance = 0;
   core_.space.Distances(scratch.get()->exact_query, &row, 1, &distance);
-  return scale.ToMetric(distance);
+  return scale.ToOriginalDistance(distance);
 }
 
 StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {

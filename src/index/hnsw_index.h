@@ -46,7 +46,7 @@ class HnswIndex final : public VectorIndex {
   Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const override;
   bool PurgeDeleted(const Snapshot& snapshot) override;
-  std::vector<uint64_t> FragmentedLabels() override;
+  std::vector<uint64_t> LabelsToRelocate() override;
   IndexStats Stats() const override;
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const override;
 
@@ -68,10 +68,10 @@ class HnswIndex final : public VectorIndex {
   template <typename Read>
   auto WithReadErrorCheck(const Read& read) const -> decltype(read());
   void RebuildEntryPoints();
-  StatusOr<Slot> TakeSlot();
+  StatusOr<Slot> AllocateSlot();
   Status OutOfMemoryError() const;
   Status Reserve(uint64_t slots);
-  void LinkOne(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch* scratch);
+  void IndexClaimedEntry(const UnindexedQueue::ClaimedEntry& claimed, LinkScratch* scratch);
   // Returns the sequence number of the oldest open snapshot, or Consolidator::kNoSnapshot.
   uint64_t OldestSnapshot() const;
   // Returns a function that tests whether a slot deleted at `sequence` is live in an open snapshot.

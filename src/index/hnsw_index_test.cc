@@ -219,7 +219,7 @@ TEST(Index, ScoresMatchMetricDefinitions) {
 TEST(Index, FindsTrueNeighborsInSiftsmall) {
   const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 10'000);
   const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
-  const auto truth = IdFile::Open(testing::DataPath("siftsmall/siftsmall_groundtruth.ivecs"));
+  const auto truth = IvecsFile::Open(testing::DataPath("siftsmall/siftsmall_groundtruth.ivecs"));
   if (!base.ok() || !queries.ok() || !truth.ok()) GTEST_SKIP() << base.status();
   const auto index = MakeIndex(OptionsOf(static_cast<uint32_t>((*base)[0].size())));
   const auto slots = PutAll(*index, *base);

@@ -10,10 +10,11 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
       options.dimension, options.vector_source,
       ExternalVectors::Context{
           .live_label = [this](Slot slot) -> std::optional<uint64_t> {
-            if ((graph.State(slot) & (Graph::kUsed | Graph::kDead)) != Graph::kUsed) return {};
+            if ((graph.State(slot) & (Graph::kOccupied | Graph::kDead)) != Graph::kOccupied)
+              return {};
             return labels[slot];
           },
-          .substitute = [this](Slot slot, float* vector) { SubstituteVector(slot, vector); }});
+          .approximate_vector = [this](Slot slot, float* out) { SubstituteVector(slot, out); }});
 }
 
 // Fills `vector` with the best available substitute when the vector of `slot` cannot be read from

@@ -97,7 +97,7 @@ struct IndexCore {
   std::atomic<uint64_t> dead_count{0};
   // Number of searches that found mostly deleted nodes. A high count starts the removal of deleted
   // nodes from the graph, even if only a small fraction of all nodes is deleted.
-  mutable std::atomic<uint64_t> obstructed_search_count{0};
+  mutable std::atomic<uint64_t> mostly_deleted_search_count{0};
 
  private:
   std::unique_ptr<ExternalVectors> MakeExternalVectors() const;

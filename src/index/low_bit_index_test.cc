@@ -23,7 +23,7 @@ IndexOptions LowBitOptions(Quantization quantization, Metric metric) {
   options.metric = metric;
   options.quantization = quantization;
   options.ef_construction = 64;
-  options.scanned_components_max = 0;  // Use the graph even if the index is small enough to scan.
+  options.full_scan_threshold_components = 0;  // Use the graph even if the index is small.
   return options;
 }
 

@@ -45,7 +45,7 @@ TEST(Quantizer, ByteValuesAreLossless) {
       EXPECT_EQ(quantizer.Encode(vector.data(), code.data()), 0u);
       quantizer.Decode(code.data(), decoded.data());
       EXPECT_EQ(decoded, vector);
-      EXPECT_EQ(quantizer.ToMetric(CodeDistance(quantizer, vectors[0], vector)),
+      EXPECT_EQ(quantizer.ToHitDistance(CodeDistance(quantizer, vectors[0], vector)),
                 TrueDistance(metric, vectors[0], vector));
     }
     std::vector<float> other = vectors[0];
@@ -95,7 +95,7 @@ TEST(Quantizer, DistancesApproximateExactDistances) {
       for (const auto& vector : vectors) {
         const double truth = TrueDistance(metric, query, vector);
         const double difference =
-            quantizer.ToMetric(CodeDistance(quantizer, query, vector)) - truth;
+            quantizer.ToHitDistance(CodeDistance(quantizer, query, vector)) - truth;
         truth_squares += truth * truth;
         error += difference * difference;
       }
@@ -134,7 +134,7 @@ TEST(Quantizer, SumsDoNotOverflowAtMaxDimension) {
     EXPECT_GT(far, near);
     if (metric != Metric::kL2) {
       const double truth = TrueDistance(metric, vectors[0], vectors[1]);
-      EXPECT_NEAR(quantizer.ToMetric(static_cast<float>(far)), truth, 0.5 * std::abs(truth));
+      EXPECT_NEAR(quantizer.ToHitDistance(static_cast<float>(far)), truth, 0.5 * std::abs(truth));
     }
   }
 }
@@ -180,7 +180,7 @@ TEST(Quantizer, DetectsValuesOnBothSidesOfNarrowRange) {
   for (const float offset : {-20.0f, 20.0f}) {
     std::vector<float> other = vectors[0];
     other[1] += offset;
-    const double distance = quantizer.ToMetric(CodeDistance(quantizer, vectors[0], other));
+    const double distance = quantizer.ToHitDistance(CodeDistance(quantizer, vectors[0], other));
     // The value may be clipped, but its code must still be far outside the trained range.
     EXPECT_GT(distance, 10) << offset;
     EXPECT_LT(distance, 21) << offset;

@@ -49,7 +49,8 @@ double Quantile(std::vector<double> values, double fraction) {
 
 // Returns the mean of the sample without its outliers, because a single outlier could move the mean
 // away from all other rows. A large outlier can mask smaller ones, so they are removed in rounds.
-std::vector<float> TrimmedMean(size_t dimension, size_t count, const Quantizer::SampleRow& sample) {
+std::vector<float> TrimmedMean(size_t dimension, size_t count,
+                               const Quantizer::TrainingRowReader& sample) {
   constexpr int kTrimRoundsMax = 4;
   constexpr double kSquareRatioMax = 100;  // Relative to the median squared distance.
   std::vector<size_t> kept(count);
@@ -92,7 +93,7 @@ double UndoShrinkage(double cosine, double gains) {
 }  // namespace
 
 RabitqQuantizer RabitqQuantizer::Train(Metric metric, size_t dimension, uint32_t bits, size_t count,
-                                       const SampleRow& sample, const Kernels& kernels) {
+                                       const TrainingRowReader& sample, const Kernels& kernels) {
   VECTRON_CHECK(count > 0);
   const RabitqQuantizer centered(metric, bits, TrimmedMean(dimension, count, sample), 1, kernels);
   std::vector<float> row(dimension);
@@ -113,7 +114,7 @@ RabitqQuantizer::RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float
     : Quantizer(metric, centroid.size(), LowBitCodeBytes(centroid.size(), bits)),
       bits_(bits),
       packed_bytes_(padded_bytes() - sizeof(Factors)),
-      plane_bytes_(RoundUp(packed_bytes_, kPackedUnitBytes)),
+      plane_bytes_(RoundUp(packed_bytes_, kPackedRowAlignmentBytes)),
       kernels_(&kernels),
       centroid_(std::move(centroid)),
       axis_(centroid_.begin(), centroid_.end()),
@@ -202,7 +203,7 @@ void RabitqQuantizer::Decode(const uint8_t* code, float* vector) const {
       grid[first + i] = static_cast<float>(2 * (code[i] >> shift & max_level) - max_level);
     }
   }
-  rotation_.Invert(grid.data());
+  rotation_.ApplyInverse(grid.data());
   const Factors factors = FactorsOf(code);
   const double scale = static_cast<double>(factors.norm) * factors.inverse_length;
   for (size_t d = 0; d < dimension(); ++d) {
@@ -276,21 +277,21 @@ void RabitqQuantizer::PrepareCode(const uint8_t* code, PreparedQuery* prepared) 
   prepared->residual.sum = sum;
 }
 
-double RabitqQuantizer::BaseDistance(const ResidualQuery& query, const Factors& row) const {
+double RabitqQuantizer::BaseDistance(const RabitqQueryFactors& query, const Factors& row) const {
   if (metric() == Metric::kL2) {
     return query.norm * query.norm + static_cast<double>(row.norm) * row.norm;
   }
   return (is_dot() ? 0 : 1) - query.projection * row.projection;
 }
 
-double RabitqQuantizer::CosineWeight(const ResidualQuery& query, const Factors& row) const {
+double RabitqQuantizer::CosineWeight(const RabitqQueryFactors& query, const Factors& row) const {
   return (metric() == Metric::kL2 ? 2 : 1) * query.norm * row.norm;
 }
 
 void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* const* rows,
                                 size_t count, float* distances) const {
   constexpr size_t kRowsPerCall = 64;
-  const ResidualQuery query = prepared.residual;
+  const RabitqQueryFactors query = prepared.residual;
   const int32_t level_offset = ((1 << bits_) - 1) * query.sum;
   int32_t sums[kRowsPerCall];
   for (size_t first = 0; first < count; first += kRowsPerCall) {
@@ -318,7 +319,7 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
   }
 }
 
-double RabitqQuantizer::ToMetric(float distance) const {
+double RabitqQuantizer::ToHitDistance(float distance) const {
   if (is_dot()) return distance;
   if (metric() == Metric::kCosine) return std::clamp(distance, 0.0f, 2.0f);
   return std::min<double>(std::sqrt(std::max(distance, 0.0f) / distance_scale_), FLT_MAX);
@@ -335,7 +336,7 @@ float RabitqQuantizer::Norm(const uint8_t* code) const {
 double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
                                float estimate) const {
   if (std::isinf(estimate)) return HUGE_VAL;
-  const ResidualQuery& query = prepared.residual;
+  const RabitqQueryFactors& query = prepared.residual;
   const Factors row = FactorsOf(code);
   // Saturated values carry no information about the distance.
   if (std::abs(estimate) == FLT_MAX || row.norm == FLT_MAX || std::abs(row.projection) == FLT_MAX) {

@@ -33,7 +33,7 @@ class RabitqQuantizer final : public Quantizer {
   // Computes centroid() and radius() from `count` >= 1 sample vectors. If the metric is cosine, the
   // vectors must be normalized.
   static RabitqQuantizer Train(Metric metric, size_t dimension, uint32_t bits, size_t count,
-                               const SampleRow& sample, const Kernels& kernels);
+                               const TrainingRowReader& sample, const Kernels& kernels);
   // Restores a quantizer from saved centroid() and radius() values. They must be finite, and the
   // radius must be positive.
   RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float> centroid, float radius,
@@ -50,7 +50,7 @@ class RabitqQuantizer final : public Quantizer {
   void PrepareCode(const uint8_t* code, PreparedQuery* prepared) const override;
   void Distances(const PreparedQuery& prepared, const std::byte* const* rows, size_t count,
                  float* distances) const override;
-  double ToMetric(float distance) const override;
+  double ToHitDistance(float distance) const override;
   float Norm(const uint8_t* code) const override;
 
   // Returns the z-score of `estimate`, the result of Distances() for `code`, under the hypothesis
@@ -93,8 +93,8 @@ class RabitqQuantizer final : public Quantizer {
   Factors FactorsOf(const void* code) const;
   // The distance (for l2, the squared distance) is BaseDistance() - CosineWeight() * c, where c is
   // the cosine of the angle between the two residuals.
-  double BaseDistance(const ResidualQuery& query, const Factors& row) const;
-  double CosineWeight(const ResidualQuery& query, const Factors& row) const;
+  double BaseDistance(const RabitqQueryFactors& query, const Factors& row) const;
+  double CosineWeight(const RabitqQueryFactors& query, const Factors& row) const;
   // Initializes `prepared` from `split` and returns its zeroed buffer for the components.
   int8_t* ResetQuery(const Split& split, PreparedQuery* prepared) const;
 

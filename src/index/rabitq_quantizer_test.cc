@@ -48,7 +48,7 @@ TEST(RandomRotation, PreservesInnerProductsAndSpreadsBasisVectorsOverAllComponen
     rotation.Apply(a.data());
     rotation.Apply(b.data());
     EXPECT_NEAR(InnerProduct(a, b), before, 1e-3) << dimension;
-    rotation.Invert(a.data());
+    rotation.ApplyInverse(a.data());
     EXPECT_LT(testing::TrueDistance(Metric::kL2, a, original), 1e-3) << dimension;
     for (size_t d = 0; d < dimension; d += 31) {
       std::vector<float> axis(dimension);

@@ -76,7 +76,7 @@ void RandomRotation::Apply(float* vector) const {
 
 // The inverse of a rotation is its transpose. Every step of Apply is a symmetric matrix, so the
 // transpose consists of the same steps in reverse order.
-void RandomRotation::Invert(float* vector) const {
+void RandomRotation::ApplyInverse(float* vector) const {
   for (size_t round = kRotationRounds; round-- > 0;) {
     if (block_ != dimension_) Butterflies(vector, vector + dimension_ / 2, dimension_ / 2);
     WalshHadamard(vector + BlockStart(round, dimension_, block_), block_);

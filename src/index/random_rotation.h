@@ -25,7 +25,7 @@ class RandomRotation {
 
   // Apply the rotation or its inverse in place to a vector of dimension() floats.
   void Apply(float* vector) const;
-  void Invert(float* vector) const;
+  void ApplyInverse(float* vector) const;
 
   size_t dimension() const { return dimension_; }
 

@@ -161,7 +161,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
     MutexLock lock(snapshot_mutex);
     take_snapshot();
   }
-  while (checkpoints.load() == 0) {
+  while (checkpoints.load() == 0 && !::testing::Test::HasFailure()) {
   }
   threads.Join();
 
@@ -305,7 +305,8 @@ TEST(Stress, ReplacedPointIsNeverMissed) {
     });
   }
   uint64_t replacements = 0;
-  while (replacements < 5000u * kScale || searches.load() < 500) {
+  while ((replacements < 5000u * kScale || searches.load() < 500) &&
+         !::testing::Test::HasFailure()) {
     const auto next = index->Put(far_vector, kPoint + ++replacements);
     ASSERT_TRUE(next.ok());
     index->Delete(slot);

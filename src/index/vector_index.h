@@ -27,9 +27,9 @@ inline constexpr Slot kNoSlot = ~Slot{0};
 // flag, and kNoSlot is reserved.
 inline constexpr uint64_t kSlotsMax = (uint64_t{1} << 31) - 1;
 
-// Default for IndexOptions::scanned_components_max. Equivalent to 40,960 vectors of dimension 128
-// or 20,480 of dimension 384, which take about a millisecond to scan.
-inline constexpr uint64_t kScannedComponentsMax = uint64_t{10} << 20;
+// Default for IndexOptions::full_scan_threshold_components. Equivalent to 40,960 vectors of
+// dimension 128 or 20,480 of dimension 384, which take about a millisecond to scan.
+inline constexpr uint64_t kFullScanThresholdComponents = uint64_t{10} << 20;
 
 struct IndexOptions {
   uint32_t dimension = 0;
@@ -52,7 +52,7 @@ struct IndexOptions {
   // value, because exact results are cheap at that size. The 128 accounts for the fixed cost of
   // scanning a vector. The limit is divided among the shards (see SearchOptions::shard_count). Set
   // it to 0 to disable this rule in tests and benchmarks of the graph.
-  uint64_t scanned_components_max = kScannedComponentsMax;
+  uint64_t full_scan_threshold_components = kFullScanThresholdComponents;
 };
 
 inline constexpr uint32_t kMMin = 2;
@@ -92,7 +92,8 @@ struct SearchOptions {
   uint32_t ef = 64;    // Beam width. Raised to k if smaller.
   bool exact = false;  // Scan every vector instead of searching the graph.
   // Number of shards that the request searches (>= 1). Each gets an equal share of
-  // IndexOptions::scanned_components_max, so adding shards does not add to the cost of scanning.
+  // IndexOptions::full_scan_threshold_components, so adding shards does not add to the cost of
+  // scanning.
   uint32_t shard_count = 1;
 
   // Uses the full vectors throughout, as if there were no codes.
@@ -135,12 +136,12 @@ struct SearchOptions {
 };
 
 // Returns whether `vector_count` vectors are within this shard's share of
-// IndexOptions::scanned_components_max.
+// IndexOptions::full_scan_threshold_components.
 inline bool IsSmallEnoughToScan(uint64_t vector_count, const IndexOptions& index,
                                 const SearchOptions& search) {
   constexpr uint64_t kRowOverheadComponents = 128;  // Fixed cost of scanning one vector.
   return vector_count * (index.dimension + kRowOverheadComponents) <=
-         index.scanned_components_max / search.shard_count;
+         index.full_scan_threshold_components / search.shard_count;
 }
 
 struct IndexStats {
@@ -231,8 +232,8 @@ class VectorIndex {
   // Range search: returns up to options.k nearest live vectors with Hit::distance <= `radius`.
   // Repeats Search with a growing k until a result lies outside the radius, so it has the same
   // recall and error codes as Search. Also returns INVALID_ARGUMENT if `radius` is NaN.
-  StatusOr<std::vector<Hit>> SearchWithin(std::span<const float> query, float radius,
-                                          const SearchOptions& options) const;
+  StatusOr<std::vector<Hit>> RangeSearch(std::span<const float> query, float radius,
+                                         const SearchOptions& options) const;
 
   // Returns the exact distance, as defined for Hit, between `query` and a live slot.
   virtual StatusOr<float> Distance(std::span<const float> query, Slot slot) const = 0;
@@ -265,7 +266,7 @@ class VectorIndex {
   // Returns the labels of the live vectors in slot ranges that are mostly empty. These vectors
   // prevent the memory of their ranges from being released. The caller can compact the index by
   // putting each of these vectors again and deleting its old slot. Thread-safe.
-  virtual std::vector<uint64_t> FragmentedLabels() = 0;
+  virtual std::vector<uint64_t> LabelsToRelocate() = 0;
 
   virtual IndexStats Stats() const = 0;
 

@@ -129,7 +129,7 @@ bool VectorStore::Write(Slot slot, const float* vector) {
   return true;
 }
 
-bool VectorStore::KeepAsFloats(uint64_t first, uint64_t count) {
+bool VectorStore::EnsureFloatStorage(uint64_t first, uint64_t count) {
   if (external_ != nullptr) return true;
   for (uint64_t slab = first >> shift_; slab << shift_ < first + count; ++slab) {
     if (!IsBytes(Row(static_cast<Slot>(slab << shift_)))) continue;
@@ -176,14 +176,14 @@ void VectorStore::PrefetchRows(const std::byte* const* rows, size_t count) const
   for (size_t i = 0; i < count; ++i) Prefetch(rows[i]);
 }
 
-uint64_t VectorStore::Discard(uint64_t first, uint64_t count) {
+uint64_t VectorStore::ReleaseMemory(uint64_t first, uint64_t count) {
   if (external_ != nullptr) return 0;
   uint64_t bytes = 0;
   for (uint64_t slot = first; slot < first + count;) {
     const uint64_t contiguous = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
     std::byte* row = At(static_cast<Slot>(slot));
-    bytes += IsBytes(row) ? index::Discard(row - kByteRowTag, contiguous * byte_stride_)
-                          : index::Discard(row, contiguous * float_stride_);
+    bytes += IsBytes(row) ? index::ReleaseMemory(row - kByteRowTag, contiguous * byte_stride_)
+                          : index::ReleaseMemory(row, contiguous * float_stride_);
     slot += contiguous;
   }
   return bytes;

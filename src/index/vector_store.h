@@ -56,11 +56,11 @@ class VectorStore {
   [[nodiscard]] bool Write(Slot slot, const float* vector);
 
   // To load a checkpoint, reserve all slots and then, before the first search:
-  // 1. Call KeepAsFloats for each range of slots whose vectors may not fit in bytes. It converts
-  //    their slabs to floats, and returns false if out of memory.
+  // 1. Call EnsureFloatStorage for each range of slots whose vectors may not fit in bytes. It
+  //    converts their slabs to floats, and returns false if out of memory.
   // 2. Call Restore or RestoreBytes for each slot, from any number of threads.
   // 3. Call FinishRestore.
-  [[nodiscard]] bool KeepAsFloats(uint64_t first, uint64_t count);
+  [[nodiscard]] bool EnsureFloatStorage(uint64_t first, uint64_t count);
   void Restore(Slot slot, const float* vector);
   void RestoreBytes(Slot slot, const uint8_t* bytes);
   void FinishRestore(uint64_t slot_count) { written_end_ = slot_count; }
@@ -106,7 +106,7 @@ class VectorStore {
 
   // Releases the memory of the unused slots [first, first + count) to the OS, and returns the
   // number of bytes released. The caller must hold an EpochManager::Guard.
-  uint64_t Discard(uint64_t first, uint64_t count);
+  uint64_t ReleaseMemory(uint64_t first, uint64_t count);
 
   // Returns the memory used by the reserved slots, rounded up to pages. Thread-safe.
   uint64_t memory_bytes() const;

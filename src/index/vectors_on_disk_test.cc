@@ -45,7 +45,7 @@ class VectorsOnDisk : public ::testing::Test {
             .m = 8,
             .ef_construction = 40,
             .vector_source = source_,
-            .scanned_components_max = 0};  // Search the graph even though the index is small.
+            .full_scan_threshold_components = 0};  // Use the graph even if the index is small.
   }
   static IndexOptions InMemoryOptions(IndexOptions options) {
     options.vector_source = nullptr;
@@ -144,9 +144,9 @@ TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
   source_->error = Internal("must not be read");
-  ExternalVectors::TakeError().IgnoreError();
+  ExternalVectors::TakeThreadLocalError().IgnoreError();
   Reload(*index, OnDiskOptions());
-  EXPECT_EQ(ExternalVectors::TakeError(), OkStatus());
+  EXPECT_EQ(ExternalVectors::TakeThreadLocalError(), OkStatus());
 }
 
 // 8-bit codes represent byte-valued vectors without loss. This test adds one vector with a

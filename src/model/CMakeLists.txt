@@ -6,7 +6,7 @@ vectron_library(vectron_model
     payload/datetime.cc
     payload/edit.cc
     payload/filter.cc
-    payload/filter_analysis.cc
+    payload/filter_index_options.cc
     payload/filter_json.cc
     payload/filter_ref.cc
     payload/filter_v1.cc
@@ -36,7 +36,7 @@ vectron_test(model_test
     collection_test.cc
     payload/datetime_test.cc
     payload/edit_test.cc
-    payload/filter_analysis_test.cc
+    payload/filter_index_options_test.cc
     payload/filter_ref_test.cc
     payload/filter_test.cc
     payload/index_test.cc

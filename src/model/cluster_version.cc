@@ -20,8 +20,8 @@ std::string VersionRange::ToString() const {
   return min == max ? std::to_string(min) : fmt::format("{}-{}", min, max);
 }
 
-Status CheckSupports(std::string_view node, const VersionRange& versions, ClusterVersion version,
-                     Reason reason) {
+Status CheckClusterVersionSupported(std::string_view node, const VersionRange& versions,
+                                    ClusterVersion version, Reason reason) {
   if (version == 0 || versions.Contains(version)) return OkStatus();
   return MakeError(
       reason,
@@ -31,8 +31,8 @@ Status CheckSupports(std::string_view node, const VersionRange& versions, Cluste
                                          : "first upgrade the cluster to an intermediate release"));
 }
 
-Status CheckOverlap(std::string_view node, const VersionRange& versions, std::string_view other,
-                    const VersionRange& other_versions) {
+Status CheckVersionRangesOverlap(std::string_view node, const VersionRange& versions,
+                                 std::string_view other, const VersionRange& other_versions) {
   if (versions.Overlaps(other_versions)) return OkStatus();
   return MakeError(
       Reason::kIncompatibleFormat,

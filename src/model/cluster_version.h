@@ -85,11 +85,12 @@ inline constexpr VersionRange kSupportedVersions{kClusterVersionMin, kClusterVer
 // Checks that a node's supported `versions` contain the cluster version, `version`. If they do not,
 // returns an error with the code `reason` and a message that names `node` and suggests a fix.
 // Always succeeds if `version` is 0 (unknown).
-Status CheckSupports(std::string_view node, const VersionRange& versions, ClusterVersion version,
-                     Reason reason = Reason::kIncompatibleFormat);
+Status CheckClusterVersionSupported(std::string_view node, const VersionRange& versions,
+                                    ClusterVersion version,
+                                    Reason reason = Reason::kIncompatibleFormat);
 
 // Returns INCOMPATIBLE_FORMAT unless the two named nodes have a version in common.
-Status CheckOverlap(std::string_view node, const VersionRange& versions, std::string_view other,
-                    const VersionRange& other_versions);
+Status CheckVersionRangesOverlap(std::string_view node, const VersionRange& versions,
+                                 std::string_view other, const VersionRange& other_versions);
 
 }  // namespace vectron

@@ -20,21 +20,23 @@ TEST(ClusterVersionTest, FeatureIsRejectedBelowItsRequiredVersion) {
 TEST(ClusterVersionTest, VersionRangesOfTwoNodesMustOverlap) {
   const VersionRange local_versions{3, 5};
   for (const VersionRange other : {VersionRange{1, 3}, {5, 9}, {4, 4}, {1, 9}}) {
-    EXPECT_TRUE(CheckOverlap("a", local_versions, "b", other).ok()) << other.ToString();
+    EXPECT_TRUE(CheckVersionRangesOverlap("a", local_versions, "b", other).ok())
+        << other.ToString();
   }
   for (const VersionRange other : {VersionRange{1, 2}, {6, 6}}) {
-    EXPECT_EQ(ReasonOf(CheckOverlap("a", local_versions, "b", other)), Reason::kIncompatibleFormat);
+    EXPECT_EQ(ReasonOf(CheckVersionRangesOverlap("a", local_versions, "b", other)),
+              Reason::kIncompatibleFormat);
   }
 }
 
 TEST(ClusterVersionTest, NodeMustSupportTheClusterVersion) {
   // 0 means that the cluster version is unknown, which every node accepts.
   for (const ClusterVersion version : {0u, 2u, 3u}) {
-    EXPECT_TRUE(CheckSupports("a", {2, 3}, version).ok()) << version;
+    EXPECT_TRUE(CheckClusterVersionSupported("a", {2, 3}, version).ok()) << version;
   }
-  EXPECT_THAT(std::string(CheckSupports("a", {2, 3}, 4).message()),
+  EXPECT_THAT(std::string(CheckClusterVersionSupported("a", {2, 3}, 4).message()),
               ::testing::HasSubstr("at version 4, but a supports 2-3; run a newer release"));
-  EXPECT_THAT(std::string(CheckSupports("a", {2, 3}, 1).message()),
+  EXPECT_THAT(std::string(CheckClusterVersionSupported("a", {2, 3}, 1).message()),
               ::testing::HasSubstr("first upgrade the cluster"));
 }
 

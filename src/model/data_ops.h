@@ -112,7 +112,7 @@ struct Select {
   std::vector<PayloadPath> payload_include = {};
   std::vector<PayloadPath> payload_exclude = {};
 
-  bool includes_content() const { return payload || vectors; }
+  bool includes_payload_or_vectors() const { return payload || vectors; }
   bool operator==(const Select&) const = default;
 };
 

@@ -12,28 +12,31 @@
 namespace vectron {
 
 // Sent with a request to record how the gateway resolved the collection name in the request.
-struct CatalogStamp {
+struct CatalogLookup {
   // Version of the cached cluster map in which the name was looked up. 0 means that the gateway
   // confirmed during this request that the collection's metadata is current, so no fence applies.
   uint64_t version = 0;
   bool via_alias = false;
 };
 
-// The minimum CatalogStamp versions that a shard accepts, for requests that address the collection
-// by name and by alias. Neither ever decreases. Invariant: by_name <= by_alias.
+// The minimum CatalogLookup versions that a shard accepts, for requests that address the collection
+// by name and by alias. Neither ever decreases.
+// Invariant: min_version_by_name <= min_version_by_alias.
 struct Fence {
-  uint64_t by_name = 0;
-  uint64_t by_alias = 0;
+  uint64_t min_version_by_name = 0;
+  uint64_t min_version_by_alias = 0;
 
   // The map version that last raised the fence; 0 if none did.
-  uint64_t version() const { return by_alias; }
+  uint64_t version() const { return min_version_by_alias; }
 
-  bool Admits(const CatalogStamp& stamp) const {
-    return stamp.version == 0 || stamp.version >= (stamp.via_alias ? by_alias : by_name);
+  bool Admits(const CatalogLookup& catalog_lookup) const {
+    return catalog_lookup.version == 0 ||
+           catalog_lookup.version >=
+               (catalog_lookup.via_alias ? min_version_by_alias : min_version_by_name);
   }
   void RaiseTo(const Fence& other) {
-    by_name = std::max(by_name, other.by_name);
-    by_alias = std::max(by_alias, other.by_alias);
+    min_version_by_name = std::max(min_version_by_name, other.min_version_by_name);
+    min_version_by_alias = std::max(min_version_by_alias, other.min_version_by_alias);
   }
 
   bool operator==(const Fence&) const = default;
@@ -57,9 +60,9 @@ inline FenceScope ScopeUnion(FenceScope a, FenceScope b) {
   return ScopeIncludes(b, a) ? b : FenceScope::kAliasesAndSettings;
 }
 
-// Returns the STALE_EPOCH error with which a shard rejects a request whose CatalogStamp is below
-// the fence. For a write, this guarantees that no attempt with that stamp has been or will be
-// applied.
+// Returns the STALE_EPOCH error with which a shard rejects a request whose CatalogLookup is below
+// the fence. For a write, this guarantees that no attempt with that CatalogLookup has been or
+// will be applied.
 inline Status FencedError() {
   return MakeError(Reason::kStaleEpoch, "the request was resolved with outdated metadata",
                    {{"fence", "rejected"}});
@@ -70,10 +73,10 @@ inline bool IsFenced(const Status& status) {
 
 // Returns the UNAVAILABLE error with which the placement driver abandons a metadata change because
 // a shard did not commit the new fence.
-inline Status FenceFailed(std::string_view message) {
+inline Status FenceNotCommittedError(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{"fence", "failed"}});
 }
-inline bool IsFenceFailure(const Status& status) {
+inline bool IsFenceNotCommitted(const Status& status) {
   return DetailsOf(status) == ErrorDetails{{"fence", "failed"}};
 }
 

@@ -10,11 +10,11 @@ inline constexpr size_t kPayloadDepthMax = 256;
 
 // Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry.
 // Per point written.
-inline constexpr size_t kWritePointBytes = 512;
+inline constexpr size_t kMemoryBytesPerWrittenPoint = 512;
 // Per payload key to delete. A nested key such as "a.b" counts once for each path component.
-inline constexpr size_t kDeletedKeyBytes = 512;
+inline constexpr size_t kMemoryBytesPerDeletedKey = 512;
 // Per term (dimension of a sparse vector) that the index does not contain yet.
-inline constexpr size_t kSparseTermBytes = 192;
+inline constexpr size_t kMemoryBytesPerSparseTerm = 192;
 
 // Per-request limits, checked by the gateway and again by the worker. An error identifies the
 // exceeded limit. See collection.h for limits on collection settings and point.h for limits on ids.

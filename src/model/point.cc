@@ -36,7 +36,7 @@ StatusOr<PointId> PointId::FromString(std::string_view text) {
   return PointId(std::string(text));
 }
 
-uint64_t PointId::RingHash() const {
+uint64_t PointId::ShardingHash() const {
   if (is_number()) {
     char key[9] = {kNumberTag};
     const uint64_t big_endian = __builtin_bswap64(number());

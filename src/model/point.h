@@ -34,9 +34,9 @@ class PointId {
   // Requires !is_number().
   const std::string& text() const { return std::get<std::string>(value_); }
 
-  // Returns the position on the hash ring: the 64-bit XXH3 of Key() with seed 0. This is part of
-  // the storage format and must never change.
-  uint64_t RingHash() const;
+  // Returns the hash that determines the point's shard: the 64-bit XXH3 of Key() with seed 0. This
+  // is part of the storage format and must never change.
+  uint64_t ShardingHash() const;
 
   // Appends a key whose byte order matches the id order: tag 0 followed by the big-endian integer,
   // or tag 1 followed by the text.
@@ -52,7 +52,7 @@ class PointId {
 
   template <typename H>
   friend H AbslHashValue(H h, const PointId& id) {
-    return H::combine(std::move(h), id.RingHash());
+    return H::combine(std::move(h), id.ShardingHash());
   }
 
  private:

@@ -35,9 +35,9 @@ TEST(PointIdTest, RejectsInvalidStringsAndKeys) {
   }
 }
 
-TEST(PointIdTest, RingHashIsStable) {
-  EXPECT_EQ(PointId(uint64_t{1}).RingHash(), 746442697922379352u);
-  EXPECT_EQ(PointId(std::string("a")).RingHash(), 2434250871652260420u);
+TEST(PointIdTest, ShardingHashIsStable) {
+  EXPECT_EQ(PointId(uint64_t{1}).ShardingHash(), 746442697922379352u);
+  EXPECT_EQ(PointId(std::string("a")).ShardingHash(), 2434250871652260420u);
 }
 
 }  // namespace

@@ -195,7 +195,8 @@ Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
 // A committed write cannot be aborted, so its cost is estimated from the number of points and
 // checked against the request's memory and work (CPU) budgets before it is proposed to Raft.
 Status ValidateWriteSize(size_t point_count, const Limits& limits) {
-  const uint64_t points_max_by_memory = limits.request_memory_bytes_max / kWritePointBytes;
+  const uint64_t points_max_by_memory =
+      limits.request_memory_bytes_max / kMemoryBytesPerWrittenPoint;
   const uint64_t points_max_by_work = limits.write_work_max / work::kRecord;
   if (point_count <= std::min(points_max_by_memory, points_max_by_work)) return OkStatus();
   return MakeError(
@@ -270,7 +271,7 @@ Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limi
   // not subject to a memory budget.
   size_t key_count = op.keys.size();
   for (const PayloadPath& path : op.paths) key_count += path.steps.size();
-  const size_t key_count_max = limits.request_memory_bytes_max / kDeletedKeyBytes;
+  const size_t key_count_max = limits.request_memory_bytes_max / kMemoryBytesPerDeletedKey;
   if (key_count <= key_count_max) return OkStatus();
   return MakeError(Reason::kLimitExceeded,
                    fmt::format("deleting {} keys and path steps exceeds the memory budget, which "
@@ -344,7 +345,7 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
   }
   for (const auto* list : {&examples.positives, &examples.negatives}) {
     for (const QueryVector& example : *list) {
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::Comparison(example.values.size())));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::DistanceCost(example.values.size())));
       const Status status = ValidateValues(config, example.values, example.indices);
       if (!status.ok()) return Annotate(status, "an example");
     }
@@ -379,7 +380,7 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) 
       factor != 0 && !(std::isfinite(factor) && factor >= 1)) {
     return InvalidArgument(fmt::format("oversampling is {}, it must be at least 1", factor));
   }
-  VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
+  VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   if (!query.after.has_value()) return OkStatus();
   if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");
   if (!std::isfinite(query.after->score)) return InvalidArgument("after: the score is not finite");
@@ -396,7 +397,7 @@ Status ValidateSelect(const CollectionConfig& config, const Select& select) {
 
 Status ValidateScroll(const ScrollQuery& query) {
   if (query.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
-  VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
+  VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
   if (!query.id_set.empty() && (is_ordered || !query.filter.empty())) {
     return InvalidArgument("scrolling an id set does not support ordering or filters");
@@ -419,7 +420,7 @@ Status ValidateScroll(const ScrollQuery& query) {
 }
 
 Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query) {
-  VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
+  VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
   if (spec == nullptr) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));

@@ -120,7 +120,7 @@ TEST(ValidationTest, ChecksVectorNames) {
 }
 
 TEST(ValidationTest, PayloadKeysToDeleteMustFitTheMemoryBudget) {
-  const Limits limits{.request_memory_bytes_max = 4 * kDeletedKeyBytes};
+  const Limits limits{.request_memory_bytes_max = 4 * kMemoryBytesPerDeletedKey};
   const CollectionConfig config = SingleVectorConfig(Metric::kL2, 1);
   DeletePayloadKeys op{{PointId(uint64_t{1})}, {"a"}, {*PayloadPath::Parse("b[].c")}};
   EXPECT_TRUE(ValidateWrite(config, op, limits).ok());
@@ -132,7 +132,7 @@ TEST(ValidationTest, PayloadKeysToDeleteMustFitTheMemoryBudget) {
 
 TEST(ValidationTest, ChecksBatchesAndIds) {
   Limits limits;
-  limits.request_memory_bytes_max = 2 * kWritePointBytes;
+  limits.request_memory_bytes_max = 2 * kMemoryBytesPerWrittenPoint;
   const CollectionConfig config = SingleVectorConfig(Metric::kL2, 1);
   EXPECT_EQ(ValidateWrite(config, UpsertPoints{}, limits).message(), "the request has no points");
   UpsertPoints three{{MakePoint(1, {1}), MakePoint(2, {1}), MakePoint(3, {1})}};

@@ -34,14 +34,14 @@ void ForEachDenseRow(const CollectionConfig& config, Vectors& vectors, Visit vis
 
 }  // namespace
 
-void RoundValues(Datatype datatype, std::span<float> values) {
+void RoundToDatatype(Datatype datatype, std::span<float> values) {
   if (datatype == Datatype::kFloat32) return;
   for (float& value : values) value = RoundValue(datatype, value);
 }
 
-void RoundVectors(const CollectionConfig& config, WriteOp* op) {
+void RoundVectorsToDatatype(const CollectionConfig& config, WriteOp* op) {
   const auto round = [](const VectorConfig& vector, std::span<float> row) {
-    RoundValues(vector.datatype, row);
+    RoundToDatatype(vector.datatype, row);
   };
   std::visit(
       [&](auto& body) {
@@ -73,7 +73,7 @@ void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVec
     if (squares == 0 || std::abs(squares - 1) <= tolerance) return;
     const double length = std::sqrt(squares);
     for (float& value : row) value = static_cast<float>(value / length);
-    RoundValues(vector.datatype, row);
+    RoundToDatatype(vector.datatype, row);
   });
 }
 

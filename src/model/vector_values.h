@@ -16,10 +16,10 @@ inline constexpr float kFloat16Overflow = 65'520;
 
 // Rounds finite `values` to `datatype`. float16 rounds to the nearest IEEE 754 binary16 value, ties
 // to even. uint8 drops the fraction and saturates at 0 and 255.
-void RoundValues(Datatype datatype, std::span<float> values);
+void RoundToDatatype(Datatype datatype, std::span<float> values);
 
 // Rounds each vector in `op` to the datatype of its vector field. `op` must have passed validation.
-void RoundVectors(const CollectionConfig& config, WriteOp* op);
+void RoundVectorsToDatatype(const CollectionConfig& config, WriteOp* op);
 
 // Returns whether `op` writes a zero vector to a vector field that uses the cosine metric. A vector
 // that rounds to all zeros also counts. `op` must have passed validation.

@@ -83,9 +83,10 @@ bool IsCertificateDnsName(std::string_view name) {
 }
 
 // Creates a key and a certificate for it. Without an issuer, the certificate is self-signed.
-StatusOr<KeyPair> CreateKeyAndCertificate(const std::string& common_name, Validity validity,
-                                          const X509Extensions& extensions, X509* issuer,
-                                          EVP_PKEY* issuer_key) {
+StatusOr<CertificateAndKey> CreateKeyAndCertificate(const std::string& common_name,
+                                                    Validity validity,
+                                                    const X509Extensions& extensions, X509* issuer,
+                                                    EVP_PKEY* issuer_key) {
   const X509KeyPtr key(EVP_EC_gen("P-256"), EVP_PKEY_free);
   const X509Ptr certificate(X509_new(), X509_free);
   const std::shared_ptr<BIGNUM> serial(BN_new(), BN_free);
@@ -115,7 +116,7 @@ StatusOr<KeyPair> CreateKeyAndCertificate(const std::string& common_name, Validi
   }
   // A null digest selects the default for the issuer's key type.
   if (!ok || X509_sign(x, issuer_key, nullptr) <= 0) return failed();
-  KeyPair pair{
+  CertificateAndKey pair{
       WritePem([&](BIO* out) { return PEM_write_bio_X509(out, x); }), WritePem([&](BIO* out) {
         return PEM_write_bio_PrivateKey(out, key.get(), nullptr, nullptr, 0, nullptr, nullptr);
       })};
@@ -125,7 +126,7 @@ StatusOr<KeyPair> CreateKeyAndCertificate(const std::string& common_name, Validi
 
 }  // namespace
 
-StatusOr<KeyPair> CreateAuthority(Validity validity) {
+StatusOr<CertificateAndKey> CreateCertificateAuthority(Validity validity) {
   // A unique name distinguishes the old CA from the new one during a rotation.
   uint32_t suffix = 0;
   if (RAND_bytes(reinterpret_cast<unsigned char*>(&suffix), sizeof(suffix)) != 1) {
@@ -138,8 +139,9 @@ StatusOr<KeyPair> CreateAuthority(Validity validity) {
                                  nullptr, nullptr);
 }
 
-StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<std::string>& names,
-                                   Validity validity) {
+StatusOr<CertificateAndKey> IssueCertificate(const CertificateAndKey& authority,
+                                             const std::vector<std::string>& names,
+                                             Validity validity) {
   if (names.empty()) return InvalidArgument("a certificate needs at least one name");
   std::string subject_alt_names;
   for (const std::string& name : names) {

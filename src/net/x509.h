@@ -17,7 +17,7 @@ namespace vectron::net {
 // ".internal" names.
 inline constexpr char kNodeCertificateName[] = "node.vectron.internal";
 
-struct KeyPair {
+struct CertificateAndKey {
   std::string certificate;
   std::string private_key;
 };
@@ -29,14 +29,15 @@ struct Validity {
 };
 
 // Creates a self-signed certificate authority with a new ECDSA P-256 key.
-StatusOr<KeyPair> CreateAuthority(Validity validity);
+StatusOr<CertificateAndKey> CreateCertificateAuthority(Validity validity);
 
 // Issues a certificate for TLS servers and clients with a new ECDSA P-256 key. `names` are DNS
 // names or IP addresses. `authority.certificate` may be a bundle, in which case the issuer is the
 // CA certificate that matches `authority.private_key`. Fails if the issuer expires before
 // `validity.not_after`.
-StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<std::string>& names,
-                                   Validity validity);
+StatusOr<CertificateAndKey> IssueCertificate(const CertificateAndKey& authority,
+                                             const std::vector<std::string>& names,
+                                             Validity validity);
 
 // Returns the period in which all certificates of `chain` are valid.
 StatusOr<Validity> ValidityOf(std::string_view chain);

@@ -166,7 +166,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::TransferLeadership& change, const 
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
   VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
   const Replica* target = ReplicaOn(*group, change.to);
-  if (target == nullptr || !target->is_member()) {
+  if (target == nullptr || !target->is_stable_voter()) {
     return InvalidArgument(
         fmt::format("node {} is not a member of {}", change.to.value(), NameOf(*group)));
   }

@@ -40,8 +40,8 @@ void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) 
   catalog->tombstones.insert({group, replica.replica, replica.node});
   // Unsafe recovery (RecoverShard) gave this replica a new id. If its node has not applied that
   // change, the node still has the data under the old id.
-  if (replica.successor_of != ReplicaId()) {
-    catalog->tombstones.insert({group, replica.successor_of, replica.node});
+  if (replica.recovered_from != ReplicaId()) {
+    catalog->tombstones.insert({group, replica.recovered_from, replica.node});
   }
 }
 
@@ -188,8 +188,8 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   NodeInfo info = command.info;
   info.node = existing == nullptr ? NodeId() : existing->node;
   VECTRON_RETURN_IF_ERROR(CheckGeneration(command, info.node, *catalog));
-  VECTRON_RETURN_IF_ERROR(CheckSupports("this node", info.versions, catalog->cluster_version,
-                                        Reason::kInvalidArgument));
+  VECTRON_RETURN_IF_ERROR(CheckClusterVersionSupported(
+      "this node", info.versions, catalog->cluster_version, Reason::kInvalidArgument));
   VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplacedNode(command, info.node, catalog));
   if (displaced != nullptr) {
     displaced->addresses = {};
@@ -338,7 +338,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   if (command.config.replication_factor == 0) return ZeroReplicationFactorError();
   const auto existing = catalog->collections.find(command.config.name);
   if (existing != catalog->collections.end()) {
-    return CollectionExists(command.config, existing->second.config);
+    return CollectionExistsError(command.config, existing->second.config);
   }
   const AliasTargets targets = AliasTargetsOf(*catalog);
   if (const auto alias = targets.find(command.config.name); alias != targets.end()) {
@@ -691,7 +691,7 @@ void AdvanceIdCounters(Catalog* catalog) {
       }
     }
   }
-  catalog->next_node = NodeId(catalog->next_node.value() + kRecoveryNodeGap);
+  catalog->next_node = NodeId(catalog->next_node.value() + kRecoveryNodeIdGap);
   catalog->next_collection = CollectionId(catalog->next_collection.value() + kRecoveryIdGap);
   catalog->next_shard = ShardId(catalog->next_shard.value() + kRecoveryIdGap);
   catalog->next_replica = ReplicaId(catalog->next_replica.value() + kRecoveryIdGap);
@@ -800,7 +800,8 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   Catalog changed = *catalog;
   VECTRON_ASSIGN_OR_RETURN(const CommandResult result, ApplyBody(command, &changed));
   const FenceScopes scopes = RequiredFences(*catalog, changed);
-  VECTRON_ASSIGN_OR_RETURN(const FenceVersions required_fences, RaisedFences(scopes, *catalog));
+  VECTRON_ASSIGN_OR_RETURN(const FenceVersions required_fences,
+                           CheckFencesRaised(scopes, *catalog));
   if (required_fences != *command.enforced_fences) {
     return MakeError(Reason::kStaleEpoch,
                      "the fences required by the change are no longer the enforced ones");
@@ -817,7 +818,7 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   return result;
 }
 
-Status CollectionExists(const CollectionConfig& config, const CollectionConfig& existing) {
+Status CollectionExistsError(const CollectionConfig& config, const CollectionConfig& existing) {
   CollectionConfig desired = config;
   if (desired.shard_count == 0) desired.shard_count = existing.shard_count;
   if (desired.replication_factor == 0) desired.replication_factor = existing.replication_factor;

@@ -160,10 +160,10 @@ struct RecoverShard {
 
 // If a majority of the placement group is lost, the lost members may have allocated ids in log
 // entries that the surviving members never received. To avoid reusing those ids, recovery skips
-// kRecoveryIdGap collection, shard and replica ids, kRecoveryNodeGap node ids, and
+// kRecoveryIdGap collection, shard and replica ids, kRecoveryNodeIdGap node ids, and
 // kRecoveryVersionGap map versions.
 inline constexpr uint64_t kRecoveryIdGap = 1'000'000;
-inline constexpr uint64_t kRecoveryNodeGap = 1'000;
+inline constexpr uint64_t kRecoveryNodeIdGap = 1'000;
 
 // Unsafe recovery of the placement group (ADR 64), and the first command that the recovered group
 // commits. `member` becomes the only member, and `lost_nodes` are removed permanently. It has no
@@ -247,7 +247,7 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog);
 
 // Builds the COLLECTION_EXISTS error for creating `config` when `existing` has the same name. When
 // comparing the settings, a shard_count or replication_factor of 0 matches any value.
-Status CollectionExists(const CollectionConfig& config, const CollectionConfig& existing);
+Status CollectionExistsError(const CollectionConfig& config, const CollectionConfig& existing);
 
 // Extracts the part of the catalog that gateways and workers need.
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);

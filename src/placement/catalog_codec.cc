@@ -1,7 +1,7 @@
 #include "placement/catalog_codec.h"
 
 #include "base/check.h"
-#include "placement/values_codec.h"
+#include "placement/codec_helpers.h"
 
 namespace vectron::placement {
 namespace {

@@ -4,14 +4,14 @@
 #include <filesystem>
 #include <limits>
 
-#include "consensus/testing/random_run.h"
+#include "consensus/testing/randomized_simulation.h"
 #include "consensus/testing/sim_fixture.h"
 #include "placement/catalog_machine.h"
 #include "placement/testing/catalog_fixture.h"
 
 // Runs the catalog (the cluster's metadata) in a Raft group under random faults. See
-// consensus/testing/random_run.h. Every replica and every response must match a reference model,
-// which applies the committed log to an in-memory catalog.
+// consensus/testing/randomized_simulation.h. Every replica and every response must match a
+// reference model, which applies the committed log to an in-memory catalog.
 
 namespace vectron::placement {
 namespace {
@@ -144,7 +144,7 @@ using CatalogSimulationTest = vectron::testing::SimTest;
 TEST_F(CatalogSimulationTest, SameSeedGivesSameRun) {
   const auto run_and_get_stats = [] {
     CatalogUnderTest sut;
-    vectron::testing::RandomRun run(1, &sut);
+    vectron::testing::RandomizedSimulation run(1, &sut);
     EXPECT_EQ(run.Run(), std::nullopt);
     return run.GetStats();
   };
@@ -157,7 +157,7 @@ class CatalogSeedsTest : public CatalogSimulationTest,
 TEST_P(CatalogSeedsTest, AllReplicasConvergeToTheModel) {
   vectron::testing::ForEachSeed(GetParam(), kParts, kSeeds, [](uint64_t seed) {
     CatalogUnderTest sut;
-    return vectron::testing::RandomRun(seed, &sut).Run();
+    return vectron::testing::RandomizedSimulation(seed, &sut).Run();
   });
 }
 INSTANTIATE_TEST_SUITE_P(Parts, CatalogSeedsTest, ::testing::Range<uint64_t>(0, kParts));

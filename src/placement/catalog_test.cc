@@ -267,7 +267,7 @@ TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
 
 TEST(CatalogTest, CollectionExistsErrorReportsWhetherSettingsMatch) {
   const auto message = [](const CollectionConfig& config, const CollectionConfig& existing) {
-    return std::string(CollectionExists(config, existing).message());
+    return std::string(CollectionExistsError(config, existing).message());
   };
   EXPECT_NE(message(Config("a", 3), Config("a", 3)).find("the same settings"), std::string::npos);
   EXPECT_NE(message(Config("a", 0, 0), Config("a", 3, 3)).find("the same settings"),

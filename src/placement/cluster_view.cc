@@ -17,7 +17,7 @@ size_t CountCommonLabels(const cluster::Labels& a, const cluster::Labels& b) {
 
 bool ClusterView::Group::is_changing() const {
   return std::any_of(replicas.begin(), replicas.end(),
-                     [](const Replica& replica) { return !replica.is_member(); });
+                     [](const Replica& replica) { return !replica.is_stable_voter(); });
 }
 
 size_t ClusterView::Group::voter_count() const {
@@ -43,7 +43,7 @@ bool ClusterView::Group::has_quorum_after_change() const {
 }
 
 ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimePoint now,
-                         const PlacementLeadership& leadership, const ViewOptions& options)
+                         const PlacementLeadership& leadership, const ClusterViewOptions& options)
     : catalog_(&catalog) {
   AddNodes(liveness, now, leadership.node, options);
   AddPlacementGroup(leadership);
@@ -58,7 +58,7 @@ ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimeP
 }
 
 void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
-                           const ViewOptions& options) {
+                           const ClusterViewOptions& options) {
   nodes_.reserve(catalog_->nodes.size());
   for (const auto& [id, info] : catalog_->nodes) {
     Node& node = nodes_.emplace_back();
@@ -102,7 +102,7 @@ void ClusterView::AddPlacementGroup(const PlacementLeadership& leadership) {
 
 void ClusterView::AddShard(const cluster::CollectionInfo& collection,
                            const cluster::ShardInfo& shard, const Liveness& liveness, TimePoint now,
-                           const ViewOptions& options) {
+                           const ClusterViewOptions& options) {
   Group& group = groups_.emplace_back();
   group.group = GroupOf(shard.id);
   group.collection = &collection;

@@ -22,7 +22,7 @@ struct PlacementLeadership {
   LogIndex applied = {};
 };
 
-struct ViewOptions {
+struct ClusterViewOptions {
   // A node's replicas are replaced after it has been unreachable for this long.
   std::chrono::milliseconds repair_after{30'000};
   // A replica is replaced after it has reported a failure for this long. The delay lets transient
@@ -67,7 +67,7 @@ class ClusterView {
     bool needs_replacement = false;  // its node is dead, or the replica has been failing too long
 
     // Neither joining nor leaving.
-    bool is_member() const { return info.state == cluster::ReplicaState::kMember; }
+    bool is_stable_voter() const { return info.state == cluster::ReplicaState::kMember; }
     bool is_leaving() const { return info.state == cluster::ReplicaState::kLeaving; }
   };
 
@@ -98,7 +98,7 @@ class ClusterView {
   };
 
   ClusterView(const Catalog& catalog, const Liveness& liveness, TimePoint now,
-              const PlacementLeadership& leadership, const ViewOptions& options);
+              const PlacementLeadership& leadership, const ClusterViewOptions& options);
 
   const Catalog& catalog() const { return *catalog_; }
   const std::vector<Node>& nodes() const { return nodes_; }     // sorted by id
@@ -117,10 +117,11 @@ class ClusterView {
 
  private:
   size_t IndexOf(NodeId node) const;
-  void AddNodes(const Liveness& liveness, TimePoint now, NodeId self, const ViewOptions& options);
+  void AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
+                const ClusterViewOptions& options);
   void AddPlacementGroup(const PlacementLeadership& leadership);
   void AddShard(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
-                const Liveness& liveness, TimePoint now, const ViewOptions& options);
+                const Liveness& liveness, TimePoint now, const ClusterViewOptions& options);
 
   const Catalog* catalog_;
   std::vector<Node> nodes_;

@@ -30,7 +30,7 @@ class CollectionPlanTest : public ::testing::Test {
     for (const auto& [node, info] : catalog_.nodes) {
       if (!dead_.contains(node)) liveness.OnRegister(node, kNow);
     }
-    return PlanCollection(config, ClusterView(catalog_, liveness, kNow, {}, {}), options);
+    return PlanCollectionPlacement(config, ClusterView(catalog_, liveness, kNow, {}, {}), options);
   }
 
   Catalog catalog_ = ClusterOf(5);
@@ -138,7 +138,7 @@ TEST_F(CollectionPlanTest, RandomPlacementsSatisfyInvariants) {
     ASSERT_EQ(plan->size(), config.shard_count == 0 ? alive : config.shard_count);
     std::map<NodeId, size_t> load;
     for (const std::vector<NodeId>& nodes : *plan) {
-      ASSERT_GE(nodes.size(), AchievableSize(config.replication_factor, alive));
+      ASSERT_GE(nodes.size(), AchievableReplicaCount(config.replication_factor, alive));
       ASSERT_LE(nodes.size(), config.replication_factor);
       ASSERT_EQ(std::set(nodes.begin(), nodes.end()).size(), nodes.size()) << "seed " << seed;
       std::set<std::string> used;

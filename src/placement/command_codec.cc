@@ -1,5 +1,5 @@
 #include "placement/catalog_codec.h"
-#include "placement/values_codec.h"
+#include "placement/codec_helpers.h"
 
 // Serialization of commands and their results. The catalog is serialized in catalog_codec.cc.
 

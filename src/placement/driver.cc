@@ -349,9 +349,9 @@ bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
   }
   if (has_changed) WakeScheduler();
   if (has_desired_members) return true;
-  auto next = NextMembers(group, desired);
+  auto next = NextMembershipStep(group, desired);
   if (next.has_value() && is_change_due)
-    ProposeMembershipChange({*std::move(next), group.members_index});
+    ProposeMembershipChange({*std::move(next), group.membership_index});
   return false;
 }
 
@@ -428,11 +428,11 @@ void Driver::CompletePending() {
     if (pending_.size() == 0) return;
     // Read the catalog while holding the lock. If it were read earlier, `pending_` could contain a
     // change that was committed after the read.
-    completions = pending_.Collect(*machine_->Current(), liveness_, Now());
+    completions = pending_.CollectFinished(*machine_->Current(), liveness_, Now());
     if (!leadership_.has_value()) {
       // Shards confirm their fences in heartbeats, which now go to the new leader. Fail the calls
       // that wait for a fence, so that they are retried there.
-      const auto failed = pending_.FailFences(NotLeader(kPlacementGroup, std::nullopt));
+      const auto failed = pending_.FailFenceWaits(NotLeader(kPlacementGroup, std::nullopt));
       completions.insert(completions.end(), failed.begin(), failed.end());
     }
   }
@@ -466,7 +466,7 @@ bool Driver::IsNewLeader() const {
 Status Driver::RejectIfBusy() {
   if (stopped_) return MakeError(Reason::kShuttingDown, "the placement driver is shutting down");
   MutexLock lock(mutex_);
-  if (pending_.size() < options_.change_count_max) return OkStatus();
+  if (pending_.size() < options_.pending_change_count_max) return OkStatus();
   return MakeError(Reason::kOverloaded,
                    fmt::format("too many cluster changes in flight ({})", pending_.size()),
                    {{"retry_after_ms", "1000"}});
@@ -492,7 +492,7 @@ void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
 void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog) {
   const auto existing = catalog->collections.find(call->settings.config.name);
   if (existing != catalog->collections.end()) {
-    return call->respond(CollectionExists(call->settings.config, existing->second.config));
+    return call->respond(CollectionExistsError(call->settings.config, existing->second.config));
   }
   const Status leader = CheckLeader();  // only the leader tracks liveness
   if (!leader.ok()) return call->respond(leader);
@@ -514,7 +514,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
     MutexLock lock(mutex_);
     const ClusterView view = MakeView(*catalog);
     must_wait = must_wait && IsNewLeader() && !AreMostWorkersConfirmedAlive(view);
-    if (!must_wait) placements = PlanCollection(config, view, scheduler_options_);
+    if (!must_wait) placements = PlanCollectionPlacement(config, view, scheduler_options_);
   }
   if (must_wait) {
     timers_.RunAfter(kRetryDelay, [self = shared_from_this(), call] { self->BeginCreation(call); });
@@ -548,8 +548,8 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
   };
   {
     MutexLock lock(mutex_);
-    pending_.AddCreation(call->settings.config.name, CollectionId(result->id), call->deadline,
-                         std::move(respond));
+    pending_.AddCreationWait(call->settings.config.name, CollectionId(result->id), call->deadline,
+                             std::move(respond));
   }
   timers_.RunAt(call->deadline, [self = shared_from_this()] { self->CompletePending(); });
   CompletePending();
@@ -586,9 +586,9 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, 
     {
       MutexLock lock(self->mutex_);
       if (!self->stopped_) {
-        self->pending_.AddFences(std::move(scopes), mode,
-                                 self->Now() + self->options_.fence_timeout, until,
-                                 std::exchange(enforced, nullptr));
+        self->pending_.AddFenceWait(std::move(scopes), mode,
+                                    self->Now() + self->options_.fence_timeout, until,
+                                    std::exchange(enforced, nullptr));
       }
     }
     if (enforced) {
@@ -688,8 +688,8 @@ void Driver::OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call
     MutexLock lock(mutex_);
     pins_.Add(*pin, until, Now());
     if (is_transfer) {
-      pending_.AddTransfer(pin->shard, pin->leader, until,
-                           [call](const auto& version) { call->respond(version); });
+      pending_.AddLeaderTransferWait(pin->shard, pin->leader, until,
+                                     [call](const auto& version) { call->respond(version); });
     }
   }
   WakeScheduler();
@@ -795,8 +795,8 @@ void Driver::Heartbeat(const cluster::HeartbeatRequest& request,
     return done(InvalidArgument(
         fmt::format("node {} was permanently removed from this cluster", request.node.value())));
   }
-  const Status supported = CheckSupports("this node", request.versions, catalog->cluster_version,
-                                         Reason::kInvalidArgument);
+  const Status supported = CheckClusterVersionSupported(
+      "this node", request.versions, catalog->cluster_version, Reason::kInvalidArgument);
   if (!supported.ok()) return done(supported);
   cluster::HeartbeatResponse response{catalog->map_version};
   bool has_updates = false;

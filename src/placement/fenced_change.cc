@@ -38,7 +38,7 @@ void FencedChange::Start(const Catalog& catalog) {
   reconfigured_collection_ =
       !scopes.empty() || is_no_op ? ReconfiguredCollection(command_) : std::string();
   if (scopes.empty()) return Commit(FenceVersions());
-  if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
+  if (CheckFencesRaised(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
   environment_.client->Propose(
       {command_.time_ms, RaiseFences{scopes}}, deadline_,
       [self = shared_from_this(), scopes](const StatusOr<CommandResult>& fence_result) {

@@ -30,13 +30,13 @@ class FencedChange : public std::enable_shared_from_this<FencedChange> {
     const Clock* clock = nullptr;
     std::shared_ptr<GroupClient> client;
     // Waits until the shards of the given collections enforce their fences. For the errors, see
-    // PendingChanges::AddFences.
+    // PendingChanges::AddFenceWait.
     std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
   };
 
   // `done` receives the command's result or one of these errors:
   // - An error from GroupClient.
-  // - UNAVAILABLE (see FenceFailed), if a shard did not confirm the first fence.
+  // - UNAVAILABLE (see FenceNotCommittedError), if a shard did not confirm the first fence.
   // - OUTCOME_UNKNOWN, if the command was committed but a shard did not confirm the second fence.
   FencedChange(Environment environment, Command command, Deadline deadline,
                Callback<CommandResult> done);

@@ -36,7 +36,7 @@ FenceScopes RequiredFences(const Catalog& before, const Catalog& after) {
   return scopes;
 }
 
-StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& catalog) {
+StatusOr<FenceVersions> CheckFencesRaised(const FenceScopes& scopes, const Catalog& catalog) {
   FenceVersions versions;
   for (const auto& [name, scope] : scopes) {
     const auto found = catalog.collections.find(name);

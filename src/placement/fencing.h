@@ -27,7 +27,7 @@ FenceScopes RequiredFences(const Catalog& before, const Catalog& after);
 // Checks that the fences in `scopes` have been raised, and returns their versions. Fails with
 // STALE_EPOCH unless `catalog` records, for each collection, a pending change whose scope includes
 // the one in `scopes`.
-StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& catalog);
+StatusOr<FenceVersions> CheckFencesRaised(const FenceScopes& scopes, const Catalog& catalog);
 
 // Whether heartbeats show that the shard rejects requests whose map version is below its fence.
 bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness);

@@ -39,7 +39,7 @@ class FencingTest : public ::testing::Test {
   }
   FenceVersions Raise(const FenceScopes& scopes) {
     EXPECT_EQ(Commit(RaiseFences{scopes}), OkStatus());
-    return *RaisedFences(scopes, catalog_);
+    return *CheckFencesRaised(scopes, catalog_);
   }
 
   const FenceScopes drop_scope_ = {{"blue", FenceScope::kAll}};
@@ -74,10 +74,10 @@ TEST_F(FencingTest, SettingsChangeRaisesTheFenceAgainWhenItCommits) {
   const FenceVersions fences = Raise(settings_scope_);
   EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kAliasesAndSettings);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
-  const CatalogStamp stamp_before_commit{catalog_.map_version};
+  const CatalogLookup lookup_before_commit{catalog_.map_version};
   ASSERT_EQ(Commit(index, fences), OkStatus());
   const Fence& fence = catalog_.collections.at("blue").shards[0].fence;
-  EXPECT_FALSE(fence.Admits(stamp_before_commit));
+  EXPECT_FALSE(fence.Admits(lookup_before_commit));
   EXPECT_TRUE(fence.Admits({catalog_.map_version}));
 }
 

@@ -24,13 +24,14 @@ Status OutcomeUnknown(std::string_view reason) {
                    fmt::format("the change may or may not have been applied: {}", reason));
 }
 
-// On a nearly full disk, only creating a collection or a payload index is rejected (kGrowth). Other
-// commands are allowed, because they are small and are needed to start a node or to free space.
+// On a nearly full disk, only creating a collection or a payload index is rejected (kAddData).
+// Other commands are allowed, because they are small and are needed to start a node or to free
+// space.
 DiskSpaceUse SpaceUseOf(const Command& command) {
   const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
   const bool adds_data = std::holds_alternative<CreateCollection>(command.body) ||
                          (set_index != nullptr && set_index->index.has_value());
-  return adds_data ? DiskSpaceUse::kGrowth : DiskSpaceUse::kEssential;
+  return adds_data ? DiskSpaceUse::kAddData : DiskSpaceUse::kEssential;
 }
 
 }  // namespace

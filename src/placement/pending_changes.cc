@@ -47,7 +47,7 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, F
                                                     Deadline leaderless_deadline, Deadline deadline,
                                                     const Catalog& catalog,
                                                     const Liveness& liveness, TimePoint now) {
-  StatusOr<FenceVersions> fences = RaisedFences(scopes, catalog);
+  StatusOr<FenceVersions> fences = CheckFencesRaised(scopes, catalog);
   if (!fences.ok()) return fences;
   bool is_complete = true;
   for (const auto& [name, scope] : scopes) {
@@ -56,7 +56,7 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, F
       is_complete = false;
       if (now < deadline && (now < leaderless_deadline || liveness.HasLeader(shard, now))) continue;
       if (mode == FenceMode::kForce) return fences;
-      return FenceFailed(
+      return FenceNotCommittedError(
           fmt::format("nothing was changed: shard {} of collection '{}' did not confirm the change "
                       "in time. If the shard has permanently lost its quorum, recover it first. To "
                       "drop the collection or change its aliases anyway, pass force=true",
@@ -92,13 +92,13 @@ std::function<void()> BindCompletion(Responder<T> respond, StatusOr<T> result) {
 
 }  // namespace
 
-void PendingChanges::AddCreation(std::string name, CollectionId id, Deadline deadline,
-                                 Callback<cluster::CollectionInfo> done) {
+void PendingChanges::AddCreationWait(std::string name, CollectionId id, Deadline deadline,
+                                     Callback<cluster::CollectionInfo> done) {
   creations_.push_back({std::move(name), id, deadline, Responder(std::move(done))});
 }
 
-void PendingChanges::AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
-                               Deadline deadline, Callback<FenceVersions> done) {
+void PendingChanges::AddFenceWait(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
+                                  Deadline deadline, Callback<FenceVersions> done) {
   fence_waits_.push_back(
       {std::move(scopes), mode, leaderless_deadline, deadline, Responder(std::move(done))});
 }
@@ -116,7 +116,7 @@ FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
   return fences;
 }
 
-PendingChanges::Completions PendingChanges::FailFences(const Status& status) {
+PendingChanges::Completions PendingChanges::FailFenceWaits(const Status& status) {
   Completions completions;
   for (FenceWait& wait : std::exchange(fence_waits_, {})) {
     completions.push_back(BindCompletion<FenceVersions>(std::move(wait.respond), status));
@@ -124,13 +124,14 @@ PendingChanges::Completions PendingChanges::FailFences(const Status& status) {
   return completions;
 }
 
-void PendingChanges::AddTransfer(ShardId shard, NodeId node, Deadline deadline,
-                                 Callback<uint64_t> done) {
+void PendingChanges::AddLeaderTransferWait(ShardId shard, NodeId node, Deadline deadline,
+                                           Callback<uint64_t> done) {
   transfers_.push_back({shard, node, deadline, Responder(std::move(done))});
 }
 
-PendingChanges::Completions PendingChanges::Collect(const Catalog& catalog,
-                                                    const Liveness& liveness, TimePoint now) {
+PendingChanges::Completions PendingChanges::CollectFinished(const Catalog& catalog,
+                                                            const Liveness& liveness,
+                                                            TimePoint now) {
   Completions completions;
   std::vector<Creation> creations;
   for (Creation& creation : creations_) {

@@ -24,37 +24,38 @@ namespace vectron::placement {
 // a request. Before the placement driver changes a collection, it raises the collection's fence and
 // marks the collection as changing by setting its `pending_change_scope` (see fencing.h).
 //
-// Not thread-safe. The owner calls Collect after each state change and runs the returned callbacks
-// with no locks held.
+// Not thread-safe. The owner calls CollectFinished after each state change and runs the returned
+// callbacks with no locks held.
 class PendingChanges {
  public:
   using Completions = std::vector<std::function<void()>>;
 
-  void AddCreation(std::string name, CollectionId id, Deadline deadline,
-                   Callback<cluster::CollectionInfo> done);
+  void AddCreationWait(std::string name, CollectionId id, Deadline deadline,
+                       Callback<cluster::CollectionInfo> done);
   // Waits until every shard of the collections in `scopes` enforces its fence, then responds with
   // each collection's fence version. `scopes` maps a collection name to the parts of its metadata
   // that the change invalidates.
   //
   // The wait times out at `deadline`. It times out earlier, at `leaderless_deadline`, if one of the
-  // shards that it still waits for has no leader. On timeout, the request fails with FenceFailed if
-  // `mode` is kAbort, and succeeds anyway if `mode` is kForce.
+  // shards that it still waits for has no leader. On timeout, the request fails with
+  // FenceNotCommittedError if `mode` is kAbort, and succeeds anyway if `mode` is kForce.
   //
   // Fails with STALE_EPOCH if a collection stops being marked as changing during the wait. This
   // check skips collections whose scope is kNone.
-  void AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
-                 Deadline deadline, Callback<FenceVersions> done);
+  void AddFenceWait(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
+                    Deadline deadline, Callback<FenceVersions> done);
   // Returns the fence versions of the collections that are marked as changing although no request
   // is waiting to change them.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
   // Removes all fence waits and returns callbacks that fail them with `status`.
-  Completions FailFences(const Status& status);
+  Completions FailFenceWaits(const Status& status);
 
   // Waits until `node` leads the shard, then responds with the current cluster map version.
-  void AddTransfer(ShardId shard, NodeId node, Deadline deadline, Callback<uint64_t> done);
+  void AddLeaderTransferWait(ShardId shard, NodeId node, Deadline deadline,
+                             Callback<uint64_t> done);
 
   // Removes the requests that have completed or expired and returns their callbacks.
-  Completions Collect(const Catalog& catalog, const Liveness& liveness, TimePoint now);
+  Completions CollectFinished(const Catalog& catalog, const Liveness& liveness, TimePoint now);
 
   size_t size() const { return creations_.size() + fence_waits_.size() + transfers_.size(); }
 

@@ -52,7 +52,8 @@ struct PlacementOptions {
   // for that confirmation from a shard that has no leader.
   std::chrono::milliseconds fence_timeout{5000};
   size_t watcher_count_max = 4096;  // pending WatchMap calls
-  size_t change_count_max = 1024;   // in-flight collection creates, drops and admin commands
+  // In-flight collection creates, drops and admin commands.
+  size_t pending_change_count_max = 1024;
   size_t collection_count_max = 10'000;
   uint32_t default_replication_factor = 0;  // 0: derived from the number of workers
   size_t replicas_per_worker_max = 4096;

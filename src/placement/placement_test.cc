@@ -206,7 +206,7 @@ TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
   StartProcess();
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   auto created = StartCreate(Config("a"));  // never gets a leader
-  EXPECT_TRUE(IsFenceFailure(Drop("a").status()));
+  EXPECT_TRUE(IsFenceNotCommitted(Drop("a").status()));
   EXPECT_TRUE(Map()->collections.contains("a"));
   EXPECT_TRUE(Submit(cluster::ForceDropCollection{"a"}).ok());
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
@@ -221,7 +221,7 @@ TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
   const std::vector<cluster::AliasChange> create = {{"live", "a"}};
   const std::vector<cluster::AliasChange> remove = {{"live", ""}};
   ASSERT_TRUE(Submit(cluster::ChangeAliases{create}).ok());
-  EXPECT_TRUE(IsFenceFailure(Submit(cluster::ChangeAliases{remove}).status()));
+  EXPECT_TRUE(IsFenceNotCommitted(Submit(cluster::ChangeAliases{remove}).status()));
   EXPECT_EQ(ReasonOf(Submit(cluster::ForceChangeAliases{remove}).status()), Reason::kUnsupported);
   cluster::RegisterRequest upgraded = MakeRegisterRequest(1);
   upgraded.versions = kSupportedVersions;

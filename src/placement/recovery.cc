@@ -158,7 +158,7 @@ Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& o
   // Start only the Raft group, without the rest of the placement driver, so that no cluster map is
   // published and no replica is moved on the basis of the old catalog.
   VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
-      {.group = kPlacementGroup, .self = command.member.replica, .successor_of = options.self},
+      {.group = kPlacementGroup, .self = command.member.replica, .recovered_from = options.self},
       machine));
   TimerQueue timers("recovery", *environment.clock);
   const auto client = std::make_shared<GroupClient>(

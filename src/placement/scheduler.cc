@@ -26,7 +26,7 @@ bool ShouldReplaceUnhealthyLeader(const ClusterView& view, const Group& group) {
   if (!view.nodes()[group.replicas[group.leader->replica].node].has_resource_alarm) return false;
   const size_t healthy =
       std::count_if(group.replicas.begin(), group.replicas.end(), [&](const Replica& replica) {
-        return replica.is_member() && replica.live &&
+        return replica.is_stable_voter() && replica.live &&
                !view.nodes()[replica.node].has_resource_alarm;
       });
   return 2 * healthy > group.voter_count();
@@ -39,7 +39,7 @@ std::optional<ReplicaId> NextPlacementLeader(const ClusterView& view) {
   if (!group.leader.has_value() || !ShouldReplaceUnhealthyLeader(view, group)) return std::nullopt;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
-    if (replica.is_member() && node.alive && node.confirmed_alive && !node.has_resource_alarm)
+    if (replica.is_stable_voter() && node.alive && node.confirmed_alive && !node.has_resource_alarm)
       return replica.info.replica;
   }
   return std::nullopt;
@@ -69,7 +69,7 @@ class Planner {
     ForEachIdleGroup(options_.repairs_max, &Planner::ReplaceLostReplicas);
     ForEachIdleGroup(options_.repairs_max, &Planner::Resize);
     ForEachIdleGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
-    ForEachIdleGroup(options_.moves_max, &Planner::SpreadAcrossFailureDomains);
+    ForEachIdleGroup(options_.rebalance_moves_max, &Planner::SpreadAcrossFailureDomains);
     Balance();
     return std::move(plan_);
   }
@@ -103,8 +103,8 @@ class Planner {
       has_live_leaving_replica |= replica.is_leaving() && replica.live;
     }
     for (const Replica& replica : group.replicas) {
-      if (replica.is_member() && replica.needs_replacement && !group.has_quorum_after_change() &&
-          ReinstateLeavingReplica(group, &change)) {
+      if (replica.is_stable_voter() && replica.needs_replacement &&
+          !group.has_quorum_after_change() && ReinstateLeavingReplica(group, &change)) {
         Remove(replica, &change);
       }
       if (replica.info.state != cluster::ReplicaState::kJoining || !replica.needs_replacement)
@@ -169,7 +169,7 @@ class Planner {
     if (count > group.target_size) return Shrink(group);
     if (count == group.target_size) return;
     const size_t available_count = count + selector_.CountCandidates(group);
-    const size_t target = AchievableSize(group.target_size, available_count);
+    const size_t target = AchievableReplicaCount(group.target_size, available_count);
     if (target < group.target_size && !group.is_placement()) {
       ReportBlocked(group, fmt::format("has {} of {} replicas: {} more {} needed", count,
                                        group.target_size, group.target_size - available_count,
@@ -243,7 +243,7 @@ class Planner {
   }
 
   void Balance() {
-    while (changing_count_ < options_.moves_max) {
+    while (changing_count_ < options_.rebalance_moves_max) {
       std::optional<BalancingMove> best;
       for (const Group& group : view_.groups()) {
         if (group.is_placement() || changing_groups_.contains(group.group) ||
@@ -402,7 +402,7 @@ class LeaderPlanner {
     // The first pass plans the required transfers. The second pass only balances leader counts.
     for (const bool is_required_pass : {true, false}) {
       for (const Group& group : view_.groups()) {
-        if (transfers_.size() >= options_.transfers_max) return std::move(transfers_);
+        if (transfers_.size() >= options_.leader_transfers_max) return std::move(transfers_);
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
         const auto pin = pinned.find(group.group);
         if (pin == pinned.end() || ShouldReplaceUnhealthyLeader(view_, group)) {
@@ -475,7 +475,7 @@ class LeaderPlanner {
 // including unreachable ones. A majority of the replicas must be on live workers.
 size_t InitialReplicaCount(size_t desired, size_t live, size_t total) {
   if (live >= desired) return desired;
-  return std::min(AchievableSize(desired, total), 2 * live - 1);
+  return std::min(AchievableReplicaCount(desired, total), 2 * live - 1);
 }
 
 // The error for when no worker can host a new collection.
@@ -499,7 +499,7 @@ Status NoWorkersError(const ClusterView& view) {
 
 }  // namespace
 
-size_t AchievableSize(size_t desired, size_t available_count) {
+size_t AchievableReplicaCount(size_t desired, size_t available_count) {
   if (available_count >= desired) return desired;
   return available_count % 2 == 0 && available_count > 0 ? available_count - 1 : available_count;
 }
@@ -512,9 +512,8 @@ Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
   return plan;
 }
 
-StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig& config,
-                                                          const ClusterView& view,
-                                                          const SchedulerOptions& options) {
+StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(
+    const CollectionConfig& config, const ClusterView& view, const SchedulerOptions& options) {
   // A new collection has no data to copy, so the limit on joining replicas does not apply. The
   // limit on replicas per worker is checked below.
   NodeSelector selector(

@@ -16,13 +16,14 @@ namespace vectron::placement {
 struct SchedulerOptions {
   size_t replicas_per_worker_max = 4096;
   // Limits on concurrent membership changes. `repairs_max` applies to replacing lost replicas,
-  // changing the replication factor and draining nodes. `moves_max` applies to rebalancing.
+  // changing the replication factor and draining nodes. `rebalance_moves_max` applies to
+  // rebalancing.
   size_t repairs_max = 16;
-  size_t moves_max = 4;
+  size_t rebalance_moves_max = 4;
   // The limit on concurrently joining replicas per node. Each joining replica receives a full copy
   // of its shard.
   size_t joining_per_node_max = 4;
-  size_t transfers_max = 4;  // concurrent leadership transfers
+  size_t leader_transfers_max = 4;  // concurrent leadership transfers
 };
 
 // Exempts a shard from rebalancing after an operator has moved one of its replicas or its leader.
@@ -79,12 +80,12 @@ Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
 // Defaults in `config` must be resolved, except that a shard_count of 0 means one shard per live
 // worker. Errors: UNAVAILABLE if no worker is alive, INVALID_ARGUMENT if all are draining,
 // TOO_MANY_SHARDS if the workers' replica limit would be exceeded.
-StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig& config,
-                                                          const ClusterView& view,
-                                                          const SchedulerOptions& options);
+StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(const CollectionConfig& config,
+                                                                   const ClusterView& view,
+                                                                   const SchedulerOptions& options);
 
 // Returns how many replicas a group gets if `available_count` nodes can host one: `desired` if
 // there are enough nodes, and otherwise `available_count` rounded down to an odd number.
-size_t AchievableSize(size_t desired, size_t available_count);
+size_t AchievableReplicaCount(size_t desired, size_t available_count);
 
 }  // namespace vectron::placement

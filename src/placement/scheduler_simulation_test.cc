@@ -152,7 +152,8 @@ class RandomScenario {
     for (const ClusterView::Group& group : view.groups()) {
       EXPECT_FALSE(group.is_changing());
       if (group.is_placement()) continue;
-      const size_t achievable_size = AchievableSize(group.target_size, static_cast<size_t>(usable));
+      const size_t achievable_size =
+          AchievableReplicaCount(group.target_size, static_cast<size_t>(usable));
       EXPECT_GE(group.replicas.size(), achievable_size) << group.group.value();
       EXPECT_LE(group.replicas.size(), group.target_size);
       EXPECT_EQ(group.live_voter_count(), group.replicas.size());

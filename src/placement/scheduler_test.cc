@@ -412,7 +412,7 @@ TEST_F(SchedulerTest, PlacementGroupGrowsToThreeAndReplacesDeadMember) {
 TEST_F(SchedulerTest, ConcurrentChangesAreLimited) {
   SimulatedCluster::Options options;
   options.scheduler.repairs_max = 5;
-  options.scheduler.moves_max = 2;
+  options.scheduler.rebalance_moves_max = 2;
   options.scheduler.joining_per_node_max = 2;
   StartCluster(options);
   const NodeId first = AddWorkers(5);

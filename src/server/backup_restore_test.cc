@@ -170,7 +170,7 @@ class BackupCluster {
     options.dir = temp_.Join(fmt::format("{}/shards", node));
     options.disk_reserve_bytes = 0;
     options.index_thread_count = 1;
-    options.heartbeat = std::chrono::milliseconds(100);
+    options.heartbeat_interval = std::chrono::milliseconds(100);
     process.worker = worker::Worker::Start(options, {&SystemClock(), process.host.get(),
                                                      placement_.get(), &process.metrics})
                          .value();

@@ -162,7 +162,7 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
 
 DataDir::~DataDir() { close(lock_fd_); }
 
-Status DataDir::WritePorts(const std::string& json) {
+Status DataDir::WritePortsFile(const std::string& json) {
   return WriteFileAtomically(path_ + "/ports.json", json);
 }
 

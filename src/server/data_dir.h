@@ -39,7 +39,7 @@ class DataDir {
   std::string restore_scratch_path() const { return path_ + "/restore-scratch"; }
 
   // Writes `json` to ports.json, atomically.
-  Status WritePorts(const std::string& json);
+  Status WritePortsFile(const std::string& json);
 
   // Deletes the node's identity and data, but not its backups. After a crash, the next Open
   // completes the deletion.

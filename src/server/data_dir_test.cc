@@ -82,8 +82,8 @@ TEST_F(DataDirTest, CreationErrorNamesThePath) {
 TEST_F(DataDirTest, WritePortsReplacesTheWholeFile) {
   auto dir = DataDir::Open(dir_);
   ASSERT_TRUE(dir.ok());
-  ASSERT_TRUE((*dir)->WritePorts("{\"first\": 1, \"long\": true}").ok());
-  ASSERT_TRUE((*dir)->WritePorts("{}").ok());
+  ASSERT_TRUE((*dir)->WritePortsFile("{\"first\": 1, \"long\": true}").ok());
+  ASSERT_TRUE((*dir)->WritePortsFile("{}").ok());
   std::stringstream text;
   text << std::ifstream(dir_ + "/ports.json").rdbuf();
   EXPECT_EQ(text.str(), "{}");

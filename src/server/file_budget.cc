@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "storage/open_file_shares.h"
+#include "storage/open_file_allocator.h"
 
 namespace vectron::server {
 namespace {
@@ -14,7 +14,7 @@ namespace {
 constexpr uint64_t kReservedFileCount = 64;
 // The minimum number of file descriptors for one shard's store (a RocksDB instance). It is the
 // lowest max_open_files that RocksDB accepts.
-constexpr uint64_t kStoreFilesMin = storage::OpenFileShares::kShareMin;
+constexpr uint64_t kStoreFilesMin = storage::OpenFileAllocator::kShareMin;
 constexpr uint64_t kShardCountLimit = 4096;
 constexpr uint64_t kClientInterfaceCount = 2;  // REST and gRPC
 

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "storage/open_file_shares.h"
+#include "storage/open_file_allocator.h"
 
 namespace vectron::server {
 namespace {
@@ -17,7 +17,7 @@ TEST(FileBudgetTest, NeverExceedsTheOpenFileLimit) {
     EXPECT_GE(budget.connections_max, 1u) << limit;
     EXPECT_GE(budget.shard_count_max, 1u) << limit;
     EXPECT_LE(reserved, limit) << limit;
-    EXPECT_LE(budget.shard_count_max * storage::OpenFileShares::kShareMin,
+    EXPECT_LE(budget.shard_count_max * storage::OpenFileAllocator::kShareMin,
               static_cast<size_t>(budget.store_open_files_max))
         << limit;
   }

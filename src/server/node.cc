@@ -61,9 +61,9 @@ uint64_t MemoryLimitOf(const ServeConfig& config) {
 // data must parse a request before it can reject it. The largest request must therefore fit into
 // the part of the memory limit that stored data may not use.
 ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
-  memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
-  memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
-  memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
+  memory.ClampToFraction(&config.limits.request_bytes_max, kQueueDivisor);
+  memory.ClampToFraction(&config.limits.response_bytes_max, kQueueDivisor);
+  memory.ClampToFraction(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
   // One request may use at most half of the total request memory. The Budget class enforces this
   // too, but write validation reads the limit directly from `config.limits`.
   config.limits.request_memory_bytes_max = std::min(
@@ -82,9 +82,9 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   // Use at least two threads, so that one busy shard does not block its collection's other shards.
   options.apply_thread_count = std::max(2, UsableCores());
   options.disk_reserve_bytes = config.disk_reserve_bytes;
-  memory.Cap(&options.inflight_bytes_max, kQueueDivisor);
-  memory.Cap(&options.backlog_bytes_max, kQueueDivisor);
-  memory.Cap(&options.log_cache_bytes, kQueueDivisor);
+  memory.ClampToFraction(&options.inflight_bytes_max, kQueueDivisor);
+  memory.ClampToFraction(&options.backlog_bytes_max, kQueueDivisor);
+  memory.ClampToFraction(&options.log_cache_bytes, kQueueDivisor);
   options.seed = RandomSeed();
   return options;
 }
@@ -112,9 +112,9 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.store_open_files_max = files.store_open_files_max;
   options.search_concurrency = config.search_threads;
   options.index_thread_count = config.index_threads;
-  memory.Cap(&options.block_cache_bytes, kCacheDivisor);
-  memory.Cap(&options.write_buffer_bytes, kCacheDivisor);
-  memory.Cap(&options.delayed_write_bytes_max, kQueueDivisor);
+  memory.ClampToFraction(&options.block_cache_bytes, kCacheDivisor);
+  memory.ClampToFraction(&options.write_buffer_bytes, kCacheDivisor);
+  memory.ClampToFraction(&options.delayed_write_bytes_max, kQueueDivisor);
   return options;
 }
 
@@ -195,8 +195,8 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
                            TlsReloader::Open(config.node_tls, &SystemClock(), metrics));
   if (!node->is_stateless_) {
     VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadOrCreateIdentity(dir->path()));
-    const Status supported =
-        CheckSupports("this node", config.versions(), node->identity_.cluster_version);
+    const Status supported = CheckClusterVersionSupported("this node", config.versions(),
+                                                          node->identity_.cluster_version);
     if (!supported.ok()) return Annotate(supported, dir->path());
     VECTRON_RETURN_IF_ERROR(ResolveAddressChange(config, &node->identity_));
   }
@@ -263,7 +263,7 @@ Status Node::PollJoin() {
 
 Status Node::CheckStillMember() {
   if (identity_.placement_replica == ReplicaId()) return OkStatus();
-  network_->channels()->SetCluster(identity_.cluster_id);
+  network_->channels()->SetClusterId(identity_.cluster_id);
   return CheckRemovalAndSaveMap(
       FetchNewestMap(identity_, LoadCachedMap(dir_->path()), network_->channels()));
 }
@@ -320,8 +320,8 @@ Status Node::Open() {
   options.labels = self.labels;
   options.versions = self.versions;
   const auto on_cluster_map_change = [this](const cluster::ClusterMapPtr& map) {
-    local_status_->OnMap(map);
-    placement_->OnMap(map);
+    local_status_->OnClusterMapChange(map);
+    placement_->OnClusterMapChange(map);
   };
   VECTRON_ASSIGN_OR_RETURN(
       worker_,
@@ -333,9 +333,9 @@ Status Node::Open() {
            .metrics = metrics_.get(),
            .request_memory = request_memory_,
            .on_cluster_map_change = on_cluster_map_change,
-           .destroyed_replicas = [this] { return placement_->DestroyedReplicas(); },
+           .destroyed_placement_replicas = [this] { return placement_->DestroyedReplicas(); },
            .generation = [this] { return generation_->Current(); },
-           .on_generation =
+           .on_generation_acknowledged =
                [this](const auto& acknowledged) { generation_->OnAcknowledged(acknowledged); },
            .memory = &memory_}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
@@ -354,29 +354,29 @@ void Node::MaybeResumeFromCachedMap() {
       "the placement driver is unreachable: starting shards from the cached cluster map, "
       "version {}",
       cached_map_->version);
-  local_status_->OnMap(cached_map_);
-  network_->placement()->SetSavedMap(cached_map_);
-  worker_->Resume(cached_map_);
+  local_status_->OnClusterMapChange(cached_map_);
+  network_->placement()->SetFallbackMap(cached_map_);
+  worker_->ServeFromCachedMap(cached_map_);
 }
 
 Status Node::FetchFirstMap() {
   // Ask the other nodes for their maps first, so that their responses arrive while FetchMap waits
   // for the placement driver.
-  network_->maps()->Poll();
+  network_->map_exchange()->Poll();
   Status fetched = FetchMap(network_->placement()).status();
   const cluster::ClusterMapPtr map = network_->placement()->Map();
   if (fetched.ok() || map == nullptr) return fetched;
   VECTRON_LOG_WARN(
       "the placement driver is unreachable: starting with another node's cluster map, version {}",
       map->version);
-  network_->placement()->SetSavedMap(map);
+  network_->placement()->SetFallbackMap(map);
   return OkStatus();
 }
 
 Status Node::CheckClusterVersion(const cluster::ClusterMapPtr& map) {
   if (map == nullptr) return OkStatus();
   cluster_version_gauge_.Set(map->cluster_version);
-  return CheckSupports("this node", config_.versions(), map->cluster_version);
+  return CheckClusterVersionSupported("this node", config_.versions(), map->cluster_version);
 }
 
 void Node::RequireAuthIfKeysExist() {
@@ -395,7 +395,8 @@ Status Node::RunMaintenance() {
   RequireAuthIfKeysExist();
   VECTRON_RETURN_IF_ERROR(CheckClusterVersion(network_->placement()->Map()));
   if (is_stateless_) {
-    local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
+    // The gateway's watch keeps this map current.
+    local_status_->OnClusterMapChange(network_->placement()->Map());
     return OkStatus();
   }
   generation_->RunMaintenance();
@@ -406,7 +407,7 @@ Status Node::RunMaintenance() {
       std::any_of(map->placement.replicas.begin(), map->placement.replicas.end(), is_self)) {
     // While this node was partitioned, an unsafe recovery may have replaced the placement driver's
     // Raft group with one that excludes this node (ADR 64). Check the other nodes' cluster maps.
-    VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->maps()->Poll()));
+    VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->map_exchange()->Poll()));
   }
   // A single-node cluster needs no cached map, because the placement driver runs in this process.
   const bool is_new_map =
@@ -457,7 +458,7 @@ void Node::Serve() {
             return local_status_->Describe(is_stateless_ ? std::vector<cluster::ReplicaReport>()
                                                          : worker_->Replicas());
           },
-      .poll_peers = [this] { return network_->maps()->Poll(); },
+      .poll_peers_for_map = [this] { return network_->map_exchange()->Poll(); },
       .seed = RandomSeed(),
       .limits = config_.limits,
       .request_memory = request_memory_,
@@ -594,8 +595,8 @@ Status Node::ListenAll() {
   grpc_options.tls = client_tls_->context();
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
   grpc_options.connections_max = file_budget_.connections_max;
-  memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
-  memory_.Cap(&grpc_options.total_response_bytes_max, kQueueDivisor);
+  memory_.ClampToFraction(&grpc_options.received_bytes_max, kQueueDivisor);
+  memory_.ClampToFraction(&grpc_options.total_response_bytes_max, kQueueDivisor);
   prometheus::Counter& refused =
       prometheus::BuildCounter()
           .Name("vectron_grpc_connections_refused_total")
@@ -610,8 +611,8 @@ Status Node::ListenAll() {
   rest_options.http.cors = api::rest::CorsPolicy(config_.cors_origins);
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
   rest_options.readiness = [this] { return Readiness(); };
-  memory_.Cap(&rest_options.http.total_body_bytes_max, kQueueDivisor);
-  memory_.Cap(&rest_options.http.total_response_bytes_max, kQueueDivisor);
+  memory_.ClampToFraction(&rest_options.http.total_body_bytes_max, kQueueDivisor);
+  memory_.ClampToFraction(&rest_options.http.total_response_bytes_max, kQueueDivisor);
   rest_options.decode_budget = decode_budget;
   rest_options.backups = backups_.get();
   rest_options.limits = config_.limits;

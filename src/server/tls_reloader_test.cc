@@ -18,11 +18,11 @@ class TlsReloaderTest : public ::testing::Test, public Clock {
   TimePoint Now() const override { return TimePoint(std::chrono::seconds(seconds_)); }
   int64_t WallTimeMs() const override { return seconds_ * 1000; }
 
-  net::KeyPair Issue(int64_t not_after, int64_t not_before = 0,
-                     const std::string& name = net::kNodeCertificateName) const {
+  net::CertificateAndKey Issue(int64_t not_after, int64_t not_before = 0,
+                               const std::string& name = net::kNodeCertificateName) const {
     return *net::IssueCertificate(authority_, {name}, {not_before, not_after});
   }
-  void Write(const net::KeyPair& pair, const std::string& bundle) const {
+  void Write(const net::CertificateAndKey& pair, const std::string& bundle) const {
     std::ofstream(files_.certificate) << pair.certificate;
     std::ofstream(files_.key) << pair.private_key;
     std::ofstream(files_.ca_certificate) << bundle;
@@ -47,19 +47,19 @@ class TlsReloaderTest : public ::testing::Test, public Clock {
   int64_t seconds_ = kStart;
   const vectron::testing::TempDir temp_;
   const TlsFiles files_{temp_.Join("node.crt"), temp_.Join("node.key"), temp_.Join("ca.crt")};
-  const net::KeyPair authority_ = *net::CreateAuthority({0, 9 * kStart});
+  const net::CertificateAndKey authority_ = *net::CreateCertificateAuthority({0, 9 * kStart});
   const std::string roots_ = authority_.certificate;
   MetricsRegistry metrics_;
   std::unique_ptr<TlsReloader> reloader_;
 };
 
 TEST_F(TlsReloaderTest, KeepsThePreviousCertificateIfTheNewFilesAreInvalid) {
-  const net::KeyPair old = Issue(2 * kStart);
-  const net::KeyPair next = Issue(3 * kStart);
-  const std::string other_ca = net::CreateAuthority({0, 9 * kStart})->certificate;
+  const net::CertificateAndKey old = Issue(2 * kStart);
+  const net::CertificateAndKey next = Issue(3 * kStart);
+  const std::string other_ca = net::CreateCertificateAuthority({0, 9 * kStart})->certificate;
   Write(old, roots_);
   ASSERT_EQ(Open(), OkStatus());
-  const std::pair<net::KeyPair, std::string> unusable[] = {
+  const std::pair<net::CertificateAndKey, std::string> unusable[] = {
       {{next.certificate, old.private_key}, roots_},
       {{next.certificate.substr(0, 200), next.private_key}, roots_},
       {{next.certificate + roots_.substr(0, 200), next.private_key}, roots_},

@@ -14,16 +14,15 @@ vectron_library(vectron_shard
     id_table.cc
     index_checkpoints.cc
     index_rebuilder.cc
-    key_pool.cc
-    named_index.cc
     payload_indexer.cc
+    point_id_pool.cc
     point_index.cc
     read_epochs.cc
     record.cc
-    restart_reservation.cc
+    recovery_memory_reservation.cc
     schema.cc
     sets/id_set_store.cc
-    sets/id_set_versions.cc
+    sets/id_set_bitmap_cache.cc
     shard.cc
     shard_descriptor.cc
     shard_reader.cc
@@ -33,6 +32,7 @@ vectron_library(vectron_shard
     state_holder.cc
     store.cc
     stored_vectors.cc
+    vector_field_index.cc
     write_stage.cc
   DEPS vectron_model vectron_consensus vectron_index vectron_storage roaring::roaring
   PRIVATE_DEPS vectron_proto_internal)
@@ -47,8 +47,8 @@ vectron_test(shard_test
     fields/field_values_test.cc
     fields/ordered_values_test.cc
     id_table_test.cc
-    key_pool_test.cc
-    named_index_test.cc
+    point_id_pool_test.cc
+    vector_field_index_test.cc
     read_epochs_test.cc
     sets/id_set_test.cc
     shard_concurrency_test.cc

@@ -95,7 +95,7 @@ bool CheckpointPolicy::IsDue(const IndexCounts& index, TimePoint now) {
   if (!pending_since_.has_value()) pending_since_ = now;
   return is_backlog_drained ||
          now - *pending_since_ >=
-             options_.wait_max * (is_shrinking ? kShrinkingBacklogWaitFactor : 1);
+             options_.backlog_wait_max * (is_shrinking ? kShrinkingBacklogWaitFactor : 1);
 }
 
 }  // namespace vectron::shard

@@ -16,8 +16,8 @@ namespace vectron::shard {
 // hundred microseconds). A checkpoint is therefore due once enough vectors have changed. It is
 // postponed while there is a backlog of unindexed vectors (vectors not yet in the graph), because a
 // checkpoint taken in the middle of a bulk load is soon outdated. If the backlog lasts too long
-// (see `wait_max`), the checkpoint is written anyway. If that checkpoint contains many unindexed
-// vectors, another one follows once they are indexed.
+// (see `backlog_wait_max`), the checkpoint is written anyway. If that checkpoint contains many
+// unindexed vectors, another one follows once they are indexed.
 //
 // Thread-safe.
 class CheckpointPolicy {
@@ -31,7 +31,7 @@ class CheckpointPolicy {
     uint64_t changed_min = 0;
     // How long a backlog of unindexed vectors may postpone a checkpoint. While the backlog is
     // shrinking, the limit is kShrinkingBacklogWaitFactor times as long.
-    std::chrono::milliseconds wait_max{};
+    std::chrono::milliseconds backlog_wait_max{};
   };
   static constexpr int kShrinkingBacklogWaitFactor = 5;
 

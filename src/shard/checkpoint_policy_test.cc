@@ -12,7 +12,7 @@ constexpr CheckpointPolicy::Options kOptions{
     .interval = seconds(120),
     .changed_fraction = 0.25,
     .changed_min = 1000,
-    .wait_max = seconds(100),
+    .backlog_wait_max = seconds(100),
 };
 
 // Polls the policy once a second, as a shard does.
@@ -103,7 +103,7 @@ TEST_F(CheckpointPolicyTest, ShrinkingBacklogExtendsWaitUpToLimit) {
     IndexVectors(1);
     ++waited;
   } while (!TickAndCheckDue());
-  EXPECT_EQ(waited, 500);  // wait_max * kShrinkingBacklogWaitFactor
+  EXPECT_EQ(waited, 500);  // backlog_wait_max * kShrinkingBacklogWaitFactor
 }
 
 TEST_F(CheckpointPolicyTest, FewNewlyIndexedVectorsDoNotTriggerCheckpoint) {

@@ -85,7 +85,7 @@ bool Checkpointer::RunCheckpoint(CheckpointRule rule) {
 
 Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) {
   MutexLock checkpoint_lock(mutex_);
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   PointIndex::SnapshotPtr index_snapshot;  // must be destroyed before `state`
   LogIndex applied;
   CheckpointPolicy& policy = state->checkpoint_policy;
@@ -99,7 +99,7 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) 
     unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(counts);
     const bool is_due = rule != CheckpointRule::kIfDue || policy.IsDue(counts, clock_.Now());
     if (!unchanged && is_due) {
-      state->restart_reservation.BeginCheckpoint(state->index->MemoryBytes());
+      state->recovery_memory_reservation.BeginCheckpoint(state->index->MemoryBytes());
       index_snapshot = state->index->TakeSnapshot();
     }
   }
@@ -112,7 +112,7 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) 
     VECTRON_RETURN_IF_ERROR(
         state->checkpoints.Write(*state->index, *index_snapshot, applied, bytes_per_second_max_));
     policy.SetCheckpoint(counts, clock_.Now());
-    state->restart_reservation.EndCheckpoint();
+    state->recovery_memory_reservation.EndCheckpoint();
   } else if (unchanged && applied > previous_applied) {
     // The vector index has not changed, so the previous checkpoint is also valid at `applied`.
     VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(previous_applied, applied));

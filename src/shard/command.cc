@@ -186,8 +186,8 @@ std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descri
                                const std::vector<VectorConfig>* desired_vectors) {
   pb::ShardCommand command;
   EncodeDescriptor(descriptor, command.mutable_shard_descriptor());
-  command.mutable_fence()->set_by_name(fence.by_name);
-  command.mutable_fence()->set_by_alias(fence.by_alias);
+  command.mutable_fence()->set_by_name(fence.min_version_by_name);
+  command.mutable_fence()->set_by_alias(fence.min_version_by_alias);
   if (desired_vectors != nullptr) {
     EncodeDesiredVectors(*desired_vectors, command.mutable_desired_vectors());
   }
@@ -221,7 +221,7 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
     decoded.op = *std::move(op);
   }
   decoded.null_member =
-      message->format() >= kNullRemovesFormat ? NullMember::kRemoves : NullMember::kSets;
+      message->format() >= kNullRemovesFormat ? NullMember::kRemovesKey : NullMember::kSetsNull;
   decoded.json_condition = message->has_upsert_points()
                                ? message->upsert_points().json_condition()
                                : message->update_vectors().json_condition();

@@ -39,7 +39,7 @@ struct CommandHeader {
   ShardDescriptorPtr descriptor;
   // Version of the cluster map that was used to route the write. When the entry is applied, this is
   // checked against the shard's fence: the minimum version that the shard accepts (model/fence.h).
-  CatalogStamp catalog = {};
+  CatalogLookup catalog = {};
   // Selects the matching rules for the filter of a conditional write. Versions before kV3 occur
   // only in entries written by older releases. kV4 requires feature::kFilterV4.
   FilterVersion filter_version = FilterVersion::kCurrent;
@@ -48,8 +48,8 @@ struct CommandHeader {
 struct Command {
   std::optional<WriteOp> op;  // Unset if the entry only carries a descriptor.
   CommandHeader header;
-  NullMember null_member = NullMember::kRemoves;  // Meaning of null in SetPayload.
-  std::optional<Fence> fence = {};                // Mutually exclusive with `op`.
+  NullMember null_member = NullMember::kRemovesKey;  // Meaning of null in SetPayload.
+  std::optional<Fence> fence = {};                   // Mutually exclusive with `op`.
   // Before format 11, a write's condition is this JSON text instead of a field of `op`. The text is
   // converted to a filter when the entry is applied, not when it is decoded, because the conversion
   // counts toward `header.work_max`.

@@ -99,12 +99,12 @@ TEST(CommandTest, FilterSemanticsDependOnEntryFormat) {
 TEST(CommandTest, NullSemanticsDependOnEntryFormat) {
   vectron::internal::ShardCommand command;
   const std::string encoded = EncodeCommand(SetPayload{{PointId(1)}, R"({"a":null})"});
-  EXPECT_EQ(DecodeCommand(encoded)->null_member, NullMember::kRemoves);
+  EXPECT_EQ(DecodeCommand(encoded)->null_member, NullMember::kRemovesKey);
   ASSERT_TRUE(command.ParseFromString(encoded));
   EXPECT_EQ(command.format(), 4u);  // so that older binaries, which store nulls, reject it
   for (const uint32_t earlier : {1, 2, 3}) {
     command.set_format(earlier);
-    EXPECT_EQ(DecodeCommand(command.SerializeAsString())->null_member, NullMember::kSets);
+    EXPECT_EQ(DecodeCommand(command.SerializeAsString())->null_member, NullMember::kSetsNull);
   }
 }
 

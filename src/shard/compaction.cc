@@ -25,7 +25,7 @@ Compaction::Compaction(const Shard::CompactionDependencies& dependencies,
     : states_(*dependencies.states),
       checkpointer_(*dependencies.checkpointer),
       memory_(dependencies.memory),
-      state_(states_.Shared()),
+      state_(states_.CurrentShared()),
       cancelled_(cancelled) {}
 
 Status Compaction::Run() {
@@ -60,8 +60,8 @@ Status Compaction::Begin() {
   const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
   if (payload_indexes == nullptr) return OkStatus();
   // The payload indexes hold a store snapshot, which keeps deleted data from being purged.
-  // EndWrites drops that snapshot. It normally runs after writes, but an idle shard has none.
-  payload_indexes->EndWrites(log_index_);
+  // EndWriteBatch drops that snapshot. It normally runs after writes, but an idle shard has none.
+  payload_indexes->EndWriteBatch(log_index_);
   // Payload indexes shrink only when they are rebuilt. A rebuild delays filtered reads, so it
   // normally happens only once the indexes are mostly garbage. Under memory pressure, drop the
   // indexes here to force an earlier rebuild.
@@ -113,7 +113,7 @@ Status Compaction::Relocate(size_t field_number, std::span<const PointId> ids) {
   ++state_->relocations_begun;
   Status status;
   for (const PointId& id : ids) status.Update(RelocateOne(field_number, id, payload_indexes.get()));
-  if (payload_indexes != nullptr) payload_indexes->EndWrites(state_->applied());
+  if (payload_indexes != nullptr) payload_indexes->EndWriteBatch(state_->applied());
   ++state_->relocations_ended;
   state_->index->Reclaim();
   return status;
@@ -187,7 +187,7 @@ bool Compaction::DoIndexWork(size_t count_max) {
 }
 
 Status Compaction::CheckActive() const {
-  if (states_.Shared() != state_) {
+  if (states_.CurrentShared() != state_) {
     return MakeError(
         Reason::kUnavailable,
         "the replica restored a snapshot or changed its vector fields during the compaction");

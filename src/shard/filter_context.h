@@ -11,7 +11,7 @@
 namespace vectron::shard {
 
 // A compiled filter, with the payload indexes and read view to evaluate it against. The caller sets
-// `filter`, `values_path` and `declares_indexes`, and PayloadIndexer fills in the rest.
+// `filter`, `order_or_facet_path` and `declares_indexes`, and PayloadIndexer fills in the rest.
 struct FilterContext {
   std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.
   Filter filter;
@@ -22,7 +22,7 @@ struct FilterContext {
   uint64_t relocations_ended = 0;
   // A payload field that must be indexed in addition to the fields in `filter`, because the request
   // reads its values. May be null.
-  const PayloadPath* values_path = nullptr;
+  const PayloadPath* order_or_facet_path = nullptr;
   // If true, `filter` is not evaluated. It only lists the payload fields for which the user has
   // created an index, so that those indexes get built.
   bool declares_indexes = false;

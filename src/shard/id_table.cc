@@ -18,8 +18,8 @@ constexpr size_t kMaxLoadEighths = 6;
 
 IdTable::IdTable() : entries_(kCapacityMin) {}
 
-// Does not reuse PointId::RingHash. Each shard owns one contiguous range of RingHash values, so the
-// upper bits of that hash are nearly the same for all ids in this table.
+// Does not reuse PointId::ShardingHash. Each shard owns one contiguous range of ShardingHash
+// values, so the upper bits of that hash are nearly the same for all ids in this table.
 uint32_t IdTable::HashOf(const PointId& id) {
   if (id.is_number()) {
     const uint64_t number = id.number();

@@ -47,8 +47,8 @@ size_t FirstOutdatedVectorField(const Schema& schema, const std::vector<VectorCo
 Status CopyRebuildBatch(ShardState& state, size_t field_number) {
   storage::IterateOptions options;
   options.read.fill_cache = false;
-  options.lower = *state.rebuild_cursor;
-  options.upper = VectorKey(field_number + 1, "");
+  options.lower_bound = *state.rebuild_cursor;
+  options.upper_bound = VectorKey(field_number + 1, "");
   const auto it = state.store->database().NewIterator(Store::kVectors, std::move(options));
   it->SeekToFirst();
   for (size_t count = 0; it->Valid() && count < kRebuildBatchSize; it->Next(), ++count) {
@@ -66,7 +66,7 @@ Status CopyRebuildBatch(ShardState& state, size_t field_number) {
 }  // namespace
 
 void IndexRebuilder::Reconcile(const std::vector<VectorConfig>& desired) {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   const Schema& schema = state->store->schema();
   if (FirstOutdatedVectorField(schema, desired) == schema.size() &&
       !state->index->rebuild_progress().has_value()) {
@@ -118,7 +118,7 @@ void IndexRebuilder::Run(const std::vector<VectorConfig>& desired) {
 
 StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorConfig>& desired) {
   MutexLock lock(states_.apply_mutex());
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   if (!state->failure.ok() || !state->CheckServeable().ok()) return Step::kWaiting;
   const Schema& schema = state->store->schema();
   const size_t field_number = FirstOutdatedVectorField(schema, desired);

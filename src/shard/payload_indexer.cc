@@ -34,15 +34,15 @@ PayloadIndexer::PayloadIndexer(ShardId shard_id, const ShardEnvironment& environ
       background_(*background) {}
 
 Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   if (!state->serveable()) return OkStatus();  // the read will report the error
   filter_context->state = state;
   for (;;) {
     VECTRON_RETURN_IF_ERROR(AcquireReadView(*state, filter_context));
     const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
     if ((!filter_context->declares_indexes || payload_indexes.IsDeclared(filter_context->filter)) &&
-        payload_indexes.Covers(filter_context->filter, filter_context->values_path,
-                               *filter_context->view)) {
+        payload_indexes.HasRequiredColumns(
+            filter_context->filter, filter_context->order_or_facet_path, *filter_context->view)) {
       return OkStatus();
     }
     VECTRON_RETURN_IF_ERROR(CheckBudget());
@@ -51,20 +51,21 @@ Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const
 }
 
 bool PayloadIndexer::HasPayloadIndexes(const FilterRef& filter) const {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   MutexLock lock(state->payload_indexes_mutex);
   return state->prepared_filter == filter;
 }
 
 uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<PayloadIndexes> payload_indexes = state->GetPayloadIndexes();
   if (count == 0 || payload_indexes == nullptr) return count;
   // Columns are also built on demand, so an earlier read with a filter may have built them already.
   const StatusOr<Filter> parsed = CompileFilter(filter);
-  if (parsed.ok() && payload_indexes->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
+  if (parsed.ok() && payload_indexes->HasRequiredColumns(*parsed, nullptr, {.end = UINT32_MAX}))
+    return 0;
   return count - std::min(count - 1, payload_indexes->scanned_count());
 }
 
@@ -103,7 +104,7 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
                [&](const std::string& name) { id_set_names.push_back(name); });
   filter_context->payload_indexes = state.GetPayloadIndexes();
   if (id_set_names.empty() && filter_context->payload_indexes != nullptr) {
-    filter_context->view = filter_context->payload_indexes->Latest();
+    filter_context->view = filter_context->payload_indexes->PublishedView();
     if (filter_context->view != nullptr) return OkStatus();
   }
   MutexLock lock(states_.apply_mutex());
@@ -159,7 +160,7 @@ Status PayloadIndexer::RunColumnBuild(ShardState& state,
   PayloadIndexes& payload_indexes = *filter_context.payload_indexes;
   if (filter_context.declares_indexes) payload_indexes.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =
-      payload_indexes.BeginBuild(filter_context.filter, filter_context.values_path);
+      payload_indexes.BeginBuild(filter_context.filter, filter_context.order_or_facet_path);
   FilterContext latest;
   latest.view = filter_context.view;
   for (;;) {

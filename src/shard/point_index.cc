@@ -25,7 +25,7 @@ constexpr std::string_view kIdsFile = "ids";
 // The name therefore includes the Raft log index at which the field was added.
 std::string IndexFileName(size_t field_number, const Schema& schema) {
   const VectorConfig& config = schema.vector(field_number);
-  const uint64_t added_at = schema.field_state(field_number).since;
+  const uint64_t added_at = schema.field_state(field_number).changed_at_index;
   const std::string_view kind = config.is_sparse()  ? "sparse"
                                 : config.is_multi() ? "multi"
                                                     : "hnsw";
@@ -74,16 +74,17 @@ bool HasDuplicates(const std::vector<index::Hit>& hits) {
 
 class PointIndex::Snapshot {
  public:
-  Snapshot(KeyPool* pool, uint64_t unit_count) : frozen_unit_count(unit_count), key_pool_(pool) {}
-  ~Snapshot() { key_pool_->Thaw(); }
+  Snapshot(PointIdPool* pool, uint64_t unit_count)
+      : frozen_unit_count(unit_count), id_pool_(pool) {}
+  ~Snapshot() { id_pool_->Thaw(); }
   Snapshot(const Snapshot&) = delete;
   Snapshot& operator=(const Snapshot&) = delete;
 
-  std::vector<std::unique_ptr<NamedIndex::Snapshot>> indexes;  // One per vector field.
-  const uint64_t frozen_unit_count;  // The key pool's size, as returned by KeyPool::Freeze.
+  std::vector<std::unique_ptr<VectorFieldIndex::Snapshot>> indexes;  // One per vector field.
+  const uint64_t frozen_unit_count;  // The id pool's size, as returned by PointIdPool::Freeze.
 
  private:
-  KeyPool* const key_pool_;
+  PointIdPool* const id_pool_;
 };
 
 void PointIndex::SnapshotDeleter::operator()(Snapshot* snapshot) const { delete snapshot; }
@@ -114,7 +115,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
     if (path.empty()) continue;
     field.ids->Reserve(field.index->Stats().live_count);
     field.index->ForEachLive([&](Slot slot, uint64_t label) {
-      if (KeyPool::IsPooledLabel(label)) {
+      if (PointIdPool::IsPooledLabel(label)) {
         pooled_slots.push_back({field_number, slot, label});
       } else {
         field.ids->Insert(IdTable::HashOf(PointId(label)), slot);
@@ -134,12 +135,12 @@ StatusOr<PointIndex::VectorField> PointIndex::MakeField(size_t field_number,
                                                         const std::string& path) const {
   VectorField field;
   if (config.on_disk && !config.is_sparse() && !config.is_multi()) {
-    field.stored = std::make_shared<StoredVectors>(resources.database, field_number, key_pool_);
+    field.stored = std::make_shared<StoredVectors>(resources.database, field_number, id_pool_);
   }
-  const NamedIndex::Resources index_resources{resources.memory, field.stored};
-  VECTRON_ASSIGN_OR_RETURN(field.index, path.empty()
-                                            ? NamedIndex::Create(config, index_resources)
-                                            : NamedIndex::Load(config, index_resources, path));
+  const VectorFieldIndex::Resources index_resources{resources.memory, field.stored};
+  VECTRON_ASSIGN_OR_RETURN(field.index,
+                           path.empty() ? VectorFieldIndex::Create(config, index_resources)
+                                        : VectorFieldIndex::Load(config, index_resources, path));
   return field;
 }
 
@@ -152,24 +153,24 @@ Status PointIndex::LoadPooledIds(const std::string& path,
   std::vector<uint64_t> labels;
   labels.reserve(pooled_slots.size());
   for (const PooledSlot& entry : pooled_slots) labels.push_back(entry.label);
-  VECTRON_RETURN_IF_ERROR(key_pool_->Load(keys, std::move(labels)));
+  VECTRON_RETURN_IF_ERROR(id_pool_->Load(keys, std::move(labels)));
   for (const PooledSlot& entry : pooled_slots) {
-    const PointId id = key_pool_->Resolve(entry.label);
+    const PointId id = id_pool_->Resolve(entry.label);
     fields_[entry.field_number].ids->Insert(IdTable::HashOf(id), entry.slot);
   }
   return OkStatus();
 }
 
-StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
-                                                         const IndexResources& resources) const {
+StatusOr<std::unique_ptr<PointIndex>> PointIndex::WithSchema(
+    const Schema& schema, const IndexResources& resources) const {
   std::unique_ptr<PointIndex> next(new PointIndex(schema, epochs_));
-  next->key_pool_ = key_pool_;
+  next->id_pool_ = id_pool_;
   next->fields_.resize(schema.size());
   const std::shared_ptr<Rebuild> current_rebuild = rebuild();
   for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
     const VectorConfig& config = schema.vector(field_number);
     VectorField& field = next->fields_[field_number];
-    if (!schema_.IsKeptIn(schema, field_number)) {
+    if (!schema_.HasSameFieldAt(schema, field_number)) {
       VECTRON_ASSIGN_OR_RETURN(field, MakeField(field_number, config, resources));
     } else if (WithIndexSettings(config, schema_.vector(field_number)) == config) {
       field = fields_[field_number];
@@ -184,18 +185,18 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
   return next;
 }
 
-void PointIndex::RetireIdsOf(const PointIndex& previous) {
+void PointIndex::RetireOrphanedIds(const PointIndex& previous) {
   std::vector<uint64_t> labels;
   for (size_t field_number = 0; field_number < previous.fields_.size(); ++field_number) {
-    if (previous.schema_.IsKeptIn(schema_, field_number)) continue;
+    if (previous.schema_.HasSameFieldAt(schema_, field_number)) continue;
     previous.fields_[field_number].index->ForEachLive([&](Slot, uint64_t label) {
-      if (KeyPool::IsPooledLabel(label)) labels.push_back(label);
+      if (PointIdPool::IsPooledLabel(label)) labels.push_back(label);
     });
   }
   std::sort(labels.begin(), labels.end());
   labels.erase(std::unique(labels.begin(), labels.end()), labels.end());
   for (const uint64_t label : labels) {
-    const PointId id = key_pool_->Resolve(label);
+    const PointId id = id_pool_->Resolve(label);
     RetireIfUnused(id, IdTable::HashOf(id), label);
   }
 }
@@ -244,7 +245,7 @@ void PointIndex::MirrorWrite(const VectorField& field, uint32_t hash, uint64_t l
                              const VectorView* vector) {
   const std::shared_ptr<Rebuild> current_rebuild = rebuild();
   if (current_rebuild == nullptr || &fields_[current_rebuild->field_number] != &field) return;
-  NamedIndex& mirror = *current_rebuild->field.index;
+  VectorFieldIndex& mirror = *current_rebuild->field.index;
   IdTable& ids = *current_rebuild->field.ids;
   const Slot old = ids.Find(hash, [&](Slot slot) { return mirror.Label(slot) == label; });
   if (old != kNoSlot) {
@@ -260,9 +261,9 @@ void PointIndex::MirrorWrite(const VectorField& field, uint32_t hash, uint64_t l
 }
 
 bool PointIndex::IsLabelOf(uint64_t label, const PointId& id) const {
-  if (!KeyPool::IsPooledLabel(label)) return id.is_number() && id.number() == label;
-  if (!KeyPool::IsPooled(id)) return false;
-  return key_pool_->Key(label) == id.Key();
+  if (!PointIdPool::IsPooledLabel(label)) return id.is_number() && id.number() == label;
+  if (!PointIdPool::IsPooled(id)) return false;
+  return id_pool_->Key(label) == id.Key();
 }
 
 Slot PointIndex::FindSlot(const VectorField& field, const PointId& id, uint32_t hash) const {
@@ -287,20 +288,20 @@ bool PointIndex::Contains(const PointId& id) const {
 }
 
 StatusOr<uint64_t> PointIndex::LabelFor(const PointId& id, uint32_t hash) {
-  if (!KeyPool::IsPooled(id)) return id.number();
+  if (!PointIdPool::IsPooled(id)) return id.number();
   for (const VectorField& field : fields_) {
     const Slot slot = FindSlot(field, id, hash);
     if (slot != kNoSlot) return field.index->Label(slot);
   }
-  return key_pool_->Add(id);
+  return id_pool_->Add(id);
 }
 
 void PointIndex::RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label) {
-  if (!KeyPool::IsPooledLabel(label)) return;
+  if (!PointIdPool::IsPooledLabel(label)) return;
   for (const VectorField& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
   }
-  key_pool_->Retire(label, epochs_->Epoch());
+  id_pool_->Retire(label, epochs_->Epoch());
 }
 
 void PointIndex::Erase(VectorField& field, uint32_t hash, Slot slot) {
@@ -314,7 +315,7 @@ Status PointIndex::Replace(size_t field_number, uint32_t hash, Slot old, uint64_
                            VectorView vector, SlotObserver* observer) {
   VectorField& field = fields_[field_number];
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, field.index->Put(vector, label));
-  if (observer != nullptr) observer->OnSlot(field_number, slot);
+  if (observer != nullptr) observer->OnSlotAssigned(field_number, slot);
   MirrorWrite(field, hash, label, &vector);
   change_count_.fetch_add(1, std::memory_order_relaxed);
   if (old == kNoSlot) {
@@ -331,7 +332,7 @@ void PointIndex::ReportSlots(const PointId& id, SlotObserver* observer) const {
   const uint32_t hash = IdTable::HashOf(id);
   for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
     const Slot slot = FindSlot(fields_[field_number], id, hash);
-    if (slot != kNoSlot) observer->OnSlot(field_number, slot);
+    if (slot != kNoSlot) observer->OnSlotAssigned(field_number, slot);
   }
 }
 
@@ -339,7 +340,7 @@ void PointIndex::ForEachLive(
     const std::function<void(size_t field_number, Slot slot, const PointId& id)>& visit) const {
   for (size_t field_number = 0; field_number < fields_.size(); ++field_number) {
     fields_[field_number].index->ForEachLive(
-        [&](Slot slot, uint64_t label) { visit(field_number, slot, key_pool_->Resolve(label)); });
+        [&](Slot slot, uint64_t label) { visit(field_number, slot, id_pool_->Resolve(label)); });
   }
 }
 
@@ -388,7 +389,7 @@ bool PointIndex::HasSameVectors(const PointId& id, uint32_t hash,
   return true;
 }
 
-Status PointIndex::Reconcile(const PointId& id, std::span<const NamedVector> vectors) {
+Status PointIndex::SetIfChanged(const PointId& id, std::span<const NamedVector> vectors) {
   if (HasSameVectors(id, IdTable::HashOf(id), vectors)) return OkStatus();
   return Set(id, vectors);
 }
@@ -418,31 +419,31 @@ bool PointIndex::PurgeDeleted(const Snapshot& snapshot) {
 
 std::vector<PointId> PointIndex::FragmentedPoints(size_t field_number) {
   std::vector<PointId> ids;
-  for (const uint64_t label : fields_[field_number].index->FragmentedLabels()) {
-    ids.push_back(key_pool_->Resolve(label));
+  for (const uint64_t label : fields_[field_number].index->LabelsToRelocate()) {
+    ids.push_back(id_pool_->Resolve(label));
   }
   return ids;
 }
 
 void PointIndex::Reclaim() {
-  if (key_pool_->HasRetired()) key_pool_->Reclaim(epochs_->TryAdvance());
+  if (id_pool_->HasRetired()) id_pool_->Reclaim(epochs_->TryAdvance());
   for (const VectorField& field : fields_) {
     if (field.stored != nullptr) field.stored->Reclaim(*epochs_);
   }
 }
 
 PointIndex::SnapshotPtr PointIndex::TakeSnapshot() {
-  SnapshotPtr snapshot(new Snapshot(key_pool_.get(), key_pool_->Freeze()));
+  SnapshotPtr snapshot(new Snapshot(id_pool_.get(), id_pool_->Freeze()));
   for (const VectorField& field : fields_) snapshot->indexes.push_back(field.index->TakeSnapshot());
   return snapshot;
 }
 
 // Orders labels like their PointIds: integers, then strings. An integer id below 2^63 is its own
-// label. All other ids are stored in the key pool, have larger labels, and are compared by their
+// label. All other ids are stored in the id pool, have larger labels, and are compared by their
 // serialized form (PointId::Key).
 bool PointIndex::LabelLess(uint64_t a, uint64_t b) const {
-  if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b))
-    return key_pool_->Key(a) < key_pool_->Key(b);
+  if (PointIdPool::IsPooledLabel(a) && PointIdPool::IsPooledLabel(b))
+    return id_pool_->Key(a) < id_pool_->Key(b);
   return a < b;
 }
 
@@ -452,14 +453,14 @@ void PointIndex::SetTieBreakAndCursor(const SearchQuery::Hit* after,
   if (after == nullptr) return;
   // Compare ids, because the `after` point may have been deleted and then has no label.
   options->after = {.score = after->score, .is_label_after = [this, after](uint64_t label) {
-                      return after->id < key_pool_->Resolve(label);
+                      return after->id < id_pool_->Resolve(label);
                     }};
 }
 
 StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
     size_t field_number, VectorView query, index::SearchOptions options,
     const SearchQuery::Hit* after) const {
-  const NamedIndex& index = *fields_[field_number].index;
+  const VectorFieldIndex& index = *fields_[field_number].index;
   SetTieBreakAndCursor(after, &options);
   VECTRON_ASSIGN_OR_RETURN(std::vector<index::Hit> hits, index.Search(query, options));
   if (HasDuplicates(hits)) {
@@ -474,7 +475,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
   neighbors.reserve(hits.size());
   const Metric metric = schema_.vector(field_number).metric;
   for (const index::Hit& hit : hits) {
-    neighbors.push_back({key_pool_->Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
+    neighbors.push_back({id_pool_->Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
   }
   return neighbors;
 }
@@ -487,7 +488,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
   std::vector<Neighbor> neighbors;
   neighbors.reserve(hits.size());
   for (const index::ScoredHit& hit : hits) {
-    neighbors.push_back({key_pool_->Resolve(hit.label), hit.score});
+    neighbors.push_back({id_pool_->Resolve(hit.label), hit.score});
   }
   return neighbors;
 }
@@ -537,7 +538,7 @@ StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Snapshot& snapsh
   files.emplace_back(kIdsFile);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
       dir + "/" + files.back(),
-      WrapWithChecksum(kIdsMagic, kIdsFormat, key_pool_->Serialize(snapshot.frozen_unit_count))));
+      WrapWithChecksum(kIdsMagic, kIdsFormat, id_pool_->Serialize(snapshot.frozen_unit_count))));
   return files;
 }
 

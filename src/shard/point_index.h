@@ -17,11 +17,11 @@
 #include "model/point.h"
 #include "shard/checkpoint_policy.h"
 #include "shard/id_table.h"
-#include "shard/key_pool.h"
-#include "shard/named_index.h"
+#include "shard/point_id_pool.h"
 #include "shard/read_epochs.h"
 #include "shard/schema.h"
 #include "shard/stored_vectors.h"
+#include "shard/vector_field_index.h"
 
 namespace vectron::shard {
 
@@ -37,7 +37,7 @@ struct IndexResources {
 //
 // A slot is a vector's position in an index. Each slot holds a 64-bit label that identifies its
 // point. An integer id below 2^63 is its own label. Any other id is "pooled": it is stored in a
-// KeyPool, and its label refers to that entry. "The store" is the shard's RocksDB database.
+// PointIdPool, and its label refers to that entry. "The store" is the shard's RocksDB database.
 //
 // Thread safety: "writer" methods must be called by one thread at a time. Other methods may run
 // concurrently on any thread that holds a ReadEpochs::Guard.
@@ -52,13 +52,13 @@ class PointIndex {
   // notification, but the point's previous slot is still live until then.
   class SlotObserver {
    public:
-    virtual void OnSlot(size_t field_number, index::Slot slot) = 0;
+    virtual void OnSlotAssigned(size_t field_number, index::Slot slot) = 0;
 
    protected:
     ~SlotObserver() = default;
   };
 
-  // A point-in-time view of the index, for writing a checkpoint. While it exists, the key pool does
+  // A point-in-time view of the index, for writing a checkpoint. While it exists, the id pool does
   // not reuse entries. May be destroyed on any thread, but must not outlive the index.
   class Snapshot;
   struct SnapshotDeleter {
@@ -94,7 +94,7 @@ class PointIndex {
                                             const PointId& id)>& visit) const;
   void Remove(const PointId& id);
   // Like Set, but does nothing if the index already has these vectors. Used for log replay.
-  Status Reconcile(const PointId& id, std::span<const NamedVector> vectors);
+  Status SetIfChanged(const PointId& id, std::span<const NamedVector> vectors);
   // Adds `vector` to a vector field in which the point has no vector yet. Used to rebuild the index
   // from the store.
   Status Put(size_t field_number, const PointId& id, VectorView vector);
@@ -112,11 +112,12 @@ class PointIndex {
   // Returns a PointIndex for `schema` that shares the indexes of unchanged vector fields with this
   // object. A field whose index settings differ gets its rebuilt index, and a new field gets an
   // empty index. Only one of the two objects may be written to afterwards.
-  StatusOr<std::unique_ptr<PointIndex>> Derive(const Schema& schema,
-                                               const IndexResources& resources) const;
+  StatusOr<std::unique_ptr<PointIndex>> WithSchema(const Schema& schema,
+                                                   const IndexResources& resources) const;
   // When vector fields are removed from the schema, some points may have no vector left. Marks the
-  // pooled ids of those points for Reclaim to free. Call once on the result of `previous.Derive`.
-  void RetireIdsOf(const PointIndex& previous);
+  // pooled ids of those points for Reclaim to free. Call once on the result of
+  // `previous.WithSchema`.
+  void RetireOrphanedIds(const PointIndex& previous);
   // Starts a second index for the vector field with the settings in `config`, cancelling any other
   // rebuild. The second index receives all later writes and is not searched. If a write to it
   // fails, the rebuild is cancelled.
@@ -182,8 +183,8 @@ class PointIndex {
  private:
   // The index of one vector field, and the table that maps point ids to its slots.
   struct VectorField {
-    // All three members are shared with the PointIndex that Derive returns.
-    std::shared_ptr<NamedIndex> index;
+    // All three members are shared with the PointIndex that WithSchema returns.
+    std::shared_ptr<VectorFieldIndex> index;
     std::shared_ptr<IdTable> ids = std::make_shared<IdTable>();
     std::shared_ptr<StoredVectors> stored;  // Null unless the field is `on_disk`.
   };
@@ -204,7 +205,7 @@ class PointIndex {
   StatusOr<VectorField> MakeField(size_t field_number, const VectorConfig& config,
                                   const IndexResources& resources,
                                   const std::string& path = "") const;
-  // Loads the key pool from `path`, and inserts the points with pooled ids into the id tables.
+  // Loads the id pool from `path`, and inserts the points with pooled ids into the id tables.
   Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled_slots);
   index::Slot FindSlot(const VectorField& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
@@ -230,7 +231,7 @@ class PointIndex {
   const Schema schema_;
   ReadEpochs* const epochs_;
   std::vector<VectorField> fields_;  // In schema order.
-  std::shared_ptr<KeyPool> key_pool_ = std::make_shared<KeyPool>();
+  std::shared_ptr<PointIdPool> id_pool_ = std::make_shared<PointIdPool>();
   std::atomic<bool> is_rebuilding_{false};  // Lets writes skip the mutex.
   mutable Mutex rebuild_mutex_;
   std::shared_ptr<Rebuild> rebuild_ ABSL_GUARDED_BY(rebuild_mutex_);

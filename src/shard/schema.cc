@@ -51,7 +51,7 @@ Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
 
 uint16_t Schema::LiveMask(uint16_t mask, uint64_t version) const {
   for (size_t field_number = 0; field_number < field_states_.size(); ++field_number) {
-    if (version < field_states_[field_number].since)
+    if (version < field_states_[field_number].changed_at_index)
       mask &= static_cast<uint16_t>(~(1u << field_number));
   }
   return mask;

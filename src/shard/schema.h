@@ -19,7 +19,7 @@ struct FieldNumberState {
   // The log index at which a field with this number was last added or removed, or 0. A point record
   // that was written before this index has no vector in this field, even if its vector mask (one
   // bit per field number) has the field's bit set.
-  uint64_t since = 0;
+  uint64_t changed_at_index = 0;
   bool is_vacant = false;  // No field has this number. Its VectorConfig is only a placeholder.
 
   bool operator==(const FieldNumberState&) const = default;
@@ -42,13 +42,13 @@ class Schema {
     return field_states_.empty() ? FieldNumberState{} : field_states_[field_number];
   }
   // Returns true if `field_number` refers to the same vector field in this schema and in `next`.
-  bool IsKeptIn(const Schema& next, size_t field_number) const {
+  bool HasSameFieldAt(const Schema& next, size_t field_number) const {
     return field_number < size() && field_number < next.size() &&
            field_state(field_number) == next.field_state(field_number) &&
            IsSameVectorSpace(vector(field_number), next.vector(field_number));
   }
   // Returns true if a vector field was ever added or removed.
-  bool has_changed() const { return !field_states_.empty(); }
+  bool has_field_changes() const { return !field_states_.empty(); }
   // Returns `mask`, the vector mask of a record written at log index `version`, without the bits of
   // the fields that were removed after that index.
   uint16_t LiveMask(uint16_t mask, uint64_t version) const;

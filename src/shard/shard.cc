@@ -129,7 +129,8 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
 
 Shard::~Shard() {
   // There is no state if Open failed.
-  if (const auto state = states_.Shared()) state->store->database().DisableManualCompactions();
+  if (const auto state = states_.CurrentShared())
+    state->store->database().DisableManualCompactions();
   background_.Stop();
 }
 
@@ -138,12 +139,12 @@ LogIndex Shard::AppliedIndex() const {
   return states_.Current().applied();
 }
 
-LogIndex Shard::StoredIndex() const {
+LogIndex Shard::StoreAppliedIndex() const {
   const auto guard = states_.Enter();
   return states_.Current().stored();
 }
 
-LogIndex Shard::SeenIndex() const {
+LogIndex Shard::MaxVisibleIndex() const {
   const auto guard = states_.Enter();
   return LogIndex(states_.Current().store_visible_max.load(std::memory_order_acquire));
 }
@@ -189,7 +190,7 @@ bool Shard::IsDescriptorInLog() const {
 LogIndex Shard::DurableIndex() const {
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
-  return std::min(state.store->DurableApplied(),
+  return std::min(state.store->DurableAppliedIndex(),
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
 
@@ -198,7 +199,7 @@ LogIndex Shard::DurableIndex() const {
 // that the shard used before the restart.
 bool Shard::ReclaimMemoryBeforeApply() {
   if (environment_.memory == nullptr) return true;
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   const auto has_backlog = [&] {
     for (size_t field_number = 0; field_number < state->store->schema().size(); ++field_number) {
       const index::IndexStats stats = state->index->Stats(field_number);
@@ -227,7 +228,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   if (!ReclaimMemoryBeforeApply())
     return MakeError(Reason::kDeadlineExceeded, "apply paused until memory is freed");
   MutexLock lock(states_.apply_mutex());
-  std::shared_ptr<ShardState> state = states_.Shared();
+  std::shared_ptr<ShardState> state = states_.CurrentShared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   VECTRON_RETURN_IF_ERROR(state->failure);
   std::vector<ApplyResult> results;
@@ -255,7 +256,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   apply_work_ = 0;
   for (entries = entries.subspan(replay_count); !entries.empty();) {
     StatusOr<std::vector<ApplyResult>> batch_results =
-        apply_work_ < options_.apply_yield_work
+        apply_work_ < options_.work_units_before_yield
             ? ApplyNext(&state, entries)
             : MakeError(Reason::kDeadlineExceeded, "apply yielded to other shards");
     if (!batch_results.ok()) {
@@ -264,7 +265,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
         unreported_results_[LogIndex(index++)] = std::move(result);
       return batch_results.status();
     }
-    if (batch_results->empty()) state = states_.Shared();  // the descriptor has changed
+    if (batch_results->empty()) state = states_.CurrentShared();  // the descriptor has changed
     entries = entries.subspan(batch_results->size());
     std::move(batch_results->begin(), batch_results->end(), std::back_inserter(results));
   }
@@ -320,7 +321,7 @@ Status Shard::ReconcileIndex(ShardState& state, std::span<const PointId> ids) {
       VECTRON_ASSIGN_OR_RETURN(const RecordView view, DecodeRecord(*records[i]));
       VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                                state.store->ReadVectors(keys[i], view.header, {}, nullptr));
-      VECTRON_RETURN_IF_ERROR(state.index->Reconcile(batch_ids[i], vectors));
+      VECTRON_RETURN_IF_ERROR(state.index->SetIfChanged(batch_ids[i], vectors));
     }
   }
   return OkStatus();
@@ -334,7 +335,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<ShardState>*
   const auto noop_count = static_cast<size_t>(first_command - entries.begin());
   if (noop_count > 0) return ApplyBatch(**state, entries.first(noop_count));
   VECTRON_RETURN_IF_ERROR(InitializeFromLog(**state, entries.front()));
-  *state = states_.Shared();
+  *state = states_.CurrentShared();
   return ApplyBatch(**state, entries);
 }
 
@@ -399,7 +400,8 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
-    if (stage->held_bytes() >= kBatchBytesMax || stage->work_used() >= options_.apply_yield_work)
+    if (stage->memory_bytes() >= kBatchBytesMax ||
+        stage->work_used() >= options_.work_units_before_yield)
       break;
     if (entry.command.empty()) {
       results.emplace_back(std::string());
@@ -478,7 +480,7 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
     // A write that needs at most 1/64 of the memory limit is always allowed. Admission control
     // starts to reject writes well below the limit, which leaves enough headroom for such a write.
     constexpr uint64_t kLimitDivisor = 64;
-    const uint64_t bytes = term_count * kSparseTermBytes;
+    const uint64_t bytes = term_count * kMemoryBytesPerSparseTerm;
     return bytes <= memory->limit_bytes() / kLimitDivisor ||
            memory->UsedBytes() + bytes < memory->limit_bytes();
   };
@@ -502,12 +504,13 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
         std::count(term_counts.counts.begin(), term_counts.counts.end(), uint64_t{0}));
   }
   if (fits_in_memory(new_term_count)) return OkStatus();
-  return MakeError(Reason::kMemoryFull,
-                   fmt::format("shard {} needs {} MiB of memory for the sparse vectors of a "
-                               "committed write, but {} MiB are in use and --memory-limit-bytes "
-                               "is {} MiB",
-                               options_.shard.value(), new_term_count * kSparseTermBytes >> 20,
-                               memory->UsedBytes() >> 20, memory->limit_bytes() >> 20));
+  return MakeError(
+      Reason::kMemoryFull,
+      fmt::format("shard {} needs {} MiB of memory for the sparse vectors of a "
+                  "committed write, but {} MiB are in use and --memory-limit-bytes "
+                  "is {} MiB",
+                  options_.shard.value(), new_term_count * kMemoryBytesPerSparseTerm >> 20,
+                  memory->UsedBytes() >> 20, memory->limit_bytes() >> 20));
 }
 
 // Runs after the store is written. If the process crashes in between, Replay repairs the index.
@@ -543,13 +546,13 @@ Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
                                         options_.shard.value()));
   }
   // Publish before the write is acknowledged, so that later filtered reads see it.
-  if (payload_indexes != nullptr) payload_indexes->EndWrites(stage.state().applied());
+  if (payload_indexes != nullptr) payload_indexes->EndWriteBatch(stage.state().applied());
   state.index_applied.store(stage.state().applied().value(), std::memory_order_release);
   return OkStatus();
 }
 
 void Shard::RequestFlush() {
-  states_.Shared()->checkpoint_policy.Request();
+  states_.CurrentShared()->checkpoint_policy.Request();
   checkpointer_.StartFlush();
 }
 
@@ -559,7 +562,7 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
 }
 
 StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   VECTRON_RETURN_IF_ERROR(state->CheckServeable());
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // Flush without the lock first, so that Apply is blocked only while the newest writes are
@@ -584,7 +587,7 @@ StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
 
 Status Shard::VerifyFiles(const std::function<Status()>& check_cancelled) const {
   constexpr uint64_t kStepBytes = 8 << 20;
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   VECTRON_ASSIGN_OR_RETURN(const auto scrub, storage::FileScrub::Begin(state->store->database()));
   while (true) {
     VECTRON_RETURN_IF_ERROR(check_cancelled());
@@ -623,7 +626,7 @@ Status Shard::UnloadIndex() {
   std::weak_ptr<ShardState> loaded;
   {
     MutexLock lock(states_.apply_mutex());
-    const std::shared_ptr<ShardState> old = states_.Shared();
+    const std::shared_ptr<ShardState> old = states_.CurrentShared();
     auto empty = std::make_shared<ShardState>(old->path, old->store, options_, environment_.memory,
                                               environment_.clock->Now());
     VECTRON_ASSIGN_OR_RETURN(empty->index,
@@ -703,7 +706,7 @@ storage::DatabaseStats Shard::StoreStats() const {
   return states_.Current().store->database().Stats();
 }
 
-Status Shard::StoreHealth() const {
+Status Shard::CheckStoreWritable() const {
   const auto guard = states_.Enter();
   return states_.Current().store->database().BackgroundError();
 }
@@ -749,24 +752,24 @@ StateHash Shard::CurrentStateHash() const {
 
 StatusOr<StateHash> Shard::ComputeStateHash() const {
   VECTRON_ASSIGN_OR_RETURN(const Store::HashCheck check,
-                           states_.Shared()->store->CheckHash([] { return OkStatus(); }));
+                           states_.CurrentShared()->store->CheckHash([] { return OkStatus(); }));
   return check.computed;
 }
 
-StatusOr<StateHash> Shard::Verify(LogIndex mark,
+StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
                                   const std::function<Status()>& check_cancelled) const {
-  const std::shared_ptr<ShardState> state = states_.Shared();
-  const std::optional<StateHash> hash_at_mark = state->HashAt(mark);
-  if (!hash_at_mark.has_value()) {
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  const std::optional<StateHash> hash_at_marker = state->HashAt(marker_index);
+  if (!hash_at_marker.has_value()) {
     return MakeError(Reason::kUnavailable,
                      "this replica restored a snapshot or restarted after the verification began");
   }
   const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
-  if (!check.ok() && states_.Shared() != state) {
+  if (!check.ok() && states_.CurrentShared() != state) {
     return MakeError(Reason::kUnavailable, "the replica changed during the verification");
   }
   if (!check.ok()) return state->RecordIfCorrupt(check.status());
-  if (check->stored == check->computed) return *hash_at_mark;
+  if (check->stored == check->computed) return *hash_at_marker;
   return Corruption(fmt::format(
       "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
       options_.shard.value(), check->computed.point_count, check->stored.point_count,
@@ -779,7 +782,7 @@ bool Shard::DoIndexWork(size_t count_max) {
 }
 
 void Shard::Tick() {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   const TimePoint now = environment_.clock->Now();
   if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
@@ -794,13 +797,13 @@ void Shard::Tick() {
                       environment_.background);
     return;
   }
-  state->restart_reservation.SetIndexBytes(state->index->MemoryBytes());
-  if (state->restart_reservation.NeedsCheckpoint()) checkpointer_.StartCheckpoint();
+  state->recovery_memory_reservation.SetIndexBytes(state->index->MemoryBytes());
+  if (state->recovery_memory_reservation.NeedsCheckpoint()) checkpointer_.StartCheckpoint();
   if (state->checkpoint_policy.IsDue(state->index->Counts(), now)) checkpointer_.StartFlush();
 }
 
 GarbageStats Shard::garbage() const {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   MutexLock lock(state->hash_mutex);
   return state->published_garbage;
 }
@@ -818,7 +821,7 @@ uint64_t Shard::CountUnindexedPayloads(const FilterRef& filter) const {
 }
 
 StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
-  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   const storage::Database& database = state->store->database();
   if (state->scrub == nullptr) {

@@ -130,7 +130,7 @@ class Shard : public consensus::StateMachine {
   // Returns the log index of the last entry written to the store, which is ahead of AppliedIndex()
   // while Apply is updating the vector index. Get and Scroll see all entries up to this log index.
   // A Search that selects neither payloads nor vectors sees no entry after it.
-  LogIndex StoredIndex() const;
+  LogIndex StoreAppliedIndex() const;
   // The shard's descriptor (vector configs and hash range) as of the last applied entry. Null for
   // an uninitialized replica: one that has joined its Raft group but has not yet received the
   // descriptor from the log or a snapshot. Such a replica serves no reads.
@@ -147,7 +147,7 @@ class Shard : public consensus::StateMachine {
   bool IsDescriptorInLog() const;
 
   // Upper bound on the log index that any completed read has observed.
-  LogIndex SeenIndex() const;
+  LogIndex MaxVisibleIndex() const;
   // Reads are served once the log has been applied up to this log index.
   LogIndex ServeableIndex() const;
   bool Serveable() const { return AppliedIndex() >= ServeableIndex(); }
@@ -159,7 +159,7 @@ class Shard : public consensus::StateMachine {
   // The worker delays writes as this ratio approaches 1 and rejects them once it reaches 1.
   double IndexingBacklog() const;
   // Returns OK if the store accepts writes, otherwise the reason (such as DISK_FULL).
-  Status StoreHealth() const;
+  Status CheckStoreWritable() const;
   // Returns CORRUPTION, with the file and offset, once corruption has been detected. Otherwise OK.
   Status CorruptionStatus() const;
 
@@ -218,12 +218,13 @@ class Shard : public consensus::StateMachine {
   // Recomputes the hash from the stored data. Slow.
   StatusOr<StateHash> ComputeStateHash() const;
   // Reads all stored data and returns CORRUPTION if it does not match the maintained hash.
-  // Otherwise returns the hash that this replica had at log index `mark`, for comparison with other
-  // replicas. Replicas record their hash only when they apply an entry created by
-  // EncodeDescriptorCommand, so `mark` must refer to such an entry. Returns UNAVAILABLE if this
-  // replica has no hash for that entry: only the most recent hashes are kept, and none survive a
-  // restart. Calls `check_cancelled` every few points and stops if it returns an error.
-  StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& check_cancelled) const;
+  // Otherwise returns the hash that this replica had at log index `marker_index`, for comparison
+  // with other replicas. Replicas record their hash only when they apply an entry created by
+  // EncodeDescriptorCommand, so `marker_index` must refer to such an entry. Returns UNAVAILABLE if
+  // this replica has no hash for that entry: only the most recent hashes are kept, and none survive
+  // a restart. Calls `check_cancelled` every few points and stops if it returns an error.
+  StatusOr<StateHash> Verify(LogIndex marker_index,
+                             const std::function<Status()>& check_cancelled) const;
 
   // For metrics.
   storage::DatabaseStats StoreStats() const;

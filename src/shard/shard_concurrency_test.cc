@@ -154,8 +154,8 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
   EXPECT_EQ(unsorted_count, 0u);
 }
 
-// Get must see all log entries up to StoredIndex() and none after SeenIndex(). A search that
-// returns only ids and scores must see no entry after StoredIndex().
+// Get must see all log entries up to StoreAppliedIndex() and none after MaxVisibleIndex(). A search
+// that returns only ids and scores must see no entry after StoreAppliedIndex().
 TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   Start();
   // Each write moves point 0 to a position that encodes the write's log index.
@@ -172,15 +172,15 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
     SearchQuery query;
     query.vector = Vector(0);
     const auto found = shard_->Search(query, {});
-    const LogIndex stored = shard_->StoredIndex();
+    const LogIndex stored = shard_->StoreAppliedIndex();
     if (!found.ok() || found->empty()) return;
     too_new_count += index_of(found->front().score) > stored ? 1 : 0;
     ++read_count;
   });
   Spawn("get", [&] {
-    const LogIndex stored = shard_->StoredIndex();
+    const LogIndex stored = shard_->StoreAppliedIndex();
     const auto found = shard_->Get(std::vector<PointId>{PointId(uint64_t{0})}, {.vectors = true});
-    const LogIndex seen = shard_->SeenIndex();
+    const LogIndex seen = shard_->MaxVisibleIndex();
     if (!found.ok() || found->empty()) return;
     const LogIndex index = index_of(found->front().vectors[0].values[0]);
     too_new_count += index > seen ? 1 : 0;
@@ -191,7 +191,7 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   StopAll();
   EXPECT_EQ(too_new_count, 0u);
   EXPECT_EQ(stale_count, 0u);
-  EXPECT_EQ(shard_->SeenIndex(), last());
+  EXPECT_EQ(shard_->MaxVisibleIndex(), last());
 }
 
 // Reads wait for payload index builds. A build must therefore not run on the background pool, whose

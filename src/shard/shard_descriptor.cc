@@ -51,7 +51,7 @@ void EncodeDescriptor(const ShardDescriptor& descriptor, pb::ShardDescriptor* ou
   }
   for (const FieldNumberState& field_state : descriptor.field_states) {
     auto* encoded = out->add_slots();
-    encoded->set_since(field_state.since);
+    encoded->set_since(field_state.changed_at_index);
     encoded->set_is_vacant(field_state.is_vacant);
   }
   out->set_first(descriptor.range.first);
@@ -152,7 +152,10 @@ ShardDescriptor WithDesiredVectorFields(ShardDescriptor current,
   field_states.resize(vectors.size());
   bool has_changed = false;
   for (size_t field_number = 0; field_number < vectors.size(); ++field_number) {
-    if (field_states[field_number].is_vacant || field_states[field_number].since == index) continue;
+    if (field_states[field_number].is_vacant ||
+        field_states[field_number].changed_at_index == index) {
+      continue;
+    }
     VectorConfig& existing = vectors[field_number];
     const VectorConfig* const desired_config = FindVectorField(desired, existing.name);
     const bool is_same_space =

@@ -31,13 +31,13 @@ struct ShardOptions {
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
   std::chrono::microseconds unindexed_scan_max{5000};
-  // Shard::Tick starts an index checkpoint when all of these conditions hold:
+  // Shard::Tick starts a periodic index checkpoint when all of these conditions hold:
   // - The last checkpoint is at least `checkpoint_interval` old.
   // - At least `checkpoint_changed_min` vectors have changed since the last checkpoint.
   // - At least `checkpoint_changed_fraction` of all vectors have changed. (Rewriting the whole
   //   index costs more than replaying a few changes after a restart.)
-  // The checkpoint first waits for the unindexed vectors to be added to the HNSW graph. It waits at
-  // most `checkpoint_wait_max`, or longer while their number is decreasing. See CheckpointPolicy.
+  // A backlog of unindexed vectors postpones the checkpoint by up to `checkpoint_wait_max`, or by
+  // up to five times that if the backlog is shrinking. CheckpointPolicy has the other triggers.
   std::chrono::milliseconds checkpoint_interval{120'000};
   double checkpoint_changed_fraction = 0.25;
   uint64_t checkpoint_changed_min = 20'000;
@@ -46,7 +46,7 @@ struct ShardOptions {
   // When applying log entries, the shard yields the thread after this many units of CPU work (see
   // base/budget.h). Otherwise, a backlog of expensive writes would block other shards, a
   // checkpoint, the shard's removal or a shutdown.
-  uint64_t apply_yield_work = 250'000'000;
+  uint64_t work_units_before_yield = 250'000'000;
   // RocksDB memtable size of the column family that holds vectors. Other column families use less.
   size_t write_buffer_bytes = 24 << 20;
 };
@@ -57,7 +57,7 @@ struct ReadLimits {
   // Maximum total size of the returned records, as measured by ContentBytes.
   size_t bytes_max = std::numeric_limits<size_t>::max();
   // Lets a single record exceed bytes_max, since the client cannot request less.
-  bool allow_one_oversized = true;
+  bool allow_one_oversized_record = true;
   // When scrolling (paginating) in id order, a page ends once its records use this much memory.
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
   // Default ef for searches that specify none. 0 means the value in the shard's descriptor.

@@ -10,14 +10,14 @@
 #include <utility>
 #include <variant>
 
-#include "base/charged_sort.h"
-#include "index/search/result_page.h"
+#include "base/interruptible_sort.h"
+#include "index/search/offset_pagination.h"
 #include "index/search_trace.h"
 #include "model/payload/filter.h"
 #include "shard/explainer.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/filter_context.h"
-#include "shard/read_meter.h"
+#include "shard/read_limiter.h"
 #include "shard/record.h"
 #include "shard/sets/id_set_store.h"
 #include "shard/shard_state.h"
@@ -89,10 +89,10 @@ FilterRef FilterOrAll(const FilterRef& filter) { return filter.empty() ? MatchAl
 
 template <typename Read>
 auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
-                           const PayloadPath* values_path) const {
+                           const PayloadPath* order_or_facet_path) const {
   using Result = decltype(read(states_.Current(), nullptr));
   FilterContext filter_context;
-  filter_context.values_path = values_path;
+  filter_context.order_or_facet_path = order_or_facet_path;
   if (!filter.empty()) {
     StatusOr<Filter> parsed = CompileFilter(filter);
     if (!parsed.ok()) return Result(parsed.status());
@@ -176,8 +176,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
     if (filter_context != nullptr && !slots.has_value()) {
       options.filter = [&, field_number](index::Slot slot) {
-        return filter_context->payload_indexes->Passes(selected, *filter_context->view,
-                                                       field_number, slot);
+        return filter_context->payload_indexes->IsSlotSelectedOrNewer(
+            selected, *filter_context->view, field_number, slot);
       };
     }
     const auto find = [&](const index::SearchOptions& search_options) {
@@ -238,7 +238,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
       results.emplace_back().record.id = std::move(id);
       results.back().score = worst;
     }
-    if ((!select.includes_content() && !needs_recheck) || results.empty()) return results;
+    if ((!select.includes_payload_or_vectors() && !needs_recheck) || results.empty())
+      return results;
     VECTRON_ASSIGN_OR_RETURN(
         const bool complete,
         FillRecords(state, query, searched_log_index, filter_context, select, limits, &results));
@@ -264,7 +265,7 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
   // sets from this snapshot too. Otherwise, if a point was removed from a set and then updated
   // during the search, a search that filters by that set could return the point's new contents.
   const IdSetReader id_sets(&state.store->database(), snapshot.get());
-  ReadMeter meter(limits);
+  ReadLimiter limiter(limits);
   std::vector<std::string> keys;
   keys.reserve(results->size());
   for (const ScoredRecord& result : *results) keys.push_back(result.record.id.Key());
@@ -307,12 +308,12 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
       VECTRON_ASSIGN_OR_RETURN(result.record,
                                state.store->MakeRecord(PointId(result.record.id), keys[i], *record,
                                                        select, snapshot.get()));
-      VECTRON_RETURN_IF_ERROR(meter.AddOrFail(result.record));
+      VECTRON_RETURN_IF_ERROR(limiter.AddOrFail(result.record));
       filled_records.push_back(std::move(result));
     }
   }
   if (rescored) {
-    ChargedSort(&filled_records, [metric](const ScoredRecord& a, const ScoredRecord& b) {
+    InterruptibleSort(&filled_records, [metric](const ScoredRecord& a, const ScoredRecord& b) {
       return IsBetter(metric, a, b);
     });
   }
@@ -333,7 +334,7 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
   const size_t example_count =
       query.examples ? query.examples->positives.size() + query.examples->negatives.size() : 0;
   VECTRON_RETURN_IF_ERROR(
-      ChargeWorkOrFail((1 + example_count) * work::Comparison(vectors.front().values.size())));
+      ChargeWorkOrFail((1 + example_count) * work::DistanceCost(vectors.front().values.size())));
   if (!query.examples.has_value()) {
     return state.index->Score(field_number, {query.vector, query.indices}, vectors.front());
   }
@@ -357,7 +358,7 @@ StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state,
                                                    const Select& select,
                                                    const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
-  ReadMeter meter(limits);
+  ReadLimiter limiter(limits);
   std::vector<Record> found;
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
@@ -372,7 +373,7 @@ StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state,
       VECTRON_ASSIGN_OR_RETURN(
           Record record,
           state.store->MakeRecord(batch_ids[i], keys[i], *records[i], select, snapshot.get()));
-      VECTRON_RETURN_IF_ERROR(meter.AddOrFail(record));
+      VECTRON_RETURN_IF_ERROR(limiter.AddOrFail(record));
       found.push_back(std::move(record));
     }
   }
@@ -406,20 +407,20 @@ StatusOr<ScrollPage> ShardReader::ScrollUnfiltered(const ShardState& state,
   const auto snapshot = state.store->database().NewSnapshot();
   storage::IterateOptions options;
   options.read.snapshot = snapshot.get();
-  if (query.from.has_value()) options.lower = query.from->Key();
+  if (query.from.has_value()) options.lower_bound = query.from->Key();
   const auto it = state.store->database().NewIterator(Store::kPoints, std::move(options));
-  ReadMeter meter(limits);
+  ReadLimiter limiter(limits);
   ScrollPage page;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
-    if (page.records.size() == query.limit || meter.full()) {
+    if (page.records.size() == query.limit || limiter.full()) {
       page.next = std::move(id);
       return page;
     }
     VECTRON_ASSIGN_OR_RETURN(
         Record record,
         state.store->MakeRecord(std::move(id), it->key(), it->value(), select, snapshot.get()));
-    VECTRON_RETURN_IF_ERROR(meter.Add(record));
+    VECTRON_RETURN_IF_ERROR(limiter.Add(record));
     page.records.push_back(std::move(record));
   }
   VECTRON_RETURN_IF_ERROR(it->status());
@@ -448,7 +449,7 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
     page.next = std::move(ids.back());
     ids.pop_back();
   }
-  ReadMeter meter(limits);
+  ReadLimiter limiter(limits);
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
     const size_t end = std::min(first + kRecordsPerRead, ids.size());
@@ -457,14 +458,14 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
     VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(keys, snapshot));
     for (size_t i = first; i < end; ++i) {
       if (!records[i - first].has_value()) continue;
-      if (meter.full()) {
+      if (limiter.full()) {
         page.next = std::move(ids[i]);
         return page;
       }
       VECTRON_ASSIGN_OR_RETURN(Record record,
                                state.store->MakeRecord(std::move(ids[i]), keys[i - first],
                                                        *records[i - first], select, snapshot));
-      VECTRON_RETURN_IF_ERROR(meter.Add(record));
+      VECTRON_RETURN_IF_ERROR(limiter.Add(record));
       page.records.push_back(std::move(record));
     }
   }
@@ -489,12 +490,12 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
     VECTRON_ASSIGN_OR_RETURN(
         std::vector<PayloadIndexes::OrderedPoint> ordered,
         query.order_by.has_value()
-            ? payload_indexes.InOrder(*query.order_by, selected, view, query.limit)
+            ? payload_indexes.SortPoints(*query.order_by, selected, view, query.limit)
             : payload_indexes.Sample(*query.sample_seed, selected, query.limit));
     explainer->EndPhase("order");
     // An ordered scroll returns no cursor for a next page, so it cannot stop early at the response
     // size limit. It fails instead.
-    ReadMeter meter(limits);
+    ReadLimiter limiter(limits);
     ScrollPage page;
     std::vector<std::string> keys;
     for (size_t first = 0; first < ordered.size(); first += kRecordsPerRead) {
@@ -509,7 +510,7 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
             Record record, state.store->MakeRecord(std::move(ordered[i].id), keys[i - first],
                                                    *records[i - first], select, view.store.get()));
         record.order_value = ordered[i].value;
-        VECTRON_RETURN_IF_ERROR(meter.AddOrFail(record));
+        VECTRON_RETURN_IF_ERROR(limiter.AddOrFail(record));
         page.records.push_back(std::move(record));
       }
     }
@@ -525,15 +526,15 @@ StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query,
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
     VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(query.id_set));
-    ReadMeter meter(limits);
+    ReadLimiter limiter(limits);
     ScrollPage page;
     VECTRON_RETURN_IF_ERROR(reader.ForEachId(set, query.from, [&](PointId id) -> StatusOr<bool> {
-      if (page.records.size() == query.limit || meter.full()) {
+      if (page.records.size() == query.limit || limiter.full()) {
         page.next = std::move(id);
         return false;
       }
       page.records.emplace_back().id = std::move(id);
-      VECTRON_RETURN_IF_ERROR(meter.Add(page.records.back()));
+      VECTRON_RETURN_IF_ERROR(limiter.Add(page.records.back()));
       return true;
     }));
     return page;

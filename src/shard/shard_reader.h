@@ -54,11 +54,11 @@ class ShardReader {
 
  private:
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
-  // `filter` is empty. If `values_path` is not null, also prepares the payload index of that
-  // payload field, so that `read` can get the field's values from the index.
+  // `filter` is empty. If `order_or_facet_path` is not null, also prepares the payload index of
+  // that payload field, so that `read` can get the field's values from the index.
   template <typename Read>
   auto ReadFrom(const FilterRef& filter, Read&& read,
-                const PayloadPath* values_path = nullptr) const;
+                const PayloadPath* order_or_facet_path = nullptr) const;
 
   StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
                                                const FilterContext* filter_context,

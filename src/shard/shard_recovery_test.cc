@@ -477,19 +477,20 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   Mutex mutex;
   CondVar never_notified;
   MutexLock lock(mutex);
-  while (shard_->StoreHealth().ok()) never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
-  EXPECT_EQ(ReasonOf(shard_->StoreHealth()), Reason::kDiskFull);
+  while (shard_->CheckStoreWritable().ok())
+    never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
+  EXPECT_EQ(ReasonOf(shard_->CheckStoreWritable()), Reason::kDiskFull);
   // Applying this committed entry fails without any effect, and succeeds once there is free space.
   const WriteSession session{.session = 5, .sequence = 1};
   Point point = MakePoint(PointId(1), &random);
   EXPECT_EQ(ReasonOf(Write(UpsertPoints{{point}}, session).status()), Reason::kDiskFull);
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(30));
-  EXPECT_EQ(shard_->SeenIndex(), LogIndex(30));
+  EXPECT_EQ(shard_->MaxVisibleIndex(), LogIndex(30));
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(20));
   EXPECT_TRUE(shard_->Scroll({}, kSelectAll).ok());
 
   disk_.SetFull(false);
-  while (!shard_->StoreHealth().ok()) {
+  while (!shard_->CheckStoreWritable().ok()) {
     shard_->Tick();
     never_notified.WaitFor(mutex, std::chrono::milliseconds(20));
   }

@@ -140,9 +140,10 @@ TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
 // {for a lookup by name, for a lookup by alias}. See model/fence.h.
 TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
   Start();
-  const auto write = [&](uint64_t id, CatalogStamp stamp) {
+  const auto write = [&](uint64_t id, CatalogLookup catalog_lookup) {
     const WriteOp op = UpsertPoints{{{PointId(id), {{"small", {1, 2, 3}}}, ""}}};
-    log_.push_back({{.session = 5, .sequence = id}, EncodeCommand(op, {.catalog = stamp})});
+    log_.push_back(
+        {{.session = 5, .sequence = id}, EncodeCommand(op, {.catalog = catalog_lookup})});
   };
   write(1, {4, false});
   AppendEntry(EncodeFenceCommand({5, 8}, *SharedDescriptor()));

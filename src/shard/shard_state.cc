@@ -47,7 +47,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   const TimePoint store_opened = environment.clock->Now();
   VECTRON_RETURN_IF_ERROR(
       state->OpenIndex(epochs, {&state->store->database(), environment.memory}, store_opened));
-  state->restart_reservation.SetIndexBytes(state->index->MemoryBytes());
+  state->recovery_memory_reservation.SetIndexBytes(state->index->MemoryBytes());
   times.store = store_opened - times.start;
   times.end = environment.clock->Now();
   times.index = times.end - store_opened;
@@ -60,7 +60,7 @@ bool ShardState::DoIndexWork(size_t count_max) const {
   const bool made_progress = index->DoBackgroundWork(count_max);
   // The index's memory usage can change even if the call reports no progress, because the call may
   // have freed deleted vectors or replaced quantized codes.
-  restart_reservation.SetIndexBytes(index->MemoryBytes());
+  recovery_memory_reservation.SetIndexBytes(index->MemoryBytes());
   return made_progress;
 }
 
@@ -111,8 +111,8 @@ Status ShardState::CheckServeable() const {
         fmt::format("this replica of shard {} has not yet received the shard from its leader",
                     shard_id.value()));
   }
-  return Recovering(fmt::format("shard {} is replaying its log (at {} of {})", shard_id.value(),
-                                applied().value(), serveable_from.value()));
+  return RecoveringError(fmt::format("shard {} is replaying its log (at {} of {})",
+                                     shard_id.value(), applied().value(), serveable_from.value()));
 }
 
 Status ShardState::RecordIfCorrupt(Status status) const {
@@ -124,8 +124,8 @@ Status ShardState::RecordIfCorrupt(Status status) const {
 
 void ShardState::Publish(const StoreState& state, std::span<const StateHash> new_hashes) {
   store_state = state;
-  fence_by_name = state.fence.by_name;
-  fence_by_alias = state.fence.by_alias;
+  fence_by_name = state.fence.min_version_by_name;
+  fence_by_alias = state.fence.min_version_by_alias;
   point_count.store(state.hash.point_count, std::memory_order_relaxed);
   store_visible_max.store(state.applied().value(), std::memory_order_release);
   store_applied.store(state.applied().value(), std::memory_order_release);
@@ -136,10 +136,11 @@ void ShardState::Publish(const StoreState& state, std::span<const StateHash> new
   while (recorded_hashes.size() > kRecordedHashesMax) recorded_hashes.pop_front();
 }
 
-std::optional<StateHash> ShardState::HashAt(LogIndex mark) const {
+std::optional<StateHash> ShardState::HashAt(LogIndex marker_index) const {
   MutexLock lock(hash_mutex);
-  const auto it = std::find_if(recorded_hashes.begin(), recorded_hashes.end(),
-                               [mark](const StateHash& hash) { return hash.index == mark; });
+  const auto it =
+      std::find_if(recorded_hashes.begin(), recorded_hashes.end(),
+                   [marker_index](const StateHash& hash) { return hash.index == marker_index; });
   return it == recorded_hashes.end() ? std::nullopt : std::optional(*it);
 }
 
@@ -172,8 +173,8 @@ Status ShardState::BuildIndex(ReadEpochs* epochs, const IndexResources& resource
   for (size_t field_number = 0; field_number < store->schema().size(); ++field_number) {
     storage::IterateOptions options;
     options.read.fill_cache = false;
-    options.lower = VectorKey(field_number, "");
-    options.upper = VectorKey(field_number + 1, "");
+    options.lower_bound = VectorKey(field_number, "");
+    options.upper_bound = VectorKey(field_number + 1, "");
     options.readahead_bytes = 1 << 20;
     const auto it = store->database().NewIterator(Store::kVectors, std::move(options));
     for (it->SeekToFirst(); it->Valid(); it->Next()) {

@@ -22,8 +22,8 @@
 #include "shard/index_checkpoints.h"
 #include "shard/point_index.h"
 #include "shard/read_epochs.h"
-#include "shard/restart_reservation.h"
-#include "shard/sets/id_set_versions.h"
+#include "shard/recovery_memory_reservation.h"
+#include "shard/sets/id_set_bitmap_cache.h"
 #include "shard/shard_descriptor.h"
 #include "shard/shard_options.h"
 #include "shard/state_hash.h"
@@ -67,7 +67,7 @@ struct ShardState {
         checkpoint_policy({options.checkpoint_interval, options.checkpoint_changed_fraction,
                            options.checkpoint_changed_min, options.checkpoint_wait_max},
                           now),
-        restart_reservation(memory) {}
+        recovery_memory_reservation(memory) {}
   // Removes the directory `path` if `replaced` is set.
   ~ShardState();
 
@@ -81,7 +81,7 @@ struct ShardState {
   // cannot hold points.
   bool is_uninitialized() const { return store->descriptor() == nullptr; }
   // Does background work on the vector index (see Shard::DoIndexWork), and reports the new size of
-  // the index to `restart_reservation`.
+  // the index to `recovery_memory_reservation`.
   bool DoIndexWork(size_t count_max) const;
   // Returns the first corruption detected, or OK. The OK case is cheap.
   Status CorruptionStatus() const;
@@ -99,9 +99,9 @@ struct ShardState {
     MutexLock lock(hash_mutex);
     return published_hash;
   }
-  // Returns the hash that was recorded at log index `mark` for a consistency check (see
+  // Returns the hash that was recorded at log index `marker_index` for a consistency check (see
   // Shard::Verify). Only the most recent hashes since Open are kept.
-  std::optional<StateHash> HashAt(LogIndex mark) const;
+  std::optional<StateHash> HashAt(LogIndex marker_index) const;
 
   // Timings of Open, for logging.
   struct OpenTimes {
@@ -128,7 +128,7 @@ struct ShardState {
   Status failure;
 
   // Caches each stored set of point ids as a bitmap that filters can use with `payload_indexes`.
-  IdSetVersions id_sets;
+  IdSetBitmapCache id_sets;
 
   // The next key that IndexRebuilder copies, or nullopt if it has copied all keys. Guarded by
   // StateHolder::apply_mutex().
@@ -183,7 +183,7 @@ struct ShardState {
   std::atomic<uint64_t> checkpoint_applied{0};
   CheckpointPolicy checkpoint_policy;
   // Reserves the memory that the vector index would need to recover from a crash. Thread-safe.
-  mutable RestartReservation restart_reservation;
+  mutable RecoveryMemoryReservation recovery_memory_reservation;
 
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.

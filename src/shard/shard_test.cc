@@ -532,26 +532,27 @@ TEST_F(ShardTest, ConditionalWriteSkipsPointsModifiedAfterGivenLogIndex) {
 }
 
 // When a replica applies an entry made by EncodeDescriptorCommand, it records the hash of its data,
-// so that replicas can be compared at the same log index. `mark` is the index of such an entry.
+// so that replicas can be compared at the same log index. `marker_index` is the index of such an
+// entry.
 TEST_F(ShardTest, VerifyReturnsHashRecordedAtGivenLogIndex) {
   const auto check_cancelled = [] { return OkStatus(); };
   Random random(1);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random), MakePoint(PointId(2), &random)}).ok());
   const StateHash before = shard_->CurrentStateHash();
   log_.push_back({{}, EncodeDescriptorCommand(shard_->descriptor())});
-  const LogIndex mark = last();
-  ASSERT_TRUE(ApplyLog(mark.value(), mark.value()).ok());
+  const LogIndex marker_index = last();
+  ASSERT_TRUE(ApplyLog(marker_index.value(), marker_index.value()).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(1)}}).ok());
-  const auto marked = shard_->Verify(mark, check_cancelled);
+  const auto marked = shard_->Verify(marker_index, check_cancelled);
   ASSERT_TRUE(marked.ok()) << marked.status();
-  EXPECT_EQ(marked->index, mark);
+  EXPECT_EQ(marked->index, marker_index);
   EXPECT_EQ(marked->point_count, 2u);
   EXPECT_EQ(marked->low, before.low);
   EXPECT_NE(marked->low, shard_->CurrentStateHash().low);
 
   EXPECT_EQ(ReasonOf(shard_->Verify(last(), check_cancelled).status()), Reason::kUnavailable);
   const auto cancelled = [] { return MakeError(Reason::kCancelled, "cancelled by test"); };
-  EXPECT_EQ(ReasonOf(shard_->Verify(mark, cancelled).status()), Reason::kCancelled);
+  EXPECT_EQ(ReasonOf(shard_->Verify(marker_index, cancelled).status()), Reason::kCancelled);
 }
 
 TEST_F(ShardTest, VerifyDetectsModifiedRecord) {

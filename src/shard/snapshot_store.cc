@@ -78,9 +78,9 @@ Status SnapshotStore::PrepareForImport() {
     return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
   }
   for (const FieldNumberState& field_state : store_->descriptor()->field_states) {
-    // `since` is the index of the log entry that added or removed the vector field. The shard
-    // stores that change just before it applies the entry, so `since` may be the applied index + 1.
-    if (field_state.since > state.applied().value() + 1) {
+    // The shard stores the addition or removal of a vector field just before it applies the log
+    // entry that makes the change, so `changed_at_index` may be the applied index + 1.
+    if (field_state.changed_at_index > state.applied().value() + 1) {
       return Corruption("a vector field was added or removed at an invalid log index");
     }
   }
@@ -135,7 +135,7 @@ Status SnapshotStore::ForEachRecord(
   uint64_t count = 0;
   for (it->SeekToFirst(); it->Valid(); it->Next(), ++count) {
     VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
-    if (!store_->descriptor()->range.Contains(id.RingHash())) {
+    if (!store_->descriptor()->range.Contains(id.ShardingHash())) {
       return Corruption("a point is outside the shard's hash range");
     }
     VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));

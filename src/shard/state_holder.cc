@@ -15,7 +15,7 @@ constexpr std::chrono::milliseconds kEpochPollPeriod{1};
 
 }  // namespace
 
-std::shared_ptr<ShardState> StateHolder::Shared() const {
+std::shared_ptr<ShardState> StateHolder::CurrentShared() const {
   MutexLock lock(state_mutex_);
   return state_;
 }
@@ -27,7 +27,7 @@ void StateHolder::Set(std::shared_ptr<ShardState> state) {
 }
 
 std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) {
-  std::shared_ptr<ShardState> old = Shared();
+  std::shared_ptr<ShardState> old = CurrentShared();
   Set(std::move(next));
   // Epoch-based reclamation: once the epoch has advanced twice, no reader can still be using the
   // old state.
@@ -40,7 +40,7 @@ std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) 
 
 Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardOptions& options,
                                      const ShardEnvironment& environment) {
-  const std::shared_ptr<ShardState> old = Shared();
+  const std::shared_ptr<ShardState> old = CurrentShared();
   storage::Database& database = old->store->database();
   VECTRON_RETURN_IF_ERROR(database.CreateMissingFamilies());
   storage::WriteBatch batch(database);
@@ -49,10 +49,10 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
       environment.memory, environment.clock->Now());
   const Schema& schema = next->store->schema();
   VECTRON_ASSIGN_OR_RETURN(next->index,
-                           old->index->Derive(schema, {&database, environment.memory}));
+                           old->index->WithSchema(schema, {&database, environment.memory}));
   StoreState stored = old->store_state;
   for (size_t field_number = 0; field_number < old->store->schema().size(); ++field_number) {
-    if (old->store->schema().IsKeptIn(schema, field_number)) continue;
+    if (old->store->schema().HasSameFieldAt(schema, field_number)) continue;
     stored.garbage.vector_count += old->index->Stats(field_number).live_count;
   }
   Store::PutState(stored, &batch);
@@ -72,7 +72,7 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
   next->checkpoint_policy.Request();
   // Until the next checkpoint, a restart may load the previous indexes again, so keep enough memory
   // reserved for them.
-  next->restart_reservation.SetIndexBytes(old->index->MemoryBytes());
+  next->recovery_memory_reservation.SetIndexBytes(old->index->MemoryBytes());
   const Status superseded =
       MakeError(Reason::kUnavailable, "the shard's vector fields changed during the operation");
   // Swap before writing the batch, which deletes the vectors of removed fields. Otherwise a reader
@@ -85,7 +85,7 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
   }
   old->failure = superseded;
   next->sessions = std::move(old->sessions);
-  next->index->RetireIdsOf(*old->index);
+  next->index->RetireOrphanedIds(*old->index);
   return OkStatus();
 }
 

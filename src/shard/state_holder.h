@@ -13,11 +13,12 @@ struct ShardState;
 
 // Owns a shard's current ShardState and synchronizes access to it. Reads are lock-free: they call
 // Current() while holding a guard from Enter() (epoch-based reclamation). A long-running operation
-// instead holds a reference from Shared(), which keeps the state alive even if it is replaced. A
-// writer must hold apply_mutex().
+// instead holds a reference from CurrentShared(), which keeps the state alive even if it is
+// replaced. A writer must hold apply_mutex().
 //
-// Invariants: after Set there is always a state, and Current() and Shared() refer to the same one.
-// A replaced state is freed only after all guards acquired before the replacement are released.
+// Invariants: after Set there is always a state, and Current() and CurrentShared() refer to the
+// same one. A replaced state is freed only after all guards acquired before the replacement are
+// released.
 //
 // Thread-safe. Lock order: Checkpointer's mutex, then apply_mutex(), then this class's internal
 // mutex or those of ShardState. Do not wait for apply_mutex() under an epoch guard, because Swap
@@ -28,7 +29,7 @@ class StateHolder {
   // The result is valid while the caller holds a guard from Enter.
   const ShardState& Current() const { return *current_.load(std::memory_order_acquire); }
   // Returns an owning reference, or null before Set.
-  std::shared_ptr<ShardState> Shared() const;
+  std::shared_ptr<ShardState> CurrentShared() const;
 
   // Installs `state` without waiting for readers. Use Swap for all but the first state.
   void Set(std::shared_ptr<ShardState> state);

@@ -161,7 +161,7 @@ std::shared_ptr<Store> Store::WithDescriptor(ShardDescriptorPtr descriptor,
   batch->Put(kMeta, kDescriptorKey, EncodeDescriptor(*descriptor));
   next->descriptor_ = std::move(descriptor);
   for (size_t field_number = 0; field_number < schema_.size(); ++field_number) {
-    if (schema_.IsKeptIn(next->schema_, field_number)) continue;
+    if (schema_.HasSameFieldAt(next->schema_, field_number)) continue;
     batch->DeleteRange(kVectors, VectorKey(field_number, ""), VectorKey(field_number + 1, ""));
   }
   return next;
@@ -183,8 +183,8 @@ StatusOr<StoreState> Store::ReadState() const {
 void Store::PutState(const StoreState& state, storage::WriteBatch* batch) {
   batch->Put(kMeta, kStateKey,
              EncodeNumbers({{state.hash.index.value(), state.hash.point_count, state.hash.low,
-                             state.hash.high, state.vectorless_count, state.fence.by_name,
-                             state.fence.by_alias}}));
+                             state.hash.high, state.vectorless_count,
+                             state.fence.min_version_by_name, state.fence.min_version_by_alias}}));
   batch->Put(kMeta, kGarbageKey,
              EncodeNumbers({{state.garbage.record_bytes, state.garbage.vector_count}}));
 }
@@ -192,9 +192,9 @@ void Store::PutState(const StoreState& state, storage::WriteBatch* batch) {
 StatusOr<consensus::SessionTable> Store::ReadSessions() const {
   consensus::SessionTable sessions;
   storage::IterateOptions options;
-  options.lower = kSessionPrefix;
-  options.upper = options.lower;
-  ++options.upper.back();
+  options.lower_bound = kSessionPrefix;
+  options.upper_bound = options.lower_bound;
+  ++options.upper_bound.back();
   const auto it = database_->NewIterator(kMeta, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     const Status loaded = sessions.Load(it->key().substr(kSessionPrefix.size()), it->value());
@@ -226,7 +226,7 @@ void Store::DeleteSessions(storage::WriteBatch* batch) {
   batch->DeleteRange(kMeta, kSessionPrefix, end);
 }
 
-LogIndex Store::DurableApplied() const {
+LogIndex Store::DurableAppliedIndex() const {
   MutexLock lock(durable_mutex_);
   // The result is cached until the flush count changes. Get the count before reading the state, so
   // that a flush between the two steps invalidates the cached result.
@@ -328,7 +328,7 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check
   }
   VECTRON_RETURN_IF_ERROR(it->status());
   VECTRON_RETURN_IF_ERROR(
-      IdSetReader(database_.get(), snapshot.get()).AddHash(check_cancelled, &hash));
+      IdSetReader(database_.get(), snapshot.get()).AddToStateHash(check_cancelled, &hash));
   return HashCheck{state.hash, hash};
 }
 

@@ -87,7 +87,7 @@ class Store {
   static void DeleteSessions(storage::WriteBatch* batch);
 
   // Returns the applied index that would survive a crash now.
-  LogIndex DurableApplied() const;
+  LogIndex DurableAppliedIndex() const;
 
   // Returns one record per key, or nullopt for a point that does not exist.
   StatusOr<std::vector<std::optional<std::string>>> ReadRecords(
@@ -118,7 +118,7 @@ class Store {
   ShardDescriptorPtr descriptor_;
   Schema schema_;
 
-  // Cache for DurableApplied.
+  // Cache for DurableAppliedIndex.
   mutable Mutex durable_mutex_;
   mutable uint64_t durable_flush_count_ ABSL_GUARDED_BY(durable_mutex_) = ~uint64_t{0};
   mutable LogIndex durable_applied_ ABSL_GUARDED_BY(durable_mutex_);

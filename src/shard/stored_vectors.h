@@ -16,7 +16,7 @@
 #include "base/mutex.h"
 #include "index/vector_source.h"
 #include "model/point.h"
-#include "shard/key_pool.h"
+#include "shard/point_id_pool.h"
 #include "shard/read_epochs.h"
 
 namespace vectron::storage {
@@ -42,7 +42,7 @@ class StoredVectors final : public index::VectorSource {
   // Reads the vector field with `field_number` from `database`, which must outlive this object.
   // `keys` maps the index's labels to point ids.
   StoredVectors(const storage::Database* database, size_t field_number,
-                std::shared_ptr<const KeyPool> keys)
+                std::shared_ptr<const PointIdPool> keys)
       : database_(*database), field_number_(field_number), keys_(std::move(keys)) {}
 
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
@@ -75,7 +75,7 @@ class StoredVectors final : public index::VectorSource {
 
   const storage::Database& database_;
   const size_t field_number_;
-  const std::shared_ptr<const KeyPool> keys_;
+  const std::shared_ptr<const PointIdPool> keys_;
 
   // Used only by the writer.
   Batch open_batch_;                  // Vectors retained since the last Reclaim.

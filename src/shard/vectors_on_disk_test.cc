@@ -37,7 +37,7 @@ class VectorsOnDiskTest : public ShardFixture {
     for (uint64_t number = first; number < first + count; ++number) {
       std::vector<float> values(kDimension);
       // Repeat four random components. Quantized codes are accurate for such simple data, so the
-      // index builds its graph from the codes instead of reading from disk, which is faster.
+      // index builds its graph from the codes and avoids slow disk reads.
       for (size_t d = 0; d < kDimension; ++d) {
         values[d] = d < 4 ? static_cast<float>(random_.Uniform()) : values[d - 4];
       }
@@ -135,7 +135,7 @@ TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
     LosePower();
     ASSERT_EQ(TryStart(), OkStatus());
     ASSERT_EQ(shard_->AppliedIndex(), checkpoint);
-    ASSERT_EQ(shard_->StoredIndex(), last());
+    ASSERT_EQ(shard_->StoreAppliedIndex(), last());
     if (index_before_replay) IndexAllVectors();
     Replay();
     IndexAllVectors();

@@ -109,7 +109,7 @@ TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
 
 TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) {
   Kill();
-  options_.apply_yield_work = 1;
+  options_.work_units_before_yield = 1;
   Start();
   ASSERT_TRUE(Upsert(TwoPoints("{}", 1)).ok());
   for (const uint64_t work_max : {1'000, 1, 1'000}) {

@@ -37,7 +37,7 @@ void EraseVector(std::string_view name, std::vector<NamedVector>* vectors) {
 // Looks up the id sets (named sets of point ids) that the filter of a conditional write refers to.
 // Storage errors are recorded in failure(), so that the caller can tell them from errors in the
 // filter, which only reject the write.
-class ConditionIdSets final : public IdSets {
+class ConditionIdSets final : public IdSetLookup {
  public:
   explicit ConditionIdSets(const Store& store) : reader_(&store.database()) {}
 
@@ -121,7 +121,8 @@ bool WriteStage::MayBeStored(const StagedPoint& point) const {
   // The index contains every stored point that has a vector. A point that is not in the index can
   // still be in the store in two cases: it has no vectors (see `vectorless_count`), or a schema
   // change has removed all of its vector fields.
-  return state_.vectorless_count > 0 || store_.schema().has_changed() || index_.Contains(point.id);
+  return state_.vectorless_count > 0 || store_.schema().has_field_changes() ||
+         index_.Contains(point.id);
 }
 
 template <typename Visit>

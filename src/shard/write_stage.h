@@ -48,7 +48,7 @@ class WriteStage {
   Status Apply(LogIndex index, Command command, consensus::ApplyResult* result);
 
   // Approximate memory held by the stage. The caller uses it to decide when to write the batch.
-  size_t held_bytes() const {
+  size_t memory_bytes() const {
     return batch_.size_bytes() + vector_bytes_ + points_.size() * kPointBytes;
   }
 
@@ -190,7 +190,7 @@ class WriteStage {
   uint64_t change_bytes_max_ = 0;
   uint64_t max_mod_index_ = 0;
   bool counts_skipped_points_ = false;
-  NullMember null_member_ = NullMember::kRemoves;
+  NullMember null_member_ = NullMember::kRemovesKey;
   std::string json_condition_;
   FilterVersion filter_version_ = FilterVersion::kCurrent;
   std::vector<StagedPoint> points_;

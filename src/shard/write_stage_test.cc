@@ -194,7 +194,8 @@ TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
             3u);
   ExpectEqualToModel();
   // A malformed condition that escaped validation must not stop the replica.
-  const UpsertPoints malformed{MakeUpsert(1, 4, "").points, UpdateMode::kUpsert, WithField("a..b")};
+  const UpsertPoints malformed{MakeUpsert(1, 4, "").points, UpdateMode::kUpsert,
+                               NonEmptyFieldFilter("a..b")};
   EXPECT_EQ(ReasonOf(Apply(malformed, kNoLimit)), Reason::kInvalidArgument);
   ExpectEqualToModel();
 }
@@ -301,7 +302,7 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
   Mutex mutex;
   CondVar never_notified;
   MutexLock lock(mutex);
-  while (!shard_->StoreHealth().ok()) {
+  while (!shard_->CheckStoreWritable().ok()) {
     shard_->Tick();
     never_notified.WaitFor(mutex, std::chrono::milliseconds(20));
   }

@@ -6,7 +6,7 @@ vectron_library(vectron_storage
     file_corruption.cc
     file_scrub.cc
     files.cc
-    open_file_shares.cc
+    open_file_allocator.cc
     purge.cc
     rocks_logger.cc
     rocks_status.cc
@@ -25,5 +25,5 @@ vectron_test(storage_test
   SOURCES
     database_test.cc
     file_scrub_test.cc
-    open_file_shares_test.cc
+    open_file_allocator_test.cc
   DEPS vectron_storage vectron_storage_testing)

@@ -18,7 +18,7 @@
 #include "base/mutex.h"
 #include "storage/database_options.h"
 #include "storage/file_corruption.h"
-#include "storage/open_file_shares.h"
+#include "storage/open_file_allocator.h"
 #include "storage/purge.h"
 #include "storage/rocks_status.h"
 
@@ -393,8 +393,8 @@ std::unique_ptr<Iterator> Database::NewIterator(Family family, IterateOptions op
   rocksdb::ReadOptions rocks = ToRocks(options.read, snapshot);
   rocks.readahead_size = options.readahead_bytes;
   auto bounds = std::make_unique<Iterator::Bounds>();
-  bounds->lower = std::move(options.lower);
-  bounds->upper = std::move(options.upper);
+  bounds->lower = std::move(options.lower_bound);
+  bounds->upper = std::move(options.upper_bound);
   bounds->lower_slice = ToSlice(bounds->lower);
   bounds->upper_slice = ToSlice(bounds->upper);
   if (!bounds->lower.empty()) rocks.iterate_lower_bound = &bounds->lower_slice;

@@ -68,9 +68,9 @@ enum class Durability {
 };
 
 enum class WalRecovery {
-  kPointInTime,  // Recovers the longest intact prefix.
-  kAbsolute,     // Fails on any corruption, including a torn last record.
-  kTornTail,     // Tolerates a torn last record, but no other corruption.
+  kPointInTime,          // Recovers the longest intact prefix.
+  kAbsoluteConsistency,  // Fails on any corruption, including a torn last record.
+  kTolerateTornTail,     // Tolerates a torn last record, but no other corruption.
 };
 
 struct DatabaseOptions {
@@ -116,8 +116,8 @@ struct ReadOptions {
 
 struct IterateOptions {
   ReadOptions read;
-  std::string lower;  // Inclusive. Empty means unbounded.
-  std::string upper;  // Exclusive. Empty means unbounded.
+  std::string lower_bound;  // Inclusive. Empty means unbounded.
+  std::string upper_bound;  // Exclusive. Empty means unbounded.
   size_t readahead_bytes = 0;
 };
 

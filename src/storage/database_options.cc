@@ -13,9 +13,9 @@ rocksdb::WALRecoveryMode ToRocks(WalRecovery recovery) {
   switch (recovery) {
     case WalRecovery::kPointInTime:
       return rocksdb::WALRecoveryMode::kPointInTimeRecovery;
-    case WalRecovery::kAbsolute:
+    case WalRecovery::kAbsoluteConsistency:
       return rocksdb::WALRecoveryMode::kAbsoluteConsistency;
-    case WalRecovery::kTornTail:
+    case WalRecovery::kTolerateTornTail:
       return rocksdb::WALRecoveryMode::kTolerateCorruptedTailRecords;
   }
   return rocksdb::WALRecoveryMode::kAbsoluteConsistency;

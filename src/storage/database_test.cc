@@ -163,9 +163,9 @@ TEST_F(DatabaseTest, IteratorsRespectBoundsAndSnapshots) {
     return found;
   };
   EXPECT_EQ(keys({}), "abf");
-  EXPECT_EQ(keys({.lower = "b"}), "bf");
-  EXPECT_EQ(keys({.lower = "b", .upper = "f"}), "b");
-  EXPECT_EQ(keys({.read = {.snapshot = snapshot.get()}, .upper = "e"}), "abcd");
+  EXPECT_EQ(keys({.lower_bound = "b"}), "bf");
+  EXPECT_EQ(keys({.lower_bound = "b", .upper_bound = "f"}), "b");
+  EXPECT_EQ(keys({.read = {.snapshot = snapshot.get()}, .upper_bound = "e"}), "abcd");
 
   const auto it = db->NewIterator(kRecords);
   it->SeekForPrev("e");

@@ -10,7 +10,7 @@
 #include <rocksdb/advanced_cache.h>  // defines rocksdb::Cache in newer versions
 #endif
 
-#include "storage/open_file_shares.h"
+#include "storage/open_file_allocator.h"
 
 namespace vectron::storage {
 namespace {
@@ -45,7 +45,7 @@ SharedResources::SharedResources(const Options& options)
     : own_env_(rocksdb::NewCompositeEnv(std::make_shared<SmallLogBuffers>(
           (options.env != nullptr ? options.env : rocksdb::Env::Default())->GetFileSystem()))),
       env_(own_env_.get()),
-      open_files_(std::make_unique<OpenFileShares>(options.open_files_max)),
+      open_files_(std::make_unique<OpenFileAllocator>(options.open_files_max)),
       block_cache_(rocksdb::NewLRUCache(options.block_cache_bytes)),
       // Memtable memory does not count toward the block cache's capacity. The manager's allow_stall
       // option stays off, because one slow database could otherwise block writes to all the others.

@@ -14,7 +14,7 @@ class WriteBufferManager;
 
 namespace vectron::storage {
 
-class OpenFileShares;
+class OpenFileAllocator;
 
 // Resources shared by all RocksDB databases in a process. Sharing them limits the databases' total
 // memory, threads, open files and disk bandwidth. Immutable and thread-safe.
@@ -61,7 +61,7 @@ class SharedResources {
 
   const std::unique_ptr<rocksdb::Env> own_env_;
   rocksdb::Env* const env_;
-  const std::unique_ptr<OpenFileShares> open_files_;
+  const std::unique_ptr<OpenFileAllocator> open_files_;
   std::shared_ptr<rocksdb::Cache> block_cache_;
   std::shared_ptr<rocksdb::WriteBufferManager> write_buffers_;
   std::shared_ptr<rocksdb::RateLimiter> rate_limiter_;

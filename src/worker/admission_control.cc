@@ -47,17 +47,17 @@ void AdmissionControl::RefreshDiskSpace() {
   const std::filesystem::space_info space = std::filesystem::space(options_.dir, error);
   if (error) return;                                 // keep the previous measurement
   if (!disk_space_.Update(space.available)) return;  // the same writes are accepted as before
-  const Status can_add = disk_space_.Check(DiskSpaceUse::kGrowth);
+  const Status can_add = disk_space_.Check(DiskSpaceUse::kAddData);
   if (can_add.ok()) {
     VECTRON_LOG_WARN("worker: disk space is available again; accepting writes");
   } else {
-    const Status can_delete = disk_space_.Check(DiskSpaceUse::kRemoval);
+    const Status can_delete = disk_space_.Check(DiskSpaceUse::kDeleteData);
     const Status& rejection = can_delete.ok() ? can_add : can_delete;
     VECTRON_LOG_ERROR("worker: {}", std::string(rejection.message()));
   }
 }
 
-StatusOr<Duration> AdmissionControl::DelayOf(double backlog, Deadline deadline) const {
+StatusOr<Duration> AdmissionControl::ComputeWriteDelay(double backlog, Deadline deadline) const {
   if (backlog < kThrottleBacklogMin) return Duration::zero();
   if (backlog >= 1) {
     return Overloaded("the shard has too many vectors that are not indexed yet",

@@ -42,7 +42,7 @@ class AdmissionControl {
   // by the limit (Shard::IndexingBacklog). The delay is zero up to a backlog of 0.5 and then grows
   // linearly to delay_max. Returns OVERLOADED if the backlog is at least 1, or if the delay would
   // exceed `deadline`.
-  StatusOr<Duration> DelayOf(double backlog, Deadline deadline) const;
+  StatusOr<Duration> ComputeWriteDelay(double backlog, Deadline deadline) const;
 
   // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if
   // too many writes are already delayed.

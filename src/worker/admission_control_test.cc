@@ -20,19 +20,21 @@ class AdmissionControlTest : public ::testing::Test {
   TimerQueue timers_{"test-timers", SystemClock()};
 };
 
-// The first argument of DelayOf is the indexing backlog: the number of unindexed vectors as a
-// fraction of the limit.
+// The first argument of ComputeWriteDelay is the indexing backlog: the number of unindexed vectors
+// as a fraction of the limit.
 TEST_F(AdmissionControlTest, GrowingBacklogFirstDelaysAndThenRejectsWrites) {
   AdmissionControl admission({.dir = ::testing::TempDir(), .delay_max = milliseconds(200)},
                              &timers_, &SystemClock());
-  EXPECT_EQ(*admission.DelayOf(0, kNoDeadline), Duration::zero());
-  EXPECT_EQ(*admission.DelayOf(0.49, kNoDeadline), Duration::zero());
-  EXPECT_NEAR(static_cast<double>(admission.DelayOf(0.75, kNoDeadline)->count()), 100e6, 1e6);
-  EXPECT_EQ(ReasonOf(admission.DelayOf(1, kNoDeadline).status()), Reason::kOverloaded);
-  EXPECT_EQ(ReasonOf(admission.DelayOf(7, kNoDeadline).status()), Reason::kOverloaded);
+  EXPECT_EQ(*admission.ComputeWriteDelay(0, kNoDeadline), Duration::zero());
+  EXPECT_EQ(*admission.ComputeWriteDelay(0.49, kNoDeadline), Duration::zero());
+  EXPECT_NEAR(static_cast<double>(admission.ComputeWriteDelay(0.75, kNoDeadline)->count()), 100e6,
+              1e6);
+  EXPECT_EQ(ReasonOf(admission.ComputeWriteDelay(1, kNoDeadline).status()), Reason::kOverloaded);
+  EXPECT_EQ(ReasonOf(admission.ComputeWriteDelay(7, kNoDeadline).status()), Reason::kOverloaded);
   // The delay would exceed the deadline.
   const Deadline short_deadline = SystemClock().Now() + milliseconds(50);
-  EXPECT_EQ(ReasonOf(admission.DelayOf(0.9, short_deadline).status()), Reason::kOverloaded);
+  EXPECT_EQ(ReasonOf(admission.ComputeWriteDelay(0.9, short_deadline).status()),
+            Reason::kOverloaded);
 }
 
 TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {
@@ -56,13 +58,13 @@ TEST_F(AdmissionControlTest, RejectsWhileDiskIsNearlyFull) {
   AdmissionControl full({.dir = ::testing::TempDir(), .disk_reserve_bytes = uint64_t{1} << 62},
                         &timers_, &SystemClock());
   // Writes are accepted until the free space has been measured for the first time.
-  EXPECT_TRUE(full.CheckDiskSpace(DiskSpaceUse::kGrowth).ok());
+  EXPECT_TRUE(full.CheckDiskSpace(DiskSpaceUse::kAddData).ok());
   full.RefreshDiskSpace();
-  EXPECT_EQ(ReasonOf(full.CheckDiskSpace(DiskSpaceUse::kGrowth)), Reason::kDiskFull);
+  EXPECT_EQ(ReasonOf(full.CheckDiskSpace(DiskSpaceUse::kAddData)), Reason::kDiskFull);
   AdmissionControl has_space({.dir = ::testing::TempDir(), .disk_reserve_bytes = 1}, &timers_,
                              &SystemClock());
   has_space.RefreshDiskSpace();
-  EXPECT_TRUE(has_space.CheckDiskSpace(DiskSpaceUse::kGrowth).ok());
+  EXPECT_TRUE(has_space.CheckDiskSpace(DiskSpaceUse::kAddData).ok());
   EXPECT_GT(has_space.disk_free_bytes(), 1u);
 }
 

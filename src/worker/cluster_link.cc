@@ -97,7 +97,8 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
   retry_delay_ = {};
   cluster_id_ = response->cluster_id;
   acked_generation_ = sent_generation.number;
-  if (environment_.on_generation) environment_.on_generation(sent_generation);
+  if (environment_.on_generation_acknowledged)
+    environment_.on_generation_acknowledged(sent_generation);
   // Fetch the map only on the first registration. On later ones, WatchMap is already running.
   if (environment_.lifecycle->map_version() == 0) FetchMap();
 }
@@ -215,13 +216,13 @@ Duration ClusterLink::CheckReplicas() {
                        counts.destroying == 0 && environment_.reconciler->IsIdle();
   const auto idle_poll =
       std::clamp(static_cast<int>(replica_count) * kIdlePollPerReplica, kIdlePollMin, kIdlePollMax);
-  return is_idle ? std::max(options_.poll, idle_poll) : options_.poll;
+  return is_idle ? std::max(options_.poll_interval, idle_poll) : options_.poll_interval;
 }
 
 std::vector<cluster::Tombstone> ClusterLink::DestroyedReplicas() const {
   std::vector<cluster::Tombstone> destroyed = environment_.lifecycle->DestroyedReplicas();
-  if (!environment_.destroyed_replicas) return destroyed;
-  const std::vector<cluster::Tombstone> others = environment_.destroyed_replicas();
+  if (!environment_.destroyed_placement_replicas) return destroyed;
+  const std::vector<cluster::Tombstone> others = environment_.destroyed_placement_replicas();
   destroyed.insert(destroyed.end(), others.begin(), others.end());
   return destroyed;
 }
@@ -277,7 +278,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   reported_replicas_ = std::move(summary);
   reported_map_version_ = request.map_version;
   heartbeat_sent_at_ = environment_.clock->Now();
-  next_heartbeat_ = heartbeat_sent_at_ + options_.heartbeat;
+  next_heartbeat_ = heartbeat_sent_at_ + options_.heartbeat_interval;
   environment_.placement->Heartbeat(std::move(request),
                                     [weak = weak_from_this()](const auto& response) {
                                       if (const auto self = weak.lock())
@@ -296,7 +297,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
           std::exchange(self->newest_map_version_, response->map_version);
       if (response->map_version <= local_version) {
         self->map_is_fresh_until_ =
-            self->heartbeat_sent_at_ + kMapFreshnessHeartbeats * self->options_.heartbeat;
+            self->heartbeat_sent_at_ + kMapFreshnessHeartbeats * self->options_.heartbeat_interval;
       } else if (local_version != 0 && local_version < previous_newest_version) {
         // The watch still has not delivered the version that the previous heartbeat response
         // reported. The node that serves the watch may have been removed from the placement group.

@@ -29,9 +29,9 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   struct Options {
     // This node's identity. The cluster id may be empty; see WorkerOptions.
     cluster::RegisterRequest self;
-    std::chrono::milliseconds heartbeat{1000};  // Interval between periodic heartbeats.
+    std::chrono::milliseconds heartbeat_interval{1000};
     // Interval between checks of the local replicas. A longer one is used while nothing changes.
-    std::chrono::milliseconds poll{20};
+    std::chrono::milliseconds poll_interval{20};
   };
   struct Environment {
     const Clock* clock = nullptr;
@@ -43,9 +43,9 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::shared_ptr<MembershipReconciler> reconciler;
     // The next four callbacks are documented in WorkerEnvironment (worker/worker.h).
     std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
-    std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
+    std::function<std::vector<cluster::Tombstone>()> destroyed_placement_replicas;
     std::function<cluster::StoreGeneration()> generation;
-    std::function<void(const cluster::StoreGeneration&)> on_generation;
+    std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
     std::function<bool()> is_full;  // Whether the disk or memory is too full to accept more data.
   };
 

@@ -77,7 +77,7 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   Kill(restarted);
   Start(restarted);
   EXPECT_FALSE(WorkerOf(restarted).StartupComplete().ok());
-  WorkerOf(restarted).Resume(cached_map);
+  WorkerOf(restarted).ServeFromCachedMap(cached_map);
   EXPECT_TRUE(WaitUntil([&] { return WorkerOf(restarted).StartupComplete().ok(); }));
   Kill(NodeId(3));
   ASSERT_TRUE(Upsert(kShard, {MakePoint(2)}).ok());
@@ -87,7 +87,7 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   // have been removed from its Raft group after the map was cached, so it must not vote.
   std::filesystem::remove_all(DirOf(NodeId(3)));
   Start(NodeId(3));
-  WorkerOf(NodeId(3)).Resume(cached_map);
+  WorkerOf(NodeId(3)).ServeFromCachedMap(cached_map);
   EXPECT_TRUE(WorkerOf(NodeId(3)).StartupComplete().ok());
   EXPECT_EQ(ReasonOf(Count(NodeId(3), kShard).status()), Reason::kUnavailable);
   EXPECT_FALSE(HasReplicaDir(NodeId(3), 103));

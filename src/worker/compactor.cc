@@ -133,7 +133,7 @@ void Compactor::Tick() {
   }
 }
 
-std::optional<ShardId> Compactor::TakeDueShard() {
+std::optional<ShardId> Compactor::PopDueShard() {
   MutexLock lock(mutex_);
   for (const Job* job : jobs_) replicas_.erase(job->shard);
   std::optional<std::pair<TimePoint, ShardId>> oldest;
@@ -151,7 +151,7 @@ void Compactor::RunDueCompactions() {
   const TimePoint begin = environment_.clock->Now();
   std::vector<std::unique_ptr<Job>> jobs;
   while (!stopping_ && environment_.clock->Now() - begin < kAutomaticRunTimeMax) {
-    const std::optional<ShardId> shard = TakeDueShard();
+    const std::optional<ShardId> shard = PopDueShard();
     if (!shard) break;
     jobs.push_back(Begin(*shard, {}, kAutomaticTruncationTimeout));
   }

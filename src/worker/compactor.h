@@ -57,7 +57,7 @@ class Compactor {
   bool TrySubmit(std::function<void()> task);
   void RunDueCompactions();
   // Dequeues the replica that has been due the longest, if any.
-  std::optional<ShardId> TakeDueShard();
+  std::optional<ShardId> PopDueShard();
   // Compacts the replica and truncates its log. Stores the outcome in the job's status.
   std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout);
   // Purges the Raft log files once for all jobs. Then, for each successful job, subtracts the

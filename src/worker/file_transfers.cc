@@ -20,7 +20,7 @@
 namespace vectron::worker {
 namespace {
 
-using TransferStep = cluster::TransferRequest::Step;
+using TransferStep = cluster::FileTransferRequest::Step;
 
 constexpr size_t kTransferCountMax = 64;
 // Timeout for the ReadIndex before an export. The export's own deadline is long enough for a large
@@ -46,8 +46,8 @@ StatusOr<std::vector<std::string>> ListFilesUnder(const std::string& dir) {
 
 struct FileTransfers::Call {
   RequestTracker::Ticket ticket;
-  cluster::TransferRequest request;
-  Responder<cluster::TransferResponse> respond;
+  cluster::FileTransferRequest request;
+  Responder<cluster::FileTransferResponse> respond;
 };
 
 FileTransfers::FileTransfers(Options options, Environment environment)
@@ -65,8 +65,8 @@ void FileTransfers::Stop() {
   pool_.Stop();
 }
 
-void FileTransfers::Serve(cluster::TransferRequest request,
-                          Callback<cluster::TransferResponse> done) {
+void FileTransfers::Serve(cluster::FileTransferRequest request,
+                          Callback<cluster::FileTransferResponse> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   if (!ticket) return done(ShuttingDown());
   const auto call = std::make_shared<Call>(
@@ -85,7 +85,7 @@ void FileTransfers::Serve(cluster::TransferRequest request,
 
 void FileTransfers::Submit(const std::shared_ptr<Call>& call) {
   const bool submitted = pool_.TrySubmit([this, call] {
-    cluster::TransferResponse response;
+    cluster::FileTransferResponse response;
     const Status status = Run(call->request, &response);
     if (!status.ok()) return call->respond(status);
     call->respond(std::move(response));
@@ -95,11 +95,11 @@ void FileTransfers::Submit(const std::shared_ptr<Call>& call) {
                           : MakeError(Reason::kOverloaded, "too many file transfers are queued"));
 }
 
-Status FileTransfers::Run(const cluster::TransferRequest& request,
-                          cluster::TransferResponse* response) {
+Status FileTransfers::Run(const cluster::FileTransferRequest& request,
+                          cluster::FileTransferResponse* response) {
   {
     MutexLock lock(mutex_);
-    if (!transfers_.contains(request.transfer)) {
+    if (!transfers_.contains(request.transfer_id)) {
       if (request.step == TransferStep::kEnd) return OkStatus();
       if (request.step != TransferStep::kExport && request.step != TransferStep::kBeginImport) {
         return MakeError(Reason::kUnavailable,
@@ -109,12 +109,12 @@ Status FileTransfers::Run(const cluster::TransferRequest& request,
         return MakeError(Reason::kOverloaded, "too many file transfers are in progress");
       }
     }
-    ++transfers_[request.transfer].running_count;
+    ++transfers_[request.transfer_id].running_count;
   }
   const Status status = Execute(request, response);
   {
     MutexLock lock(mutex_);
-    Transfer& transfer = transfers_.at(request.transfer);
+    Transfer& transfer = transfers_.at(request.transfer_id);
     --transfer.running_count;
     transfer.last_used = environment_.clock->Now();
     transfer.is_ended |=
@@ -124,8 +124,8 @@ Status FileTransfers::Run(const cluster::TransferRequest& request,
   return status;
 }
 
-Status FileTransfers::Execute(const cluster::TransferRequest& request,
-                              cluster::TransferResponse* response) {
+Status FileTransfers::Execute(const cluster::FileTransferRequest& request,
+                              cluster::FileTransferResponse* response) {
   VECTRON_RETURN_IF_ERROR(CheckActive(request));
   switch (request.step) {
     case TransferStep::kExport:
@@ -133,7 +133,7 @@ Status FileTransfers::Execute(const cluster::TransferRequest& request,
     case TransferStep::kRead:
       return Read(request, &response->data);
     case TransferStep::kBeginImport:
-      return MakeDirectories(DirOf(request.transfer));
+      return MakeDirectories(DirOf(request.transfer_id));
     case TransferStep::kWrite:
       return Write(request);
     case TransferStep::kImport:
@@ -144,9 +144,9 @@ Status FileTransfers::Execute(const cluster::TransferRequest& request,
   return InvalidArgument("unknown step of a file transfer");
 }
 
-Status FileTransfers::Export(const cluster::TransferRequest& request,
-                             cluster::TransferResponse* response) {
-  const std::string dir = DirOf(request.transfer);
+Status FileTransfers::Export(const cluster::FileTransferRequest& request,
+                             cluster::FileTransferResponse* response) {
+  const std::string dir = DirOf(request.transfer_id);
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
@@ -182,10 +182,10 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   return OkStatus();
 }
 
-StatusOr<ShardFile> FileTransfers::HashFile(const cluster::TransferRequest& request,
+StatusOr<ShardFile> FileTransfers::HashFile(const cluster::FileTransferRequest& request,
                                             std::string path) const {
   VECTRON_ASSIGN_OR_RETURN(const storage::File file,
-                           storage::File::OpenForReading(DirOf(request.transfer) + "/" + path));
+                           storage::File::OpenForReading(DirOf(request.transfer_id) + "/" + path));
   std::string buffer(cluster::kTransferChunkBytes, '\0');
   Sha256 hash;
   for (uint64_t offset = 0;;) {
@@ -197,30 +197,30 @@ StatusOr<ShardFile> FileTransfers::HashFile(const cluster::TransferRequest& requ
   }
 }
 
-Status FileTransfers::Read(const cluster::TransferRequest& request, std::string* data) const {
+Status FileTransfers::Read(const cluster::FileTransferRequest& request, std::string* data) const {
   VECTRON_RETURN_IF_ERROR(ValidateShardFilePath(request.path));
   VECTRON_ASSIGN_OR_RETURN(
       const storage::File file,
-      storage::File::OpenForReading(DirOf(request.transfer) + "/" + request.path));
+      storage::File::OpenForReading(DirOf(request.transfer_id) + "/" + request.path));
   data->resize(cluster::kTransferChunkBytes);
   VECTRON_ASSIGN_OR_RETURN(const size_t count, file.ReadAt(request.offset, *data));
   data->resize(count);
   return OkStatus();
 }
 
-Status FileTransfers::Write(const cluster::TransferRequest& request) const {
+Status FileTransfers::Write(const cluster::FileTransferRequest& request) const {
   VECTRON_RETURN_IF_ERROR(ValidateShardFilePath(request.path));
   VECTRON_RETURN_IF_ERROR(
       storage::RequireFreeSpace(options_.dir, request.data.size() + options_.disk_reserve_bytes));
-  const std::filesystem::path path = DirOf(request.transfer) + "/" + request.path;
+  const std::filesystem::path path = DirOf(request.transfer_id) + "/" + request.path;
   if (request.offset == 0) VECTRON_RETURN_IF_ERROR(MakeDirectories(path.parent_path()));
   VECTRON_ASSIGN_OR_RETURN(const storage::File file, storage::File::OpenForWriting(path));
   return file.WriteAt(request.offset, request.data);
 }
 
-Status FileTransfers::Import(const cluster::TransferRequest& request,
-                             cluster::TransferResponse* response) {
-  const std::string dir = DirOf(request.transfer);
+Status FileTransfers::Import(const cluster::FileTransferRequest& request,
+                             cluster::FileTransferResponse* response) {
+  const std::string dir = DirOf(request.transfer_id);
   VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> paths, ListFilesUnder(dir));
   for (const std::string& path : paths) {
     VECTRON_ASSIGN_OR_RETURN(const storage::File file,
@@ -263,7 +263,7 @@ void FileTransfers::RemoveFinished() {
   }
 }
 
-Status FileTransfers::CheckActive(const cluster::TransferRequest& request) const {
+Status FileTransfers::CheckActive(const cluster::FileTransferRequest& request) const {
   return stopping_ ? ShuttingDown() : CheckReadActive(request.read, environment_.clock->Now());
 }
 

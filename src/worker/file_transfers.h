@@ -46,7 +46,7 @@ class FileTransfers {
 
   // Removes transfer files left over from before a restart.
   Status Start();
-  void Serve(cluster::TransferRequest request, Callback<cluster::TransferResponse> done);
+  void Serve(cluster::FileTransferRequest request, Callback<cluster::FileTransferResponse> done);
   // Schedules the removal of idle transfers. Call about once a second.
   void Tick();
   // Aborts the work in progress and waits for it.
@@ -62,16 +62,19 @@ class FileTransfers {
 
   void Submit(const std::shared_ptr<Call>& call);
   // Calls Execute, tracks the transfer in `transfers_`, and removes finished transfers.
-  Status Run(const cluster::TransferRequest& request, cluster::TransferResponse* response);
-  Status Execute(const cluster::TransferRequest& request, cluster::TransferResponse* response);
-  Status Export(const cluster::TransferRequest& request, cluster::TransferResponse* response);
-  StatusOr<ShardFile> HashFile(const cluster::TransferRequest& request, std::string path) const;
-  Status Read(const cluster::TransferRequest& request, std::string* data) const;
-  Status Write(const cluster::TransferRequest& request) const;
-  Status Import(const cluster::TransferRequest& request, cluster::TransferResponse* response);
+  Status Run(const cluster::FileTransferRequest& request, cluster::FileTransferResponse* response);
+  Status Execute(const cluster::FileTransferRequest& request,
+                 cluster::FileTransferResponse* response);
+  Status Export(const cluster::FileTransferRequest& request,
+                cluster::FileTransferResponse* response);
+  StatusOr<ShardFile> HashFile(const cluster::FileTransferRequest& request, std::string path) const;
+  Status Read(const cluster::FileTransferRequest& request, std::string* data) const;
+  Status Write(const cluster::FileTransferRequest& request) const;
+  Status Import(const cluster::FileTransferRequest& request,
+                cluster::FileTransferResponse* response);
   void RemoveFinished();
 
-  Status CheckActive(const cluster::TransferRequest& request) const;
+  Status CheckActive(const cluster::FileTransferRequest& request) const;
   StatusOr<HostedShardPtr> FindShard(ShardId shard) const;
   std::string DirOf(uint64_t transfer) const;
 

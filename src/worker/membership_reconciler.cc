@@ -26,7 +26,7 @@ uint64_t ReachedConfVersion(const cluster::ShardInfo& info, const consensus::Gro
 void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
                                      const consensus::GroupStatus& status) {
   const ShardId shard = hosted->info.id;
-  auto next = NextMembers(status, DesiredMembers(hosted->info));
+  auto next = NextMembershipStep(status, DesiredMembers(hosted->info));
   const TimePoint now = clock_->Now();
   {
     MutexLock lock(mutex_);
@@ -53,7 +53,7 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
                             self->OnStepDone(shard, "proposing the descriptor", applied.status());
                           });
   }
-  host_->ChangeMembers(hosted->group(), {*std::move(next), status.members_index}, deadline,
+  host_->ChangeMembers(hosted->group(), {*std::move(next), status.membership_index}, deadline,
                        [self = shared_from_this(), shard](const auto& index) {
                          self->OnStepDone(shard, "changing membership", index.status());
                        });

@@ -93,12 +93,12 @@ Status ReplicaDirectories::RenameFrom(const ReplicaKey& key, ReplicaId from) con
   return storage::RenameDurably(PathOf(old), PathOf(key));
 }
 
-std::string ReplicaDirectories::ClusterPath(const ReplicaKey& key) const {
+std::string ReplicaDirectories::ClusterIdPath(const ReplicaKey& key) const {
   return PathOf(key) + "/CLUSTER";
 }
 
-StatusOr<std::string> ReplicaDirectories::ClusterOf(const ReplicaKey& key) const {
-  const std::string path = ClusterPath(key);
+StatusOr<std::string> ReplicaDirectories::ReadClusterId(const ReplicaKey& key) const {
+  const std::string path = ClusterIdPath(key);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return std::string();
   VECTRON_ASSIGN_OR_RETURN(const std::string_view cluster,
@@ -106,11 +106,11 @@ StatusOr<std::string> ReplicaDirectories::ClusterOf(const ReplicaKey& key) const
   return std::string(cluster);
 }
 
-Status ReplicaDirectories::RecordCluster(const ReplicaKey& key,
-                                         const std::string& cluster_id) const {
-  const StatusOr<std::string> recorded = ClusterOf(key);
+Status ReplicaDirectories::WriteClusterId(const ReplicaKey& key,
+                                          const std::string& cluster_id) const {
+  const StatusOr<std::string> recorded = ReadClusterId(key);
   if (recorded.ok() && *recorded == cluster_id) return OkStatus();
-  return WriteFileAtomically(ClusterPath(key),
+  return WriteFileAtomically(ClusterIdPath(key),
                              WrapWithChecksum(kClusterMagic, kClusterFormat, cluster_id));
 }
 

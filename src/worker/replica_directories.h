@@ -36,17 +36,17 @@ class ReplicaDirectories {
   // default, the source is the shard's legacy directory (replica id 0).
   Status RenameFrom(const ReplicaKey& key, ReplicaId from = ReplicaId()) const;
 
-  // Returns the cluster id that RecordCluster stored when the replica joined its Raft group, or ""
+  // Returns the cluster id that WriteClusterId stored when the replica joined its Raft group, or ""
   // if it has not joined. A replica that has joined must not restart with an empty Raft log,
   // because it could then contradict its earlier votes. Fails with CORRUPTION or
   // INCOMPATIBLE_FORMAT.
-  StatusOr<std::string> ClusterOf(const ReplicaKey& key) const;
-  Status RecordCluster(const ReplicaKey& key, const std::string& cluster_id) const;
+  StatusOr<std::string> ReadClusterId(const ReplicaKey& key) const;
+  Status WriteClusterId(const ReplicaKey& key, const std::string& cluster_id) const;
 
   Status Remove(const ReplicaKey& key) const;
 
  private:
-  std::string ClusterPath(const ReplicaKey& key) const;
+  std::string ClusterIdPath(const ReplicaKey& key) const;
 
   const std::string dir_;
 };

@@ -48,7 +48,7 @@ Status CheckRange(const WriteOp& op, const HostedShard& hosted) {
   if (shard == nullptr || shard->range == HashRange{}) return OkStatus();
   const PointId* out_of_range = nullptr;
   ForEachId(op, [&](const PointId& id) {
-    if (shard->range.Contains(id.RingHash())) return true;
+    if (shard->range.Contains(id.ShardingHash())) return true;
     out_of_range = &id;
     return false;
   });
@@ -59,7 +59,7 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
   const shard::ShardDescriptorPtr shard = hosted.shard->descriptor();
   if (shard == nullptr) return OkStatus();
   for (const PointId& id : ids) {
-    if (!shard->range.Contains(id.RingHash())) return OutOfRange(id, hosted);
+    if (!shard->range.Contains(id.ShardingHash())) return OutOfRange(id, hosted);
   }
   return OkStatus();
 }
@@ -72,8 +72,9 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
 // the shard's fence still accepts. FencedError would be wrong here, because it guarantees that no
 // earlier attempt of the write was applied, and the shard can check that only when it applies the
 // write.
-Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
-  if (hosted.info.fence.Admits(stamp) || !hosted.shard->fence().Admits(stamp)) return OkStatus();
+Status CheckPendingFence(const CatalogLookup& catalog_lookup, const HostedShard& hosted) {
+  if (hosted.info.fence.Admits(catalog_lookup) || !hosted.shard->fence().Admits(catalog_lookup))
+    return OkStatus();
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
 
@@ -149,16 +150,16 @@ bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
 bool IsSmall(const cluster::AggregationRequest&, const CollectionConfig&) { return false; }
 
 // Returns the index of the last log entry that is fully visible to this type of read. An entry is
-// written to the shard's point store first (StoredIndex) and to the vector index afterwards
+// written to the shard's point store first (StoreAppliedIndex) and to the vector index afterwards
 // (AppliedIndex). Reads by id use only the point store, so they see an entry earlier.
 LogIndex VisibleLogIndex(const shard::Shard& shard, const cluster::GetRequest&) {
-  return shard.StoredIndex();
+  return shard.StoreAppliedIndex();
 }
 LogIndex VisibleLogIndex(const shard::Shard& shard, const cluster::ScrollRequest& request) {
   const ScrollQuery& query = request.query;
   const bool is_by_id =
       query.filter.empty() && !query.order_by.has_value() && !query.sample_seed.has_value();
-  return is_by_id ? shard.StoredIndex() : shard.AppliedIndex();
+  return is_by_id ? shard.StoreAppliedIndex() : shard.AppliedIndex();
 }
 template <typename Request>
 LogIndex VisibleLogIndex(const shard::Shard& shard, const Request&) {
@@ -169,12 +170,12 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   if (const auto* set = std::get_if<ChangeIdSet>(&op)) {
     const bool grows =
         set->kind == ChangeIdSet::Kind::kReplace || set->kind == ChangeIdSet::Kind::kAdd;
-    return grows ? DiskSpaceUse::kGrowth : DiskSpaceUse::kRemoval;
+    return grows ? DiskSpaceUse::kAddData : DiskSpaceUse::kDeleteData;
   }
   const bool is_deletion =
       std::holds_alternative<DeletePoints>(op) || std::holds_alternative<DeleteVectors>(op) ||
       std::holds_alternative<DeletePayloadKeys>(op) || std::holds_alternative<ClearPayload>(op);
-  return is_deletion ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
+  return is_deletion ? DiskSpaceUse::kDeleteData : DiskSpaceUse::kAddData;
 }
 
 // Estimates the extra memory needed to apply a write's points, assuming that each distinct sparse
@@ -188,7 +189,8 @@ uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
   std::visit(
       [&](const auto& body) {
         if constexpr (requires { body.points; }) {
-          if (body.points.size() > kUncountedPoints) bytes = body.points.size() * kWritePointBytes;
+          if (body.points.size() > kUncountedPoints)
+            bytes = body.points.size() * kMemoryBytesPerWrittenPoint;
           for (const Point& point : body.points) {
             for (const NamedVector& vector : point.vectors) {
               if (vector.indices.empty()) continue;
@@ -198,7 +200,7 @@ uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
         }
       },
       op);
-  for (const auto& [name, distinct] : terms) bytes += distinct.size() * kSparseTermBytes;
+  for (const auto& [name, distinct] : terms) bytes += distinct.size() * kMemoryBytesPerSparseTerm;
   return bytes;
 }
 
@@ -298,12 +300,12 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
 StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& hosted,
                                          Deadline deadline) const {
   VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUseOf(op)));
-  VECTRON_RETURN_IF_ERROR(hosted.shard->StoreHealth());
+  VECTRON_RETURN_IF_ERROR(hosted.shard->CheckStoreWritable());
   // Only writes with vectors add to the indexing backlog.
   const bool has_vectors =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
   if (!has_vectors) return Duration::zero();
-  return environment_.admission->DelayOf(hosted.shard->IndexingBacklog(), deadline);
+  return environment_.admission->ComputeWriteDelay(hosted.shard->IndexingBacklog(), deadline);
 }
 
 bool RequestHandler::IsLeader(const HostedShard& hosted) const {
@@ -315,7 +317,7 @@ Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
   if (hosted.info.replicas.size() == 1) return OkStatus();
   const auto group = environment_.host->GetStatus(hosted.group());
   if (!group.ok() || !group->is_behind) return OkStatus();
-  return Recovering("this replica is catching up");
+  return RecoveringError("this replica is catching up");
 }
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
@@ -342,10 +344,10 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
-  // Propose checks that the voters have `expansion_bytes` of memory available to apply the write.
-  // Include the memory reserved for the other writes in flight, because the memory usage that the
-  // followers last reported does not include those writes yet.
-  if (reserved_bytes > 0) proposal.expansion_bytes = total_reserved_bytes_ += reserved_bytes;
+  // Propose checks that the voters have `apply_memory_bytes` of memory available to apply the
+  // write. Include the memory reserved for the other writes in flight, because the memory usage
+  // that the followers last reported does not include those writes yet.
+  if (reserved_bytes > 0) proposal.apply_memory_bytes = total_reserved_bytes_ += reserved_bytes;
   environment_.host->Propose(call->hosted->group(), std::move(proposal), call->request.deadline,
                              [self = shared_from_this(), call,
                               reserved_bytes](StatusOr<consensus::ProposalResult> applied) {
@@ -417,11 +419,12 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
                              bool is_small) {
-  // The executor has one queue for each Tenant value. Each collection uses two queues, so that its
+  // The executor has one queue per scheduling key. Each collection uses two queues, so that its
   // small reads do not wait behind its large reads.
-  const Tenant tenant = TenantOf(call->hosted->collection->name) + (is_small ? 1 : 0);
+  const SchedulingKey scheduling_key =
+      SchedulingKeyOf(call->hosted->collection->name) + (is_small ? 1 : 0);
   const bool queued = environment_.executor->TrySubmit(
-      tenant,
+      scheduling_key,
       [self = shared_from_this(), call, run, index, is_small] {
         auto response = run(*call->hosted, call->request, index, is_small);
         if (!response.has_value()) return self->Enqueue(call, run, index, /*is_small=*/false);
@@ -533,13 +536,14 @@ void RequestHandler::Search(cluster::SearchRequest request,
       VECTRON_ASSIGN_OR_RETURN(auto hits, shard.Search(query, r.select, limits, explanation));
       for (const ScoredRecord& hit : hits) {
         limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
-        limits.allow_one_oversized = false;
+        limits.allow_one_oversized_record = false;
       }
       VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       response.results.push_back(std::move(hits));
     }
-    response.seen_index = r.select.includes_content() ? shard.SeenIndex() : shard.StoredIndex();
+    response.seen_index = r.select.includes_payload_or_vectors() ? shard.MaxVisibleIndex()
+                                                                 : shard.StoreAppliedIndex();
     return response;
   };
   Read<cluster::SearchRequest, cluster::SearchResponse>(Operation::kSearch, std::move(request),
@@ -557,7 +561,7 @@ void RequestHandler::Get(cluster::GetRequest request, Callback<cluster::GetRespo
                            LogIndex index) -> StatusOr<cluster::GetResponse> {
     const shard::Shard& shard = *hosted.shard;
     VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, {.bytes_max = bytes_max}));
-    return cluster::GetResponse{index, shard.SeenIndex(), std::move(records)};
+    return cluster::GetResponse{index, shard.MaxVisibleIndex(), std::move(records)};
   };
   Read<cluster::GetRequest, cluster::GetResponse>(Operation::kGet, std::move(request),
                                                   std::move(done), validate, execute);
@@ -576,7 +580,7 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
     shard::ReadLimits limits = {.bytes_max = bytes_max};
     limits.page_memory_bytes_max = r.page_memory_bytes_max.value_or(SIZE_MAX);
     VECTRON_ASSIGN_OR_RETURN(auto page, shard.Scroll(r.query, r.select, limits));
-    return cluster::ScrollResponse{index, shard.SeenIndex(), std::move(page)};
+    return cluster::ScrollResponse{index, shard.MaxVisibleIndex(), std::move(page)};
   };
   Read<cluster::ScrollRequest, cluster::ScrollResponse>(Operation::kScroll, std::move(request),
                                                         std::move(done), validate, execute);
@@ -584,13 +588,13 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
 
 void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) {
   const auto validate = [](const HostedShard&, const cluster::CountRequest& r) {
-    return CheckFilterShape(r.filter.shape());
+    return CheckFilterLimits(r.filter.size_stats());
   };
   const auto execute = [](const HostedShard& hosted, const cluster::CountRequest& r,
                           LogIndex index) -> StatusOr<cluster::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
     if (!shard.Serveable()) {
-      return Recovering("the shard is replaying its log");
+      return RecoveringError("the shard is replaying its log");
     }
     ShardStats stats = shard.Stats();
     stats.unindexed_payload_count = shard.CountUnindexedPayloads(hosted.index_filter);
@@ -600,7 +604,7 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
     if (!r.filter.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
     }
-    return cluster::CountResponse{index, shard.SeenIndex(), stats};
+    return cluster::CountResponse{index, shard.MaxVisibleIndex(), stats};
   };
   Read<cluster::CountRequest, cluster::CountResponse>(Operation::kCount, std::move(request),
                                                       std::move(done), validate, execute);
@@ -617,7 +621,7 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
     const shard::Shard& shard = *hosted.shard;
     VECTRON_ASSIGN_OR_RETURN(AggregationResult aggregation,
                              shard.Aggregate(r.query, {.bytes_max = bytes_max}));
-    return cluster::AggregationResponse{index, shard.SeenIndex(), std::move(aggregation)};
+    return cluster::AggregationResponse{index, shard.MaxVisibleIndex(), std::move(aggregation)};
   };
   Read<cluster::AggregationRequest, cluster::AggregationResponse>(
       Operation::kAggregate, std::move(request), std::move(done), validate, execute);
@@ -625,7 +629,8 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
 
 // Commits a marker entry to the shard's Raft log and returns its index. Verify and Compact requests
 // wait for that index, so that all replicas act on the same position in the log.
-void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) {
+void RequestHandler::AppendMarker(cluster::AppendMarkerRequest request,
+                                  Callback<cluster::AppendMarkerResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kAppendMarker, std::move(ticket), std::move(done));
@@ -638,14 +643,14 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
     return finish(MakeError(Reason::kUnavailable,
                             "this replica has not yet received the shard's descriptor"));
   }
-  auto responder = std::make_shared<Responder<cluster::MarkResult>>(std::move(finish));
+  auto responder = std::make_shared<Responder<cluster::AppendMarkerResult>>(std::move(finish));
   environment_.host->Propose(
-      (*hosted)->group(), {{}, shard::EncodeDescriptorCommand(descriptor), DiskSpaceUse::kRemoval},
-      request.deadline,
+      (*hosted)->group(),
+      {{}, shard::EncodeDescriptorCommand(descriptor), DiskSpaceUse::kDeleteData}, request.deadline,
       [self = shared_from_this(), responder,
        shard = request.route.shard](StatusOr<consensus::ProposalResult> applied) {
         if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));
-        (*responder)(cluster::MarkResult{applied->index});
+        (*responder)(cluster::AppendMarkerResult{applied->index});
       });
 }
 
@@ -666,7 +671,7 @@ void RequestHandler::Compact(cluster::CompactRequest request,
   const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   environment_.host->WaitApplied(
-      (*hosted)->group(), request.mark, CatchUpDeadline(request.read),
+      (*hosted)->group(), request.marker_index, CatchUpDeadline(request.read),
       [self = shared_from_this(), request,
        finish = std::move(finish)](const StatusOr<LogIndex>& applied) mutable {
         if (!applied.ok())
@@ -686,7 +691,7 @@ void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::Co
   auto call = std::make_shared<VerifyCall>(
       VerifyCall{request, *std::move(hosted), Responder(std::move(finish))});
   environment_.host->WaitApplied(
-      group, request.mark, CatchUpDeadline(request.read),
+      group, request.marker_index, CatchUpDeadline(request.read),
       [self = shared_from_this(), call](const StatusOr<LogIndex>& applied) {
         if (!applied.ok()) {
           return call->responder(
@@ -714,7 +719,7 @@ StatusOr<cluster::ContentHash> RequestHandler::RunVerification(const VerifyCall&
     return CheckReadActive(call.request.read, environment_.clock->Now());
   };
   VECTRON_ASSIGN_OR_RETURN(const shard::StateHash hash,
-                           call.hosted->shard->Verify(call.request.mark, check_cancelled));
+                           call.hosted->shard->Verify(call.request.marker_index, check_cancelled));
   return cluster::ContentHash{hash.point_count, hash.low, hash.high};
 }
 

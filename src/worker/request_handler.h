@@ -68,7 +68,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Aggregate(cluster::AggregationRequest request, Callback<cluster::AggregationResponse> done);
   // Commits a marker entry to the Raft log and returns its log index. Compact and Verify requests
   // carry this index, and the replica waits until it has applied the marker before it runs them.
-  void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done);
+  void AppendMarker(cluster::AppendMarkerRequest request,
+                    Callback<cluster::AppendMarkerResult> done);
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done);
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done);
 
@@ -127,7 +128,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   // Computes the hash of the replica's contents for Verify. Called on a background thread.
   StatusOr<cluster::ContentHash> RunVerification(const VerifyCall& call) const;
-  // Returns the deadline by which the replica must apply the marker entry (see Mark).
+  // Returns the deadline by which the replica must apply the marker entry (see AppendMarker).
   Deadline CatchUpDeadline(const cluster::ReadOptions& read) const;
 
   const Limits limits_;

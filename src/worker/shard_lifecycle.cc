@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/logging.h"
 #include "base/retry_window.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 #include "worker/membership_reconciler.h"
 
 namespace vectron::worker {
@@ -59,7 +59,7 @@ void ShardLifecycle::Apply(const cluster::ClusterMapPtr& map) {
   if (stopping_ || map->version <= map_version_) return;
   for (auto& [key, entry] : entries_) {
     entry.desired.reset();
-    entry.successor = ReplicaId();
+    entry.recovered_id = ReplicaId();
     entry.is_tombstoned = false;
   }
   LoadDesiredState(*map);
@@ -68,24 +68,24 @@ void ShardLifecycle::Apply(const cluster::ClusterMapPtr& map) {
   AdvanceRange(entries_.begin(), entries_.end());
 }
 
-void ShardLifecycle::Resume(const cluster::ClusterMapPtr& map) {
+void ShardLifecycle::ServeFromCachedMap(const cluster::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
-  if (stopping_ || map_version_ != 0 || has_resumed_) return;
+  if (stopping_ || map_version_ != 0 || has_loaded_cached_map_) return;
   LoadDesiredState(*map);
   tombstones_.clear();
-  has_resumed_ = true;
+  has_loaded_cached_map_ = true;
   cluster_id_ = map->cluster_id;
   std::erase_if(entries_, [](const auto& entry) { return !entry.second.exists; });
   for (auto& [key, entry] : entries_) {
     entry.is_tombstoned = false;
-    entry.successor = ReplicaId();
+    entry.recovered_id = ReplicaId();
     if (entry.desired.has_value()) Advance(key, &entry);
   }
 }
 
-bool ShardLifecycle::HasResumed() const {
+bool ShardLifecycle::HasLoadedCachedMap() const {
   MutexLock lock(mutex_);
-  return has_resumed_;
+  return has_loaded_cached_map_;
 }
 
 void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
@@ -97,10 +97,10 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
       for (const cluster::ShardReplica& replica : info.replicas) {
         if (replica.node != options_.node) continue;
         EntryOf({info.id, replica.replica}).desired =
-            DesiredState{info, replica.state, config, replica.successor_of, index_filter};
-        if (replica.successor_of == ReplicaId()) continue;
-        const auto old = entries_.find({info.id, replica.successor_of});
-        if (old != entries_.end()) old->second.successor = replica.replica;
+            DesiredState{info, replica.state, config, replica.recovered_from, index_filter};
+        if (replica.recovered_from == ReplicaId()) continue;
+        const auto old = entries_.find({info.id, replica.recovered_from});
+        if (old != entries_.end()) old->second.recovered_id = replica.replica;
       }
     }
   }
@@ -175,12 +175,14 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     Submit([this, key] { Destroy(key); });
     return;
   }
-  // In unsafe recovery, a surviving replica's data is taken over by a new replica, its successor,
+  // In unsafe recovery, a surviving replica's data is taken over by a replica with a new id,
   // which becomes the only member of the Raft group.
-  if (entry->successor != ReplicaId()) {
+  if (entry->recovered_id != ReplicaId()) {
     if (entry->state == State::kServing) RemoveFromTable(key);
     entry->state = State::kConverting;
-    Submit([this, key, successor = entry->successor] { ConvertToSuccessor(key, successor); });
+    Submit([this, key, recovered_id = entry->recovered_id] {
+      ConvertToRecoveredReplica(key, recovered_id);
+    });
     return;
   }
   if (!entry->desired.has_value()) {
@@ -254,7 +256,7 @@ void ShardLifecycle::Open(const ReplicaKey& key, const DesiredState& desired) {
 Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState& desired,
                                        bool has_log) const {
   const std::string local_cluster = cluster_id();
-  VECTRON_ASSIGN_OR_RETURN(const std::string cluster, directories_.ClusterOf(key));
+  VECTRON_ASSIGN_OR_RETURN(const std::string cluster, directories_.ReadClusterId(key));
   if (!cluster.empty() && cluster != local_cluster) {
     return Corruption(fmt::format("{} belongs to cluster {}, but this is cluster {}",
                                   directories_.PathOf(key), cluster, local_cluster));
@@ -294,13 +296,13 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   consensus::GroupOptions group;
   group.group = GroupOf(key.shard);
   group.self = key.replica;
-  group.tenant = TenantOf(desired.collection->name);
-  group.successor_of = desired.successor_of;
+  group.scheduling_key = SchedulingKeyOf(desired.collection->name);
+  group.recovered_from = desired.recovered_from;
   // A replica that was added later learns the members from its leader.
   if (is_initial_member) group.initial_members = DesiredMembers(desired.info);
   VECTRON_RETURN_IF_ERROR(environment_.host->StartGroup(group, shard));
   // If this fails, it is retried at the next startup.
-  const Status recorded = directories_.RecordCluster(key, cluster_id());
+  const Status recorded = directories_.WriteClusterId(key, cluster_id());
   if (!recorded.ok()) VECTRON_LOG_WARN("worker: {}", recorded.ToString());
   return std::make_shared<const HostedShard>(HostedShard{
       desired.info, key.replica, desired.collection, std::move(shard), desired.index_filter});
@@ -339,7 +341,7 @@ Status ShardLifecycle::RestartFromSnapshot(const HostedShard& hosted, const std:
   consensus::GroupOptions group;
   group.group = hosted.group();
   group.self = hosted.replica;
-  group.tenant = TenantOf(hosted.collection->name);
+  group.scheduling_key = SchedulingKeyOf(hosted.collection->name);
   group.initial_members = DesiredMembers(hosted.info);
   group.start_index = hosted.shard->AppliedIndex();
   return environment_.host->StartGroup(group, hosted.shard);
@@ -389,7 +391,7 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   // No lock is needed: nothing else touches the files of a shard that is being destroyed.
   Status status;
   if (!in_use) {
-    const StatusOr<std::string> cluster = directories_.ClusterOf(key);
+    const StatusOr<std::string> cluster = directories_.ReadClusterId(key);
     if (cluster.ok() && !cluster->empty() && *cluster != cluster_id()) {
       VECTRON_LOG_WARN("worker: not deleting {}: it belongs to another cluster",
                        directories_.PathOf(key));
@@ -431,7 +433,7 @@ bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
   return false;
 }
 
-void ShardLifecycle::ConvertToSuccessor(const ReplicaKey& key, ReplicaId successor) {
+void ShardLifecycle::ConvertToRecoveredReplica(const ReplicaKey& key, ReplicaId recovered_id) {
   Status status = environment_.host->StopGroup(GroupOf(key.shard));
   // SHARD_NOT_FOUND means that the group was not running, or that this is a retry.
   if (ReasonOf(status) == Reason::kShardNotFound) status = OkStatus();
@@ -440,21 +442,24 @@ void ShardLifecycle::ConvertToSuccessor(const ReplicaKey& key, ReplicaId success
     MutexLock lock(mutex_);
     in_use = IsInUse(key);
   }
-  if (status.ok() && !in_use) status = directories_.RenameFrom({key.shard, successor}, key.replica);
+  if (status.ok() && !in_use)
+    status = directories_.RenameFrom({key.shard, recovered_id}, key.replica);
   if (!status.ok()) {
     VECTRON_LOG_WARN("worker: cannot convert {} into replica {}: {}", NameOf(key),
-                     successor.value(), status.ToString());
+                     recovered_id.value(), status.ToString());
   }
   if (in_use || !status.ok()) {
-    return ScheduleAfter(
-        in_use ? kInUseRetryDelay : options_.retry_delay, [key, successor](ShardLifecycle* self) {
-          self->Submit([self, key, successor] { self->ConvertToSuccessor(key, successor); });
-        });
+    return ScheduleAfter(in_use ? kInUseRetryDelay : options_.retry_delay,
+                         [key, recovered_id](ShardLifecycle* self) {
+                           self->Submit([self, key, recovered_id] {
+                             self->ConvertToRecoveredReplica(key, recovered_id);
+                           });
+                         });
   }
   VECTRON_LOG_WARN("worker: unsafe recovery: {} continues as replica {}, the shard's only member",
-                   NameOf(key), successor.value());
+                   NameOf(key), recovered_id.value());
   MutexLock lock(mutex_);
-  Entry& entry = entries_[{key.shard, successor}];
+  Entry& entry = entries_[{key.shard, recovered_id}];
   entry.exists = true;
   // The collection may have been dropped in the meantime.
   entry.is_tombstoned |= entries_.at(key).is_tombstoned;
@@ -485,13 +490,13 @@ Status ShardLifecycle::NotServingError(ShardId shard) const {
   if (entry == nullptr) {
     // Before the first map, the shard's location is unknown, so return a retryable error.
     if (map_version_ == 0) {
-      return Recovering("the worker has not seen the cluster map yet");
+      return RecoveringError("the worker has not seen the cluster map yet");
     }
     return MakeError(Reason::kShardNotFound,
                      fmt::format("shard {} is not on this worker", shard.value()));
   }
   if (entry->state != State::kFailed) {
-    return Recovering(fmt::format("shard {} is being opened", shard.value()));
+    return RecoveringError(fmt::format("shard {} is being opened", shard.value()));
   }
   const std::string context = fmt::format("shard {} cannot serve", shard.value());
   if (IsPermanent(entry->failure)) return Annotate(entry->failure, context);
@@ -505,7 +510,7 @@ Status ShardLifecycle::StartupComplete() const { return CheckAllServing(/*ignore
 
 Status ShardLifecycle::CheckAllServing(bool ignore_blocked) const {
   MutexLock lock(mutex_);
-  if (map_version_ == 0 && !has_resumed_) {
+  if (map_version_ == 0 && !has_loaded_cached_map_) {
     return MakeError(Reason::kUnavailable, "the worker has not seen the cluster map yet");
   }
   for (const auto& [key, entry] : entries_) {

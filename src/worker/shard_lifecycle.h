@@ -35,9 +35,9 @@ namespace vectron::worker {
 // placement driver (ReplicaReport::failure), which replaces the replica.
 //
 // Unsafe recovery restores a shard that has permanently lost its quorum. One surviving replica is
-// converted into a successor: a new replica that has the same data and is the only member of the
-// Raft group (cluster::ShardReplica::successor_of). The old replica stops, its directory is
-// renamed, and the successor takes over its log.
+// converted into the recovered replica, which has a new id and the same data, and is the only
+// member of the Raft group (cluster::ShardReplica::recovered_from). The old replica stops, its
+// directory is renamed, and the recovered replica takes over its log.
 //
 // Thread-safe. Apply never blocks.
 class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
@@ -77,8 +77,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // first Apply. The map may be stale, so nothing is created or destroyed. Reopening a replica that
   // has since been removed is harmless, because its group ignores it. Recreating a deleted replica
   // is not, because it could vote twice in one term.
-  void Resume(const cluster::ClusterMapPtr& map);
-  bool HasResumed() const;
+  void ServeFromCachedMap(const cluster::ClusterMapPtr& map);
+  bool HasLoadedCachedMap() const;
 
   // Replaces the data and the log of a shard with the snapshot in `dir`. The shard must belong to a
   // staging collection, the temporary collection that a backup is restored into. Blocks. Returns
@@ -125,13 +125,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     kServing,
     kFailed,
     kDestroying,
-    kConverting,  // Being converted into its successor.
+    kConverting,  // Unsafe recovery is converting it into a replica with a new id.
   };
   struct DesiredState {
     cluster::ShardInfo info;
     cluster::ReplicaState state = cluster::ReplicaState::kMember;
     std::shared_ptr<const CollectionConfig> collection;
-    ReplicaId successor_of = {};
+    ReplicaId recovered_from = {};
     FilterRef index_filter;  // See HostedShard.
   };
   struct Entry {
@@ -140,7 +140,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     bool is_tombstoned = false;
     bool logged_unassigned = false;  // The replica's absence from the map has been logged.
     std::optional<DesiredState> desired;
-    ReplicaId successor;  // The replica that takes over its data, or 0.
+    ReplicaId recovered_id;  // The replica that takes over its data in an unsafe recovery, or 0.
     Status failure;
     int failure_count = 0;  // Failures since it last opened successfully.
 
@@ -183,7 +183,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void DeleteLog(const ReplicaKey& key);
   // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void ConvertToSuccessor(const ReplicaKey& key, ReplicaId successor);
+  void ConvertToRecoveredReplica(const ReplicaKey& key, ReplicaId recovered_id);
 
   const Options options_;
   const Environment environment_;
@@ -191,7 +191,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;
-  bool has_resumed_ ABSL_GUARDED_BY(mutex_) = false;
+  bool has_loaded_cached_map_ ABSL_GUARDED_BY(mutex_) = false;
   std::atomic<ClusterVersion> cluster_version_{0};  // Every write reads it, without the mutex.
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // From the cluster map.
   std::vector<cluster::Tombstone> tombstones_

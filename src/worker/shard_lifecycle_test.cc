@@ -113,9 +113,9 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
   EXPECT_EQ(*Count(17), 1u);
 }
 
-// Simulates unsafe recovery by replacing the replica of each shard with a successor: a replica with
-// a new id that takes over the old replica's data.
-cluster::CollectionInfo WithSuccessors(cluster::CollectionInfo collection) {
+// Simulates unsafe recovery by replacing the replica of each shard with a replica that has a new id
+// and takes over the old replica's data.
+cluster::CollectionInfo WithRecoveredReplicas(cluster::CollectionInfo collection) {
   for (cluster::ShardInfo& shard : collection.shards) {
     const cluster::ShardReplica old = shard.replicas[0];
     ++shard.epoch.conf_version;
@@ -125,11 +125,11 @@ cluster::CollectionInfo WithSuccessors(cluster::CollectionInfo collection) {
   return collection;
 }
 
-TEST_F(ShardLifecycleTest, SuccessorKeepsReplicaData) {
+TEST_F(ShardLifecycleTest, UnsafeRecoveryKeepsReplicaData) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
   placement_.SetCollections(
-      {WithSuccessors(Collection("a", {16})), WithSuccessors(Collection("b", {17}))});
+      {WithRecoveredReplicas(Collection("a", {16})), WithRecoveredReplicas(Collection("b", {17}))});
   WaitReady();
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   EXPECT_TRUE(std::filesystem::exists(options_.dir + "/shard-16-r216"));
@@ -148,14 +148,14 @@ TEST_F(ShardLifecycleTest, SuccessorKeepsReplicaData) {
   EXPECT_EQ(*Count(16), 2u);
 }
 
-TEST_F(ShardLifecycleTest, SuccessorIsCreatedAfterRestart) {
+TEST_F(ShardLifecycleTest, UnsafeRecoveryCompletesAfterRestart) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
   Crash();
-  // For shard 17, simulate a crash just after the directory was renamed for the successor.
+  // For shard 17, simulate a crash just after the directory was renamed to the new replica id.
   std::filesystem::rename(ReplicaDirOf(17), options_.dir + "/shard-17-r217");
   placement_.SetCollections(
-      {WithSuccessors(Collection("a", {16})), WithSuccessors(Collection("b", {17}))});
+      {WithRecoveredReplicas(Collection("a", {16})), WithRecoveredReplicas(Collection("b", {17}))});
   StartWorker();
   WaitReady();
   EXPECT_EQ(*Count(16), 1u);

@@ -6,13 +6,13 @@
 #include <variant>
 
 #include "base/logging.h"
-#include "consensus/testing/random_run.h"
+#include "consensus/testing/randomized_simulation.h"
 #include "consensus/testing/sim_fixture.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 
-// Runs a shard's Raft group under random faults (consensus/testing/random_run.h). Every replica
-// must match the reference model, including after recovering from a crash.
+// Runs a shard's Raft group under random faults (consensus/testing/randomized_simulation.h). Every
+// replica must match the reference model, including after recovering from a crash.
 
 namespace vectron::shard {
 namespace {
@@ -110,8 +110,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
 
   // Flush rarely, because each flush creates files.
   void AdjustOptions(vectron::testing::SimCluster::Options* options) const override {
-    options->host.log_bytes_flush = 40'000;
-    options->host.maintenance = std::chrono::milliseconds(500);
+    options->host.flush_threshold_bytes = 40'000;
+    options->host.maintenance_interval = std::chrono::milliseconds(500);
   }
 
   std::shared_ptr<SimMachine> MakeMachine(bool is_joining) override {
@@ -211,7 +211,7 @@ constexpr uint64_t kSeedCount = 6;
 TEST_F(ShardSimulationTest, TheSameSeedGivesTheSameRun) {
   const auto run_once = [this] {
     ResetModel();
-    vectron::testing::RandomRun run(1, this);
+    vectron::testing::RandomizedSimulation run(1, this);
     EXPECT_EQ(run.Run(), std::nullopt);
     return run.GetStats();
   };
@@ -224,7 +224,7 @@ class ShardSeedsTest : public ShardSimulationTest,
 TEST_P(ShardSeedsTest, AllReplicasMatchModel) {
   vectron::testing::ForEachSeed(GetParam(), kPartCount, kSeedCount, [this](uint64_t seed) {
     ResetModel();
-    return vectron::testing::RandomRun(seed, this).Run();
+    return vectron::testing::RandomizedSimulation(seed, this).Run();
   });
 }
 INSTANTIATE_TEST_SUITE_P(Parts, ShardSeedsTest, ::testing::Range<uint64_t>(0, kPartCount));

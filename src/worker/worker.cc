@@ -45,7 +45,9 @@ class WorkerImpl final : public Worker {
 
   Status MembershipStatus() const override;
   std::vector<cluster::ReplicaReport> Replicas() const override { return link_->Replicas(); }
-  void Resume(const cluster::ClusterMapPtr& map) override { lifecycle_->Resume(map); }
+  void ServeFromCachedMap(const cluster::ClusterMapPtr& map) override {
+    lifecycle_->ServeFromCachedMap(map);
+  }
   Status Ready() const override;
   Status StartupComplete() const override;
   void Stop(Deadline deadline) override {
@@ -72,8 +74,9 @@ class WorkerImpl final : public Worker {
     handler_->Aggregate(std::move(request), std::move(done));
   }
   // Appends a marker entry to a shard's log. Its index is the target of a later Compact or Verify.
-  void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
-    handler_->Mark(request, std::move(done));
+  void AppendMarker(cluster::AppendMarkerRequest request,
+                    Callback<cluster::AppendMarkerResult> done) override {
+    handler_->AppendMarker(request, std::move(done));
   }
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done) override {
     handler_->Compact(request, std::move(done));
@@ -81,8 +84,8 @@ class WorkerImpl final : public Worker {
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
     handler_->Verify(request, std::move(done));
   }
-  void TransferFiles(cluster::TransferRequest request,
-                     Callback<cluster::TransferResponse> done) override {
+  void TransferFiles(cluster::FileTransferRequest request,
+                     Callback<cluster::FileTransferResponse> done) override {
     transfers_->Serve(std::move(request), std::move(done));
   }
 
@@ -177,13 +180,14 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           &timers_,
           &table_,
           {environment.clock, resources_, &background_, &foreground_, environment.memory},
-          [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kGrowth); }});
+          [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); }});
   link_ = std::make_shared<ClusterLink>(
-      ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
+      ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{environment.clock, environment.host, environment.placement, &timers_,
                                &table_, lifecycle_, reconciler_, environment.on_cluster_map_change,
-                               environment.destroyed_replicas, environment.generation,
-                               environment.on_generation, [this] { return IsFull(); }});
+                               environment.destroyed_placement_replicas, environment.generation,
+                               environment.on_generation_acknowledged,
+                               [this] { return IsFull(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.clock;
   handler.host = environment.host;
@@ -221,7 +225,7 @@ Status WorkerImpl::MembershipStatus() const {
   const bool is_rejected = ReasonOf(registered) == Reason::kInvalidArgument;
   // A worker that serves from a cached cluster map counts as a member even before it has
   // registered, unless the placement driver rejects it.
-  if (!is_rejected && lifecycle_->HasResumed()) return OkStatus();
+  if (!is_rejected && lifecycle_->HasLoadedCachedMap()) return OkStatus();
   return registered;
 }
 
@@ -263,7 +267,7 @@ Status WorkerImpl::CheckServing(const HostedShard& hosted) const {
 }
 
 bool WorkerImpl::IsFull() const {
-  return !admission_->CheckDiskSpace(DiskSpaceUse::kGrowth).ok() ||
+  return !admission_->CheckDiskSpace(DiskSpaceUse::kAddData).ok() ||
          (environment_.memory != nullptr &&
           environment_.memory->Pressure() != MemoryPressure::kNormal);
 }

@@ -72,9 +72,9 @@ struct WorkerOptions {
   size_t write_buffer_bytes = 128 << 20;  // Shared by all shards.
   int store_open_files_max = 4096;        // Total for all shards.
 
-  std::chrono::milliseconds heartbeat{1000};
+  std::chrono::milliseconds heartbeat_interval{1000};
   // Interval for polling the leadership and state of the replicas.
-  std::chrono::milliseconds poll{20};
+  std::chrono::milliseconds poll_interval{20};
 };
 
 // Dependencies of a worker. They are not owned and must outlive it.
@@ -91,13 +91,13 @@ struct WorkerEnvironment {
   std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
   // Returns the replicas of the placement driver's own Raft group that this process has destroyed.
   // The worker does not manage those replicas. It only reports their destruction in its heartbeats.
-  std::function<std::vector<cluster::Tombstone>()> destroyed_replicas;
+  std::function<std::vector<cluster::Tombstone>()> destroyed_placement_replicas;
   // `generation` returns the data directory's generation, a version number used to detect that the
   // directory was restored from an older copy. The worker reports each new generation to the
-  // placement driver, and calls `on_generation` once the driver has recorded it. Both functions may
-  // be null and must not block.
+  // placement driver, and calls `on_generation_acknowledged` once the driver has recorded it. Both
+  // functions may be null and must not block.
   std::function<cluster::StoreGeneration()> generation;
-  std::function<void(const cluster::StoreGeneration&)> on_generation;
+  std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
   MemoryLimit* memory = nullptr;  // Null means unlimited.
 };
 
@@ -124,7 +124,7 @@ class Worker : public cluster::WorkerApi {
   // Serves the existing replicas using a cached cluster map until a newer one arrives. For use when
   // the placement driver is unreachable. Does not create or destroy any replica. `map` must be from
   // this cluster.
-  virtual void Resume(const cluster::ClusterMapPtr& map) = 0;
+  virtual void ServeFromCachedMap(const cluster::ClusterMapPtr& map) = 0;
 
   // Returns the serving replicas, as reported to the placement driver.
   virtual std::vector<cluster::ReplicaReport> Replicas() const = 0;

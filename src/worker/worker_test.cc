@@ -110,12 +110,12 @@ TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVectorField) {
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   shard::ShardDescriptor expected{.vectors = Collection("a", {16}).config.vectors};
   const auto export_shard = [&](uint64_t transfer) {
-    cluster::TransferRequest request;
+    cluster::FileTransferRequest request;
     request.route = RouteTo(16);
-    request.transfer = transfer;
-    request.step = cluster::TransferRequest::Step::kExport;
+    request.transfer_id = transfer;
+    request.step = cluster::FileTransferRequest::Step::kExport;
     request.data = shard::EncodeDescriptor(expected);
-    return SyncCall<cluster::TransferResponse>(
+    return SyncCall<cluster::FileTransferResponse>(
                [&](auto done) { worker_->TransferFiles(std::move(request), std::move(done)); })
         .status();
   };
@@ -156,7 +156,7 @@ TEST_F(WorkerTest, MisroutedRequestsAreRejected) {
   std::vector<Point> owned_points;
   std::vector<Point> unowned_points;
   for (uint64_t id = 0; id < 40; ++id) {
-    (first.Contains(PointId(id).RingHash()) ? owned_points : unowned_points)
+    (first.Contains(PointId(id).ShardingHash()) ? owned_points : unowned_points)
         .push_back(MakePoint(id));
   }
   ASSERT_TRUE(Upsert(16, owned_points).ok());
@@ -195,8 +195,8 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   invalid_json.payload = "{\"a\":";
   expect_rejected(UpsertPoints{{invalid_json}});
   expect_rejected(UpsertPoints{});
-  expect_rejected(
-      DeletePoints{std::vector<PointId>(Limits().request_memory_bytes_max / kWritePointBytes + 1)});
+  expect_rejected(DeletePoints{
+      std::vector<PointId>(Limits().request_memory_bytes_max / kMemoryBytesPerWrittenPoint + 1)});
   expect_rejected(DeletePoints{});
   expect_rejected(OverwritePayload{std::vector<PointId>(100),
                                    "{\"a\":\"" + std::string(1'000'000, 'x') + "\"}"});
@@ -259,7 +259,7 @@ TEST_F(WorkerTest, DataSurvivesACrashAndAStop) {
   uint64_t counts[2] = {0, 0};
   for (uint64_t round = 0; round < 4; ++round) {
     for (uint64_t id = round * 100; id < round * 100 + 100; ++id) {
-      const int part = first.Contains(PointId(id).RingHash()) ? 0 : 1;
+      const int part = first.Contains(PointId(id).ShardingHash()) ? 0 : 1;
       ASSERT_TRUE(Upsert(16 + static_cast<uint64_t>(part), {MakePoint(id)}).ok());
       ++counts[part];
     }
@@ -271,7 +271,7 @@ TEST_F(WorkerTest, DataSurvivesACrashAndAStop) {
     EXPECT_EQ(*Count(17), counts[1]);
   }
   const auto found =
-      Search(first.Contains(PointId(uint64_t{42}).RingHash()) ? 16 : 17, {0, 42, 0, 1}, 1);
+      Search(first.Contains(PointId(uint64_t{42}).ShardingHash()) ? 16 : 17, {0, 42, 0, 1}, 1);
   ASSERT_TRUE(found.ok());
   EXPECT_EQ(found->results[0][0].record.id, PointId(uint64_t{42}));
 }
@@ -293,7 +293,7 @@ TEST_F(WorkerTest, ReportsMapVersionAfterApplyingIt) {
 }
 
 TEST_F(WorkerTest, LeadershipChangeIsReportedImmediately) {
-  options_.heartbeat = seconds(1000);
+  options_.heartbeat_interval = seconds(1000);
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(WaitUntil([&] {
     const auto heartbeat = placement_.last_heartbeat();
@@ -304,13 +304,13 @@ TEST_F(WorkerTest, LeadershipChangeIsReportedImmediately) {
 }
 
 TEST_F(WorkerTest, HeartbeatsAreSentPeriodically) {
-  options_.heartbeat = milliseconds(30);
+  options_.heartbeat_interval = milliseconds(30);
   StartWith({});
   ASSERT_TRUE(WaitUntil([&] { return placement_.heartbeat_count() >= 5; }));
 }
 
 TEST_F(WorkerTest, HeartbeatDetectsMapUpdateThatTheWatchMissed) {
-  options_.heartbeat = milliseconds(30);
+  options_.heartbeat_interval = milliseconds(30);
   StartWith({});
   placement_.PauseWatches();
   placement_.SetCollections({Collection("a", {16})});
@@ -362,15 +362,16 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
   worker_ = *Worker::Start(
-      options_, {.clock = &SystemClock(),
-                 .host = host_.get(),
-                 .placement = &placement_,
-                 .metrics = &metrics_,
-                 .generation =
-                     [&] {
-                       return cluster::StoreGeneration{number, 7, 0};
-                     },
-                 .on_generation = [&](const auto& generation) { acked = generation.number; }});
+      options_,
+      {.clock = &SystemClock(),
+       .host = host_.get(),
+       .placement = &placement_,
+       .metrics = &metrics_,
+       .generation =
+           [&] {
+             return cluster::StoreGeneration{number, 7, 0};
+           },
+       .on_generation_acknowledged = [&](const auto& generation) { acked = generation.number; }});
   ASSERT_TRUE(WaitUntil([&] { return acked == 1; }));
   number = 2;
   ASSERT_TRUE(WaitUntil([&] { return acked == 2; }));
@@ -393,7 +394,7 @@ TEST_F(WorkerTest, CallsOnMapAndReportsDestroyedPlacementDriverReplicas) {
                  .placement = &placement_,
                  .metrics = &metrics_,
                  .on_cluster_map_change = [&](const auto& map) { seen_version = map->version; },
-                 .destroyed_replicas = [&] { return std::vector{tombstone}; }});
+                 .destroyed_placement_replicas = [&] { return std::vector{tombstone}; }});
   EXPECT_TRUE(WaitUntil([&] {
     return placement_.last_heartbeat().destroyed == std::vector{tombstone} &&
            seen_version == placement_.map_version();
@@ -620,12 +621,12 @@ TEST_F(WorkerTest, PayloadChangeSizeIsLimited) {
   EXPECT_TRUE(Write({RouteTo(16), {}, SetPayload{ids, "{\"a\":1}"}, kNoDeadline}).ok());
 }
 
-// Mark appends a marker entry to the Raft log. Verify hashes the shard's contents as of that entry.
+// Verify hashes the shard's contents as of the log entry that AppendMarker appends.
 TEST_F(WorkerTest, VerifyReturnsHashAtMarkerEntry) {
   StartWith({Collection("a", {10})});
   ASSERT_TRUE(Upsert(10, {MakePoint(1), MakePoint(2)}).ok());
-  const auto mark = SyncCall<cluster::MarkResult>([&](auto done) {
-    worker_->Mark({RouteTo(10), kNoDeadline}, std::move(done));
+  const auto mark = SyncCall<cluster::AppendMarkerResult>([&](auto done) {
+    worker_->AppendMarker({RouteTo(10), kNoDeadline}, std::move(done));
   });
   ASSERT_TRUE(mark.ok()) << mark.status();
   ASSERT_TRUE(Upsert(10, {MakePoint(3)}).ok());

@@ -103,7 +103,7 @@ def assert_stayed_within_limit(node):
 def unscramble(segment, data):
     """Decodes a Raft log segment, which is XORed with a pseudorandom stream.
 
-    Must match Whiten in src/consensus/log/log_record.cc.
+    Must match XorScramble in src/consensus/log/log_record.cc.
     """
     words = numpy.frombuffer(data + bytes(-len(data) % 8), numpy.uint64)
     mask = numpy.arange(1, len(words) + 1, dtype=numpy.uint64) * 0x9E3779B97F4A7C15

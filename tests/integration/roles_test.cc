@@ -86,7 +86,7 @@ class RolesTest : public ::testing::Test {
     worker.disk_reserve_bytes = 0;
     worker.block_cache_bytes = 8 << 20;
     worker.write_buffer_bytes = 16 << 20;
-    worker.poll = milliseconds(5);
+    worker.poll_interval = milliseconds(5);
     auto started_worker = worker::Worker::Start(
         worker, {&SystemClock(), host_.get(), placement_.get(), metrics_.get()});
     ASSERT_TRUE(started_worker.ok()) << started_worker.status();
@@ -135,15 +135,15 @@ class RolesTest : public ::testing::Test {
 
   static cluster::ShardRoute RouteOf(const cluster::CollectionInfo& info, const PointId& id) {
     for (const cluster::ShardInfo& shard : info.shards) {
-      if (shard.range.Contains(id.RingHash())) return {shard.id, shard.epoch.version};
+      if (shard.range.Contains(id.ShardingHash())) return {shard.id, shard.epoch.version};
     }
     return {};
   }
   StatusOr<WriteResult> Upsert(const cluster::CollectionInfo& info, uint64_t id,
-                               CatalogStamp stamp = {}) {
+                               CatalogLookup catalog_lookup = {}) {
     cluster::WriteRequest request{
         RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, DeadlineAfter(seconds(20))};
-    request.route.catalog = stamp;
+    request.route.catalog = catalog_lookup;
     return SyncCall<WriteResult>(
         [&](auto done) { worker_->Write(std::move(request), std::move(done)); });
   }
@@ -177,9 +177,10 @@ class RolesTest : public ::testing::Test {
     if (!response.ok() || response->records.empty()) return std::nullopt;
     return response->records[0];
   }
-  StatusOr<cluster::CountResponse> Count(const cluster::ShardInfo& shard, CatalogStamp stamp = {}) {
+  StatusOr<cluster::CountResponse> Count(const cluster::ShardInfo& shard,
+                                         CatalogLookup catalog_lookup = {}) {
     return SyncCall<cluster::CountResponse>([&](auto done) {
-      worker_->Count({{shard.id, shard.epoch.version, stamp}, {}}, std::move(done));
+      worker_->Count({{shard.id, shard.epoch.version, catalog_lookup}, {}}, std::move(done));
     });
   }
   uint64_t CountAll(const cluster::CollectionInfo& info) {
@@ -236,15 +237,17 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
     }
   }
 
-  const CatalogStamp stamp{.version = CurrentMap()->version};
-  ASSERT_TRUE(Upsert(*info, 1, stamp).ok());
-  for (const cluster::ShardInfo& shard : info->shards) ASSERT_TRUE(Count(shard, stamp).ok());
+  const CatalogLookup catalog_lookup{.version = CurrentMap()->version};
+  ASSERT_TRUE(Upsert(*info, 1, catalog_lookup).ok());
+  for (const cluster::ShardInfo& shard : info->shards)
+    ASSERT_TRUE(Count(shard, catalog_lookup).ok());
   EXPECT_TRUE(*Drop("a"));
-  // `stamp` holds the version of the cluster map from before the drop. The drop made every shard
-  // reject requests that carry that version (ADR 48). The error depends on how far the removal of
-  // the shard has progressed.
-  EXPECT_FALSE(Upsert(*info, 1, stamp).ok());
-  for (const cluster::ShardInfo& shard : info->shards) EXPECT_FALSE(Count(shard, stamp).ok());
+  // `catalog_lookup` holds the version of the cluster map from before the drop. The drop made every
+  // shard reject requests that carry that version (ADR 48). The error depends on how far the
+  // removal of the shard has progressed.
+  EXPECT_FALSE(Upsert(*info, 1, catalog_lookup).ok());
+  for (const cluster::ShardInfo& shard : info->shards)
+    EXPECT_FALSE(Count(shard, catalog_lookup).ok());
 
   ASSERT_NO_FATAL_FAILURE(WaitForShardDirectoryCount(0));
   EXPECT_EQ(ReasonOf(Nearest(*info, 1).status()), Reason::kShardNotFound);

@@ -19,9 +19,9 @@ import pyarrow.parquet as pq
 
 from vectron_tools import local_cluster, texmex
 from vectron_tools.bench import reporting
-from vectron_tools.compare.dataset import exact_neighbours, read_vectors
+from vectron_tools.compare.dataset import exact_neighbors, read_vectors
 
-NEIGHBOUR_COUNT = 100  # VectorDBBench's default k.
+NEIGHBOR_COUNT = 100  # VectorDBBench's default k.
 
 
 def write_table(path, column, rows):
@@ -36,18 +36,18 @@ def convert(args, directory):
     files = texmex.find_texmex(args.data)
     base = np.array(read_vectors(files.base)[: args.rows], np.float32)
     queries = np.array(read_vectors(files.queries)[: args.queries], np.float32)
-    if len(base) < NEIGHBOUR_COUNT:
-        raise texmex.DataError(f"{files.base}: fewer than {NEIGHBOUR_COUNT} vectors")
+    if len(base) < NEIGHBOR_COUNT:
+        raise texmex.DataError(f"{files.base}: fewer than {NEIGHBOR_COUNT} vectors")
     directory.mkdir()
     write_table(directory / "train.parquet", "emb", base)
     write_table(directory / "test.parquet", "emb", queries)
-    neighbours = exact_neighbours(base, queries, NEIGHBOUR_COUNT)
-    write_table(directory / "neighbors.parquet", "neighbors_id", neighbours)
+    neighbors = exact_neighbors(base, queries, NEIGHBOR_COUNT)
+    write_table(directory / "neighbors.parquet", "neighbors_id", neighbors)
     return base.shape
 
 
 def measure(args, extra_flags, directory):
-    reporting.print_status("converting the data set and computing the exact neighbours")
+    reporting.print_status("converting the data set and computing the exact neighbors")
     count, dimension = convert(args, directory / "data")
     with local_cluster.temporary(
         args.binary, directory / "cluster", reporting.print_status, args.nodes

@@ -10,7 +10,7 @@ Modules:
 """
 
 SYSTEMS = ("vectron", "milvus", "weaviate", "qdrant")
-K = 10  # neighbours per search
+K = 10  # neighbors per search
 
 
 class CompareError(Exception):

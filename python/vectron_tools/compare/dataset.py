@@ -1,4 +1,4 @@
-"""Vectors, queries and exact neighbours under Euclidean distance."""
+"""Vectors, queries and exact neighbors under Euclidean distance."""
 
 import hashlib
 from dataclasses import dataclass, field
@@ -27,13 +27,13 @@ class Dataset:
         return self.base.shape[1]
 
     def truth(self, size, query_count=None):
-        """Returns the (q, K) ids of the nearest neighbours among the first `size` vectors.
+        """Returns the (q, K) ids of the nearest neighbors among the first `size` vectors.
 
         If `query_count` is given, only the first `query_count` queries are used.
         """
         queries = self.queries[:query_count]
         if len(self.truth_by_size.get(size, ())) < len(queries):
-            self.truth_by_size[size] = exact_neighbours(self.base[:size], queries)
+            self.truth_by_size[size] = exact_neighbors(self.base[:size], queries)
         return self.truth_by_size[size][:query_count]
 
     def describe(self):
@@ -46,8 +46,8 @@ class Dataset:
         }
 
 
-def exact_neighbours(base, queries, k=K):
-    """Returns the (q, k) ids of each query's nearest neighbours, nearest first, by brute force."""
+def exact_neighbors(base, queries, k=K):
+    """Returns the (q, k) ids of each query's nearest neighbors, nearest first, by brute force."""
     base = base.astype(np.float64)
     half_norms = np.einsum("ij,ij->i", base, base) / 2
     step = max(1, 20_000_000 // len(base))

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "api/grpc/grpc_service.h"
-#include "api/grpc/request_head.h"
+#include "api/grpc/request_auth_info.h"
 #include "api/grpc/request_parser.h"
 #include "auth/session.h"
 #include "gateway/decode_budget.h"
@@ -36,8 +36,9 @@ class ClientService : public net::Service {
   void AddClientMethod(std::string_view name,
                        std::function<void(net::UnaryCall<Request, Response>*)> method) {
     using Call = net::UnaryCall<Request, Response>;
-    const auto admit = [this](Call* call, const net::CallHead& head) -> Status {
-      VECTRON_ASSIGN_OR_RETURN(call->context(), options_.access->Authenticate(RequestHeadOf(head)));
+    const auto admit = [this](Call* call, const net::CallMetadata& metadata) -> Status {
+      VECTRON_ASSIGN_OR_RETURN(call->context(),
+                               options_.access->Authenticate(ToRequestAuthInfo(metadata)));
       return OkStatus();
     };
     const auto parse = [this](Call* call, std::string_view bytes, Request* request) {

@@ -495,7 +495,8 @@ void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_store_bytes(stats.store_bytes);
 }
 
-void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollectionResponse* out) {
+void FillFailedShards(const gateway::CollectionInfoWithStats& report,
+                      v1::GetCollectionResponse* out) {
   for (const auto& [shard, status] : report.failed_shards) {
     v1::FailedShard* failed = out->add_failed_shards();
     failed->set_shard_id(shard.value());

@@ -66,7 +66,8 @@ void FillRecord(Record record, v1::Record* out);
 void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);
 void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out);
 void FillStats(const ShardStats& stats, v1::Stats* out);
-void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollectionResponse* out);
+void FillFailedShards(const gateway::CollectionInfoWithStats& report,
+                      v1::GetCollectionResponse* out);
 
 // Returns the per-point outcomes of a write whose shards had different results. `ids` are the
 // request's ids, in order.

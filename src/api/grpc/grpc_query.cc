@@ -404,7 +404,7 @@ void FillSearchResponse(gateway::SearchResult result, v1::SearchResponse* out) {
   FillSessionToken(result.token, out->mutable_token());
 }
 
-void FillMatrix(gateway::Matrix matrix, v1::DistanceMatrixResponse* out) {
+void FillMatrix(gateway::DistanceMatrixResult matrix, v1::DistanceMatrixResponse* out) {
   for (size_t i = 0; i < matrix.ids.size(); ++i) {
     v1::DistanceMatrixResponse::Row* row = out->add_rows();
     FillPointId(matrix.ids[i], row->mutable_id());

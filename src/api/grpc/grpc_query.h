@@ -20,7 +20,7 @@ StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& reque
 
 void FillFacets(const gateway::MergedAggregationResult& result, ::vectron::v1::FacetResponse* out);
 void FillSearchResponse(gateway::SearchResult result, ::vectron::v1::SearchResponse* out);
-void FillMatrix(gateway::Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
+void FillMatrix(gateway::DistanceMatrixResult matrix, ::vectron::v1::DistanceMatrixResponse* out);
 // Fills the response to a QueryGroups request, which groups search hits by the value of a payload
 // field. If the request names a lookup collection, each group's value is used as a point id in that
 // collection, and `lookup_result` holds the points that were found.

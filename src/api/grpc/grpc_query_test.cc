@@ -81,7 +81,7 @@ TEST(GrpcQueryTest, ConvertsHybridQuery) {
   ASSERT_TRUE(tree.ok()) << tree.status();
   EXPECT_EQ(tree->limit, 10u);
   EXPECT_EQ(tree->params.score_threshold(), 0.5F);
-  EXPECT_EQ(tree->filter, WithIds({PointId(4)}));
+  EXPECT_EQ(tree->filter, HasIdFilter({PointId(4)}));
   const auto& fusion = std::get<gateway::FusionQuery>(tree->query);
   EXPECT_EQ(fusion.kind, gateway::FusionQuery::Kind::kRrf);
   EXPECT_EQ(fusion.weights, (std::vector<float>{3, 1}));
@@ -106,7 +106,7 @@ TEST(GrpcQueryTest, ConvertsFormula) {
   EXPECT_EQ(sum.operands[1].operands[1].path.ToString(), "a.b");
   EXPECT_EQ(sum.operands[2].op, gateway::Expression::Op::kGaussDecay);
   EXPECT_EQ(sum.operands[2].scale, 86'400);
-  EXPECT_EQ(sum.operands[3].condition, WithVector("v"));
+  EXPECT_EQ(sum.operands[3].condition, HasVectorFilter("v"));
 }
 
 TEST(GrpcQueryTest, RejectsEmptyQueries) {

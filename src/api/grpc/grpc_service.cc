@@ -250,11 +250,11 @@ class GrpcService final : public ClientService {
     if (!status.ok()) return FinishWithError(call, status);
     const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request());
     if (!query.ok()) return FinishWithError(call, query.status());
-    SessionOf(call)->QueryMatrix(
-        call->request().collection(), *query, std::move(options),
-        MakeCallback<gateway::Matrix>(call, [call](gateway::Matrix& matrix) {
-          FillMatrix(std::move(matrix), call->response());
-        }));
+    SessionOf(call)->QueryMatrix(call->request().collection(), *query, std::move(options),
+                                 MakeCallback<gateway::DistanceMatrixResult>(
+                                     call, [call](gateway::DistanceMatrixResult& matrix) {
+                                       FillMatrix(std::move(matrix), call->response());
+                                     }));
   }
 
   void Facet(FacetCall* call) {
@@ -349,14 +349,14 @@ class GrpcService final : public ClientService {
   }
 
   void GetCollection(GetCollectionCall* call) {
-    SessionOf(call)->GetCollection(call->request().name(), call->DeadlineFromNow(*options_.clock),
-                                   MakeCallback<gateway::CollectionReport>(
-                                       call, [call](const gateway::CollectionReport& report) {
-                                         FillCollection(report.info,
-                                                        call->response()->mutable_collection());
-                                         FillStats(report.stats, call->response()->mutable_stats());
-                                         FillFailedShards(report, call->response());
-                                       }));
+    SessionOf(call)->GetCollection(
+        call->request().name(), call->DeadlineFromNow(*options_.clock),
+        MakeCallback<gateway::CollectionInfoWithStats>(
+            call, [call](const gateway::CollectionInfoWithStats& report) {
+              FillCollection(report.info, call->response()->mutable_collection());
+              FillStats(report.stats, call->response()->mutable_stats());
+              FillFailedShards(report, call->response());
+            }));
   }
 
   void ListCollections(ListCollectionsCall* call) {

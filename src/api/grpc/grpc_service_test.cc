@@ -518,7 +518,7 @@ TEST_F(GrpcServiceTest, PartiallyFailedWriteReportsOutcomePerPoint) {
   EXPECT_EQ(outcome.unknown_count(), 0u);
   ASSERT_EQ(outcome.outcomes().size(), 10u);  // Two bits for each of the 40 points.
   for (uint64_t i = 0; i < 40; ++i) {
-    const int expected = info.shards[0].range.Contains(PointId(i).RingHash())
+    const int expected = info.shards[0].range.Contains(PointId(i).ShardingHash())
                              ? v1::WriteOutcome::POINT_OUTCOME_DONE
                              : v1::WriteOutcome::POINT_OUTCOME_NOT_DONE;
     EXPECT_EQ((outcome.outcomes()[i / 4] >> (2 * (i % 4))) & 3, expected) << i;
@@ -681,7 +681,7 @@ TEST_F(GrpcServiceTest, CancelledStreamCompletesInFlightWrites) {
   context.TryCancel();
   EXPECT_EQ(stream->Finish().error_code(), grpc::StatusCode::CANCELLED);
   cluster_.ReleaseWrites();
-  EXPECT_EQ(cluster_.IdsOn(cluster_.Info("c").shards[0].id).size(), 10u);
+  EXPECT_EQ(cluster_.IdsOnShard(cluster_.Info("c").shards[0].id).size(), 10u);
 }
 
 class GrpcDecodeBudgetTest : public GrpcServiceTest {

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "api/grpc/grpc_convert.h"
-#include "api/grpc/request_head.h"
+#include "api/grpc/request_auth_info.h"
 #include "api/grpc/request_parser.h"
 #include "auth/session.h"
 #include "base/mutex.h"
@@ -47,7 +47,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void OnBegin() override {
     deadline_ = DeadlineFromNow(*options_.clock);
-    const Status auth_status = options_.access->Authenticate(RequestHeadOf(head())).status();
+    const Status auth_status =
+        options_.access->Authenticate(ToRequestAuthInfo(metadata())).status();
     if (!auth_status.ok()) {
       {
         MutexLock lock(mutex_);
@@ -141,7 +142,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   // also apply to streams that are already open.
   void Authenticate(std::unique_ptr<Batch> batch) {
     const StatusOr<std::shared_ptr<auth::Session>> session =
-        options_.access->Authenticate(RequestHeadOf(head()));
+        options_.access->Authenticate(ToRequestAuthInfo(metadata()));
     if (!session.ok()) return OnStored(std::move(batch), session.status());
     (*session)->FinishAuthentication(deadline_,
                                      [self = shared_from_this(), session = *session,

@@ -99,7 +99,7 @@ StatusOr<PointId> ToCursorId(const pb::PointId& id) {
   return id.has_uuid() ? PointId::FromString(id.uuid()) : ToPointId(id);
 }
 
-Status ConvertCount(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out) {
+Status ConvertToUint32(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out) {
   if (value < min_value) {
     return InvalidArgument(
         fmt::format("{} is {}, but must be at least {}", name, value, min_value));

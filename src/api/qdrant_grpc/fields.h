@@ -30,7 +30,7 @@ StatusOr<PointId> ToCursorId(const pb::PointId& id);
 
 // Stores `value` in `out`, clamped to UINT32_MAX. Fails if it is below `min_value`. `name` is the
 // field's name, for the error message.
-Status ConvertCount(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out);
+Status ConvertToUint32(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out);
 
 // Parses a payload path. Fails if `text` is empty. `name` is the field's name, for error messages.
 StatusOr<PayloadPath> ToPath(std::string_view name, const std::string& text);

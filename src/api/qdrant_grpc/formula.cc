@@ -17,14 +17,14 @@ class ExpressionConverter {
  public:
   Status Convert(const pb::Expression& in, size_t depth, gateway::Expression* out) {
     using In = pb::Expression;
-    VECTRON_RETURN_IF_ERROR(rest::ChargeFormulaTerm(++term_count_, depth));
+    VECTRON_RETURN_IF_ERROR(rest::CheckFormulaLimitsAndChargeMemory(++term_count_, depth));
     switch (in.variant_case()) {
       case In::kConstant:
         return ConvertNumber(in.constant(), &out->constant.emplace());
       case In::kVariable:
         return rest::SetFormulaVariable(in.variable(), out);
       case In::kDatetime:
-        return rest::SetFormulaTime(in.datetime(), out);
+        return rest::SetFormulaDatetime(in.datetime(), out);
       case In::kDatetimeKey:
         return ConvertPath(Op::kTimeField, in.datetime_key(), out);
       case In::kCondition: {

@@ -172,7 +172,7 @@ Status Scroll(Rpc<pb::ScrollPoints, pb::ScrollResponse> rpc, const RequestOption
   VECTRON_RETURN_IF_ERROR(ConvertSelectors(request, &read));
   VECTRON_ASSIGN_OR_RETURN(read.query.filter, ToFilter(request.filter()));
   if (request.has_limit()) {
-    VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &read.query.limit));
+    VECTRON_RETURN_IF_ERROR(ConvertToUint32("limit", request.limit(), 1, &read.query.limit));
   }
   if (request.has_offset()) {
     VECTRON_ASSIGN_OR_RETURN(read.query.from, ToCursorId(request.offset()));
@@ -206,7 +206,7 @@ Status Facet(Rpc<pb::FacetCounts, pb::FacetResponse> rpc, const RequestOptions& 
   FieldAggregation facet;
   VECTRON_ASSIGN_OR_RETURN(facet.path, ToPath("key", request.key()));
   if (request.has_limit()) {
-    VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &facet.limit));
+    VECTRON_RETURN_IF_ERROR(ConvertToUint32("limit", request.limit(), 1, &facet.limit));
   }
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
   const auto fill = [](const gateway::MergedAggregationResult& result, pb::FacetResponse* out) {
@@ -291,11 +291,11 @@ Status QueryGroups(Rpc<Request, Response> rpc, const RequestOptions& options) {
 template <typename Response>
 Status QueryMatrix(Rpc<pb::SearchMatrixPoints, Response> rpc, const RequestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(gateway::MatrixQuery query, ToMatrixQuery(rpc.request()));
-  const auto fill = [](const gateway::Matrix& matrix, Response* out) {
+  const auto fill = [](const gateway::DistanceMatrixResult& matrix, Response* out) {
     return FillMatrix(matrix, out->mutable_result());
   };
   rpc.session()->QueryMatrix(rpc.request().collection_name(), std::move(query), options,
-                             rpc.template Respond<gateway::Matrix>(fill));
+                             rpc.template Respond<gateway::DistanceMatrixResult>(fill));
   return OkStatus();
 }
 
@@ -307,7 +307,7 @@ void AddPointMethods(QdrantService* service) {
   service->Add("UpdateVectors", Write<pb::UpdatePointVectors>);
   service->Add("DeleteVectors", Write<pb::DeletePointVectors>);
   service->Add("SetPayload", Write<pb::SetPayloadPoints>);
-  service->Add("OverwritePayload", Write<pb::SetPayloadPoints, ToOverwrite>);
+  service->Add("OverwritePayload", Write<pb::SetPayloadPoints, ToOverwritePayloadWrite>);
   service->Add("DeletePayload", Write<pb::DeletePayloadPoints>);
   service->Add("ClearPayload", Write<pb::ClearPayloadPoints>);
   service->Add("UpdateBatch", UpdateBatch);

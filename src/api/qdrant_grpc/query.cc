@@ -117,7 +117,7 @@ Status ConvertRrf(const pb::Rrf& in, gateway::FusionQuery* out) {
   for (const float weight : in.weights()) {
     VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("a weight", weight, &out->weights.emplace_back()));
   }
-  return in.has_k() ? ConvertCount("rrf.k", in.k(), 1, &out->rrf_k) : OkStatus();
+  return in.has_k() ? ConvertToUint32("rrf.k", in.k(), 1, &out->rrf_k) : OkStatus();
 }
 
 Status ConvertQuery(const pb::Query& in, QueryTree* tree) {
@@ -168,7 +168,7 @@ Status ConvertQuery(const pb::Query& in, QueryTree* tree) {
 Status ConvertParams(const pb::SearchParams& in, QueryTree* tree) {
   if (in.has_hnsw_ef()) {
     uint32_t ef = 0;
-    VECTRON_RETURN_IF_ERROR(ConvertCount("hnsw_ef", in.hnsw_ef(), 1, &ef));
+    VECTRON_RETURN_IF_ERROR(ConvertToUint32("hnsw_ef", in.hnsw_ef(), 1, &ef));
     tree->params.set_ef(ef);
   }
   tree->params.set_exact(in.exact());
@@ -206,9 +206,9 @@ Status ConvertCommonFields(const Message& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   VECTRON_ASSIGN_OR_RETURN(tree->filter, ToFilter(in.filter()));
   VECTRON_RETURN_IF_ERROR(ConvertParams(in.params(), tree));
-  if (HasLimit(in)) VECTRON_RETURN_IF_ERROR(ConvertCount("limit", in.limit(), 1, &tree->limit));
+  if (HasLimit(in)) VECTRON_RETURN_IF_ERROR(ConvertToUint32("limit", in.limit(), 1, &tree->limit));
   if constexpr (requires { in.offset(); }) {
-    VECTRON_RETURN_IF_ERROR(ConvertCount("offset", in.offset(), 0, &tree->offset));
+    VECTRON_RETURN_IF_ERROR(ConvertToUint32("offset", in.offset(), 0, &tree->offset));
   }
   if constexpr (requires { in.score_threshold(); }) {
     float threshold = 0;
@@ -285,7 +285,7 @@ StatusOr<rest::ParsedGroupQuery> ToParsedGroups(const Message& in, bool has_grou
   VECTRON_ASSIGN_OR_RETURN(groups.query.group_by, ToPath("group_by", in.group_by()));
   if (has_group_size) {
     VECTRON_RETURN_IF_ERROR(
-        ConvertCount("group_size", in.group_size(), 1, &groups.query.group_size));
+        ConvertToUint32("group_size", in.group_size(), 1, &groups.query.group_size));
   }
   if (!in.has_with_lookup()) return groups;
   const std::string& collection = in.with_lookup().collection();
@@ -325,10 +325,10 @@ StatusOr<gateway::MatrixQuery> ToMatrixQuery(const pb::SearchMatrixPoints& reque
   gateway::MatrixQuery query{.vector_name = request.using_()};
   VECTRON_ASSIGN_OR_RETURN(query.filter, ToFilter(request.filter()));
   if (request.has_sample()) {
-    VECTRON_RETURN_IF_ERROR(ConvertCount("sample", request.sample(), 2, &query.sample_count));
+    VECTRON_RETURN_IF_ERROR(ConvertToUint32("sample", request.sample(), 2, &query.sample_count));
   }
   if (request.has_limit()) {
-    VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &query.limit));
+    VECTRON_RETURN_IF_ERROR(ConvertToUint32("limit", request.limit(), 1, &query.limit));
   }
   return query;
 }

@@ -103,7 +103,7 @@ class RecordConverter {
     // value can take as little as two bytes there.
     constexpr size_t kValueBytes = 64;
     VECTRON_ASSIGN_OR_RETURN(const std::string selected, rest::SelectPayload(payload, payload_));
-    VECTRON_ASSIGN_OR_RETURN(const size_t value_count, ParseValues(selected, out));
+    VECTRON_ASSIGN_OR_RETURN(const size_t value_count, ParseValueMap(selected, out));
     return memory_ == nullptr ? OkStatus() : memory_->Add(value_count * kValueBytes);
   }
 
@@ -190,7 +190,7 @@ void FillFacets(const AggregationResult& result, pb::FacetResponse* out) {
   }
 }
 
-Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixPairs* out) {
+Status FillMatrix(const gateway::DistanceMatrixResult& matrix, pb::SearchMatrixPairs* out) {
   for (size_t row = 0; row < matrix.ids.size(); ++row) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(matrix.nearest[row].size() * work::kLookup));
     for (const ScoredRecord& hit : matrix.nearest[row]) {
@@ -203,7 +203,7 @@ Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixPairs* out) {
   return OkStatus();
 }
 
-Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixOffsets* out) {
+Status FillMatrix(const gateway::DistanceMatrixResult& matrix, pb::SearchMatrixOffsets* out) {
   for (size_t row = 0; row < matrix.ids.size(); ++row) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(matrix.nearest[row].size() * work::kLookup));
     FillPointId(matrix.ids[row], out->add_ids());

@@ -24,7 +24,7 @@ Status FillHits(const gateway::SearchResult& result, size_t index, const rest::P
 Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroupQuery& request,
                   pb::GroupsResult* out);
 void FillFacets(const AggregationResult& result, pb::FacetResponse* out);
-Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixPairs* out);
-Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixOffsets* out);
+Status FillMatrix(const gateway::DistanceMatrixResult& matrix, pb::SearchMatrixPairs* out);
+Status FillMatrix(const gateway::DistanceMatrixResult& matrix, pb::SearchMatrixOffsets* out);
 
 }  // namespace vectron::api::qdrant_grpc

@@ -191,7 +191,7 @@ void FillNumber(const pb::Value& value, const FieldDescriptor& field, Message* o
   } else if (field.cpp_type() == FieldDescriptor::CPPTYPE_UINT32) {
     reflection.SetUInt32(out, &field, number < UINT32_MAX ? value.integer_value() : UINT32_MAX);
   } else if (field.cpp_type() == FieldDescriptor::CPPTYPE_UINT64) {
-    // ParseValues stores an integer above INT64_MAX as a double. Use UINT64_MAX for such a value.
+    // ParseValueMap stores an integer above INT64_MAX as a double. Use UINT64_MAX for such a value.
     reflection.SetUInt64(out, &field,
                          value.has_double_value() ? UINT64_MAX : value.integer_value());
   }
@@ -299,7 +299,7 @@ StatusOr<std::string> ToSettingsJson(const Message& message) {
 Status FillMessageFromJson(std::string_view object, Message* out) {
   pb::Value value;
   VECTRON_RETURN_IF_ERROR(
-      ParseValues(object, value.mutable_struct_value()->mutable_fields()).status());
+      ParseValueMap(object, value.mutable_struct_value()->mutable_fields()).status());
   FillMessage(value, out);
   return OkStatus();
 }

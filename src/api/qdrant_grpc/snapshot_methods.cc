@@ -43,7 +43,7 @@ void RunBlocking(AnyRpc rpc, std::function<Status()> task) {
 template <typename AnyRpc>
 Status RunForCollection(AnyRpc rpc, Deadline deadline,
                         std::function<Status(const std::string& collection)> task) {
-  VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobal(Access::kManage));
+  VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobalAccess(Access::kManage));
   rpc.session()->FindCollection(
       rpc.request().collection_name(), {.deadline = deadline},
       [rpc, task = std::move(task)](const StatusOr<cluster::CollectionInfo>& info) {
@@ -75,7 +75,7 @@ Status RunJob(AnyRpc rpc, const Start& start, OnSuccess on_success) {
 
 Status CreateSnapshot(Rpc<pb::CreateSnapshotRequest, pb::CreateSnapshotResponse> rpc,
                       const gateway::RequestOptions& /*options*/) {
-  VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobal(Access::kManage));
+  VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobalAccess(Access::kManage));
   backup::BackupService* const backups = rpc.context().backups;
   const auto start = [&](Callback<backup::JobInfo> done) {
     return backup::CreateSnapshot(backups, rpc.request().collection_name(),
@@ -109,7 +109,7 @@ Status DeleteSnapshot(Rpc<pb::DeleteSnapshotRequest, pb::DeleteSnapshotResponse>
   return RunForCollection(rpc, options.deadline, [rpc](const std::string& collection) -> Status {
     backup::BackupService* const backups = rpc.context().backups;
     const std::string& name = rpc.request().snapshot_name();
-    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotOf(backups, name, collection));
+    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotBelongsToCollection(backups, name, collection));
     const auto start = [&](Callback<backup::JobInfo> done) {
       return backups->Delete(backup::SnapshotRef(name), std::move(done));
     };

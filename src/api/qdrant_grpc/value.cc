@@ -38,9 +38,9 @@ class ValueParser {
   Status ReadObject(size_t depth, ValueMap* out) {
     return ReadContainer('{', '}', depth, [&]() -> Status {
       std::string_view key;
-      VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&key));
+      VECTRON_RETURN_IF_ERROR(scanner_.ConsumeString(&key));
       scanner_.SkipSpace();
-      VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
+      VECTRON_RETURN_IF_ERROR(scanner_.Consume(':', "':'"));
       return Read(depth + 1, &(*out)[UnescapeJsonString(key)]);
     });
   }
@@ -56,15 +56,15 @@ class ValueParser {
   Status ReadContainer(char open, char close, size_t depth, const ReadItem& read_item) {
     if (depth >= kDepthMax) return scanner_.Error("nested too deeply");
     scanner_.SkipSpace();
-    VECTRON_RETURN_IF_ERROR(scanner_.Take(open, "an object or an array"));
+    VECTRON_RETURN_IF_ERROR(scanner_.Consume(open, "an object or an array"));
     scanner_.SkipSpace();
-    if (scanner_.TryTake(close)) return OkStatus();
+    if (scanner_.TryConsume(close)) return OkStatus();
     do {
       scanner_.SkipSpace();
       VECTRON_RETURN_IF_ERROR(read_item());
       scanner_.SkipSpace();
-    } while (scanner_.TryTake(','));
-    return scanner_.Take(close, "',' or a closing bracket");
+    } while (scanner_.TryConsume(','));
+    return scanner_.Consume(close, "',' or a closing bracket");
   }
 
   Status Read(size_t depth, pb::Value* out) {
@@ -79,7 +79,7 @@ class ValueParser {
     }
     if (first == '"') {
       std::string_view raw;
-      VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&raw));
+      VECTRON_RETURN_IF_ERROR(scanner_.ConsumeString(&raw));
       out->set_string_value(UnescapeJsonString(raw));
       return OkStatus();
     }
@@ -115,7 +115,7 @@ class ValueParser {
 Status WriteValue(const pb::Value& value, JsonWriter* json) {
   switch (value.kind_case()) {
     case pb::Value::kStructValue:
-      return WriteValues(value.struct_value().fields(), json);
+      return WriteValueMap(value.struct_value().fields(), json);
     case pb::Value::kDoubleValue:
       return WriteDouble(value.double_value(), json);
     case pb::Value::kListValue:
@@ -143,7 +143,7 @@ Status WriteValue(const pb::Value& value, JsonWriter* json) {
   return OkStatus();
 }
 
-Status WriteValues(const ValueMap& members, JsonWriter* json) {
+Status WriteValueMap(const ValueMap& members, JsonWriter* json) {
   json->Begin('{');
   for (const auto& member : members) {
     VECTRON_RETURN_IF_ERROR(ChargeEscapes(member.first));
@@ -156,11 +156,11 @@ Status WriteValues(const ValueMap& members, JsonWriter* json) {
 StatusOr<std::string> ToJsonObject(const ValueMap& members) {
   std::string text;
   JsonWriter json(&text);
-  VECTRON_RETURN_IF_ERROR(WriteValues(members, &json));
+  VECTRON_RETURN_IF_ERROR(WriteValueMap(members, &json));
   return text;
 }
 
-StatusOr<size_t> ParseValues(std::string_view object, ValueMap* out) {
+StatusOr<size_t> ParseValueMap(std::string_view object, ValueMap* out) {
   ValueParser parser(object);
   VECTRON_RETURN_IF_ERROR(parser.ReadObject(0, out));
   return parser.value_count();

@@ -21,11 +21,11 @@ using ValueMap = google::protobuf::Map<std::string, pb::Value>;
 // exceeds its memory limit (see gateway::ChargeDecodedBytes).
 Status WriteValue(const pb::Value& value, JsonWriter* json);
 // Writes `members` as a JSON object. Returns the same errors as WriteValue.
-Status WriteValues(const ValueMap& members, JsonWriter* json);
+Status WriteValueMap(const ValueMap& members, JsonWriter* json);
 StatusOr<std::string> ToJsonObject(const ValueMap& members);
 
 // Parses a JSON object into `out` and returns the number of values, including nested ones. An
 // integer that does not fit in int64 becomes a double. If a key is repeated, its last value wins.
-StatusOr<size_t> ParseValues(std::string_view object, ValueMap* out);
+StatusOr<size_t> ParseValueMap(std::string_view object, ValueMap* out);
 
 }  // namespace vectron::api::qdrant_grpc

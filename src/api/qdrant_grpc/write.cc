@@ -122,7 +122,7 @@ StatusOr<WriteRequest> ToDeletePayload(const Message& in) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   DeletePayloadKeys op;
   VECTRON_ASSIGN_OR_RETURN(op.paths, ToPaths(in.keys()));
-  rest::MoveTopLevelKeys(&op);
+  rest::MoveTopLevelPathsToKeys(&op);
   return WithSelection(std::move(op), in.points_selector());
 }
 
@@ -183,7 +183,7 @@ StatusOr<WriteRequest> ToWrite(const pb::ClearPayloadPoints& request) {
   return ToDeleteOrClear<ClearPayload>(request);
 }
 
-StatusOr<WriteRequest> ToOverwrite(const pb::SetPayloadPoints& request) {
+StatusOr<WriteRequest> ToOverwritePayloadWrite(const pb::SetPayloadPoints& request) {
   return ToOverwritePayload(request);
 }
 

@@ -19,7 +19,7 @@ StatusOr<gateway::WriteRequest> ToWrite(const pb::SetPayloadPoints& request);
 StatusOr<gateway::WriteRequest> ToWrite(const pb::DeletePayloadPoints& request);
 StatusOr<gateway::WriteRequest> ToWrite(const pb::ClearPayloadPoints& request);
 // Not a ToWrite overload, because OverwritePayload has the same request message as SetPayload.
-StatusOr<gateway::WriteRequest> ToOverwrite(const pb::SetPayloadPoints& request);
+StatusOr<gateway::WriteRequest> ToOverwritePayloadWrite(const pb::SetPayloadPoints& request);
 
 StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const pb::UpdateBatchPoints& request,
                                                       const Limits& limits);

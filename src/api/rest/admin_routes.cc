@@ -31,11 +31,12 @@ StatusOr<Id> NumericIdOf(const Call& call) {
 StatusOr<cluster::MoveReplica> ParseMoveReplica(ShardId shard, std::string_view body) {
   std::optional<uint64_t> from;
   std::optional<uint64_t> to;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "from_node_id") return json->ReadUint(&from.emplace());
-    if (key == "to_node_id") return json->ReadUint(&to.emplace());
-    return json->UnknownField(key);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "from_node_id") return json->ReadUint(&from.emplace());
+        if (key == "to_node_id") return json->ReadUint(&to.emplace());
+        return json->UnknownField(key);
+      }));
   if (!from.has_value()) return InvalidArgument("'from_node_id' is missing");
   if (!to.has_value()) return InvalidArgument("'to_node_id' is missing");
   return cluster::MoveReplica{shard, NodeId(*from), NodeId(*to)};

@@ -53,11 +53,12 @@ Status ReadAction(JsonReader* json, cluster::AliasChange* change) {
 StatusOr<cluster::ChangeAliases> ParseActions(std::string_view body) {
   cluster::ChangeAliases change;
   bool has_actions = false;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key != "actions") return json->UnknownField(key);
-    has_actions = true;
-    return json->ReadArray([&] { return ReadAction(json, &change.changes.emplace_back()); });
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key != "actions") return json->UnknownField(key);
+        has_actions = true;
+        return json->ReadArray([&] { return ReadAction(json, &change.changes.emplace_back()); });
+      }));
   if (!has_actions) return InvalidArgument("'actions' is missing");
   return change;
 }
@@ -69,7 +70,7 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const cluster::ChangeAliases actions,
                          ParseActions(call->request().body));
   cluster::ClusterChange change = actions;
-  if (HasFlag(*call, "force")) change = cluster::ForceChangeAliases{actions.changes};
+  if (IsQueryParamTrue(*call, "force")) change = cluster::ForceChangeAliases{actions.changes};
   call->session()->ChangeCluster(
       std::move(change), options.deadline,
       OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));

@@ -59,14 +59,16 @@ StatusOr<gateway::ApiKeyRequest> ParseApiKeyRequest(std::string name, std::strin
   constexpr uint32_t kMax = std::numeric_limits<uint32_t>::max();
   gateway::ApiKeyRequest request{std::move(name)};
   Permissions& permissions = request.permissions;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "global") return ReadAccessLevel(json, &permissions.global);
-    if (key == "collections") return ReadCollectionPermissions(json, &permissions);
-    if (key == "tenant") return ReadTenantBinding(json, &permissions.tenant.emplace());
-    if (key == "expires_in_seconds") return ReadUint32(json, 1, kMax, &request.expires_in_seconds);
-    if (key != "requests_per_minute_max") return json->UnknownField(key);
-    return ReadUint32(json, 1, kMax, &request.requests_per_minute_max);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "global") return ReadAccessLevel(json, &permissions.global);
+        if (key == "collections") return ReadCollectionPermissions(json, &permissions);
+        if (key == "tenant") return ReadTenantBinding(json, &permissions.tenant.emplace());
+        if (key == "expires_in_seconds")
+          return ReadUint32(json, 1, kMax, &request.expires_in_seconds);
+        if (key != "requests_per_minute_max") return json->UnknownField(key);
+        return ReadUint32(json, 1, kMax, &request.requests_per_minute_max);
+      }));
   return request;
 }
 

@@ -36,7 +36,7 @@ void AddBackupRoute(const RestContext& context, Router* router, std::string_view
                     std::initializer_list<std::string> allowed, BackupHandler handler) {
   router->Add(method, pattern, body,
               [&context, allowed = std::set<std::string>(allowed), handler](const CallPtr& call) {
-                const Status access = call->session()->RequireGlobal(Access::kManage);
+                const Status access = call->session()->RequireGlobalAccess(Access::kManage);
                 if (!access.ok()) return call->SendError(access);
                 if (context.backups == nullptr) {
                   return call->SendError(MakeError(Reason::kUnsupported, "backups are disabled"));
@@ -51,7 +51,7 @@ void RunBlocking(ThreadPool* pool, const CallPtr& call, std::function<Status()> 
   const bool is_queued = pool->TrySubmit([call, task = std::move(task)] {
     // Skip the task if the client has disconnected. A server shutdown disconnects all clients, so
     // the pool's queue then drains quickly.
-    if (call->exchange().client_gone()->load()) return;
+    if (call->exchange().client_disconnected()->load()) return;
     RunCatchingExceptions(call, [&] {
       if (const Status status = task(); !status.ok()) call->SendError(status);
     });

@@ -47,7 +47,7 @@ void Call::Run(const MemoryCharge* result_memory, FairExecutor::Task step) {
 
 void Call::RunOnCodecThread(FairExecutor::Task step) {
   // The queue is unbounded, so this fails only after the server has stopped.
-  (void)codec_executor_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()),
+  (void)codec_executor_->TrySubmit(SchedulingKeyOf(params_.empty() ? "" : params_.front()),
                                    [step = std::move(step)]() mutable {
                                      is_codec_thread = true;
                                      step();

@@ -85,8 +85,8 @@ Status ApplyQueryParam(QueryParam param, const std::string& name, const std::str
     }
     case QueryParam::kForce:
     case QueryParam::kWait:
-      // Only validated here. Routes that use these flags read them with HasFlag. A write is always
-      // committed by a majority and applied before the response, regardless of `wait`.
+      // Only validated here. Routes that use these flags read them with IsQueryParamTrue. A write
+      // is always committed by a majority and applied before the response, regardless of `wait`.
       return ParseBool(name, value).status();
     case QueryParam::kOrdering:
       // Ignored: writes to a point are always totally ordered.
@@ -103,7 +103,7 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
                                                    Duration default_timeout) {
   gateway::RequestOptions options;
   options.deadline = call.request().received_at + default_timeout;
-  options.cancelled = call.exchange().client_gone();
+  options.cancelled = call.exchange().client_disconnected();
   options.normalize_cosine = true;
   std::vector<QueryParam> seen;
   for (const auto& [name, value] : call.query()) {
@@ -143,7 +143,7 @@ Deadline DeadlineOf(const Call& call, Duration default_timeout) {
   return options.deadline;
 }
 
-bool HasFlag(const Call& call, std::string_view name) {
+bool IsQueryParamTrue(const Call& call, std::string_view name) {
   return std::any_of(call.query().begin(), call.query().end(), [&](const auto& param) {
     return param.first == name && param.second == "true";
   });

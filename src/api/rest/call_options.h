@@ -34,7 +34,7 @@ void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions
 Deadline DeadlineOf(const Call& call, Duration default_timeout);
 
 // Returns true if the query string contains `name`=true.
-bool HasFlag(const Call& call, std::string_view name);
+bool IsQueryParamTrue(const Call& call, std::string_view name);
 
 // Converts a session token (used for read-your-writes consistency) to and from the format of the
 // Vectron-Session header: a list of <shard id>:<Raft log index> pairs such as "17:42,18:3".

@@ -81,7 +81,7 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
       ParseCallOptions(*call, {QueryParam::kTimeout, QueryParam::kForce}, context.default_timeout));
   auto done =
       OnSuccess<bool>(call, [call](bool dropped) { call->SendOk(dropped ? "true" : "false"); });
-  if (HasFlag(*call, "force")) {
+  if (IsQueryParamTrue(*call, "force")) {
     return gateway::ForceDropCollection(call->session(), call->param(0), options.deadline,
                                         std::move(done));
   }
@@ -92,8 +92,8 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
 // responses have the same format as responses to point writes. The "operation_id" in the response
 // is the version of the cluster map (the cluster's metadata) after the change.
 Callback<uint64_t> MakeSchemaChangeCallback(const CallPtr& call) {
-  return OnSuccess<uint64_t>(call,
-                             [call](uint64_t map_version) { SendCompleted(call, map_version); });
+  return OnSuccess<uint64_t>(
+      call, [call](uint64_t map_version) { SendCompletedResponse(call, map_version); });
 }
 
 // Adds a vector field to the collection. Qdrant's API calls a vector field a "vector name".
@@ -129,8 +129,8 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   using gateway::IndexWait;
   gateway::CreatePayloadIndex(
       call->session(), {call->param(0), std::move(request.field), std::move(request.index)},
-      HasFlag(*call, "wait") ? IndexWait::kUntilBuilt : IndexWait::kUntilCreated, options.deadline,
-      MakeSchemaChangeCallback(call));
+      IsQueryParamTrue(*call, "wait") ? IndexWait::kUntilBuilt : IndexWait::kUntilCreated,
+      options.deadline, MakeSchemaChangeCallback(call));
 }
 
 void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
@@ -157,7 +157,7 @@ void CollectionExists(const RestContext& context, const CallPtr& call) {
 
 }  // namespace
 
-void SendEmptyList(const CallPtr& call, Deadline deadline) {
+void SendEmptyListIfCollectionExists(const CallPtr& call, Deadline deadline) {
   call->session()->FindCollection(
       call->param(0), {.deadline = deadline},
       OnSuccess<cluster::CollectionInfo>(

@@ -16,7 +16,7 @@ namespace vectron::api::rest {
 namespace {
 
 // {"pairs":[{"a","b","score"} ...]}
-void WritePairs(const gateway::Matrix& matrix, JsonWriter* json) {
+void WritePairs(const gateway::DistanceMatrixResult& matrix, JsonWriter* json) {
   json->Begin('{').Key("pairs").Begin('[');
   for (size_t i = 0; i < matrix.ids.size(); ++i) {
     if (!ChargeWork(matrix.nearest[i].size() * work::kLookup)) break;
@@ -30,7 +30,7 @@ void WritePairs(const gateway::Matrix& matrix, JsonWriter* json) {
 
 // Writes the matrix as parallel arrays of row offsets, column offsets and scores. The offsets index
 // into "ids".
-void WriteOffsets(const gateway::Matrix& matrix, JsonWriter* json) {
+void WriteOffsets(const gateway::DistanceMatrixResult& matrix, JsonWriter* json) {
   const auto write_array = [&](const char* name, const auto& value_of) {
     json->Key(name).Begin('[');
     for (size_t i = 0; i < matrix.ids.size(); ++i) {
@@ -51,9 +51,10 @@ void WriteOffsets(const gateway::Matrix& matrix, JsonWriter* json) {
   json->End(']').End('}');
 }
 
-using MatrixWriter = void (*)(const gateway::Matrix&, JsonWriter*);
+using MatrixWriter = void (*)(const gateway::DistanceMatrixResult&, JsonWriter*);
 
-void SendMatrix(const CallPtr& call, const gateway::Matrix& matrix, MatrixWriter write) {
+void SendMatrix(const CallPtr& call, const gateway::DistanceMatrixResult& matrix,
+                MatrixWriter write) {
   AddSessionHeader(call, matrix.token);
   std::string out;
   JsonWriter json(&out);
@@ -69,8 +70,10 @@ void RunMatrixQuery(const RestContext& context, const CallPtr& call, MatrixWrite
                          ParseMatrix(call->request().body));
   call->session()->QueryMatrix(
       call->param(0), request, std::move(options),
-      OnSuccess<gateway::Matrix>(
-          call, [call, write](const gateway::Matrix& matrix) { SendMatrix(call, matrix, write); }));
+      OnSuccess<gateway::DistanceMatrixResult>(
+          call, [call, write](const gateway::DistanceMatrixResult& matrix) {
+            SendMatrix(call, matrix, write);
+          }));
 }
 
 }  // namespace

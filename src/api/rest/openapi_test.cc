@@ -79,7 +79,7 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
     for (const auto& [name, read] : kWrites) {
       if (schema == name) return text(ParseWrite(body, read));
     }
-    if (schema == "UpdateOperations") return text(ParseOperations(body, limits));
+    if (schema == "UpdateOperations") return text(ParseWriteBatch(body, limits));
     if (schema == "PointRequest") return text(ParseRetrieve(body));
     if (schema == "ScrollRequest") return text(ParseScroll(body));
     if (schema == "CountRequest") return text(ParseCount(body));

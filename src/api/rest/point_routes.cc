@@ -33,7 +33,7 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request, ParseRetrieve(call->request().body));
-  if (request.ids.empty()) return SendEmptyList(call, options.deadline);
+  if (request.ids.empty()) return SendEmptyListIfCollectionExists(call, options.deadline);
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Get(
       call->param(0), std::move(request.ids), select, std::move(options),

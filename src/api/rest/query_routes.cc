@@ -57,7 +57,7 @@ void RunQueries(const RestContext& context, const CallPtr& call,
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kSearchParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<ParsedQuery> queries, std::move(parsed));
-  if (queries.empty()) return SendEmptyList(call, options.deadline);
+  if (queries.empty()) return SendEmptyListIfCollectionExists(call, options.deadline);
   std::vector<gateway::QueryTree> trees;
   trees.reserve(queries.size());
   for (ParsedQuery& query : queries) trees.push_back(std::move(query.tree));

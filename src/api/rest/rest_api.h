@@ -24,14 +24,14 @@ namespace vectron::api::rest {
 
 // The readiness check for /readyz. Returns warnings, one per line, if the node is ready, and an
 // error otherwise. Must not block.
-using ReadinessSource = std::function<StatusOr<std::string>()>;
+using ReadinessCheck = std::function<StatusOr<std::string>()>;
 
 struct RestOptions {
   HttpServerOptions http;
   // limits.request_bytes_max and limits.connections_max override the corresponding `http` options.
   Limits limits;
   std::chrono::milliseconds default_timeout{60'000};  // For requests without a timeout.
-  ReadinessSource readiness = [] { return std::string(); };
+  ReadinessCheck readiness = [] { return std::string(); };
   // Memory and work limits for decoding one request. See DecodeScope.
   Budget::Options decode_budget = {};
   backup::BackupService* backups = nullptr;                             // Must outlive the server.
@@ -45,7 +45,7 @@ struct RestContext {
   const Clock* clock = nullptr;
   Limits limits;
   Duration default_timeout;
-  ReadinessSource readiness = nullptr;
+  ReadinessCheck readiness = nullptr;
   backup::BackupService* backups = nullptr;
   // Pools for handlers that block on backup storage. Uploads and downloads use `transfer_pool` so
   // that they do not delay short requests.
@@ -114,7 +114,7 @@ void AddUnsupportedRoutes(Router* router);
 
 // Handles a read request that has an empty list of ids or queries. Responds with an empty list, or
 // with an error if the collection named in the URL does not exist.
-void SendEmptyList(const CallPtr& call, Deadline deadline);
+void SendEmptyListIfCollectionExists(const CallPtr& call, Deadline deadline);
 
 // Returns the document served at /openapi.json.
 std::string_view OpenApiJson();

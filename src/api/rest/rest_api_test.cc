@@ -567,7 +567,7 @@ TEST_F(RestApiTest, PropagatesSessionTokens) {
   EXPECT_EQ(session[1], std::make_pair(ShardId(17), LogIndex(5)));
   // A query by point id first calls Get to fetch that point's vector. The session token that Get
   // returns must be merged into the token of the query's response.
-  gateway_.AddToSessionTokenOfGet({{{ShardId(17), LogIndex(9)}}});
+  gateway_.SetExtraSessionTokenForGet({{{ShardId(17), LogIndex(9)}}});
   EXPECT_EQ(Do("POST", "/collections/c/points/query", R"({"query":1})").Header("Vectron-Session"),
             "16:1,17:9");
   EXPECT_THAT(Error("POST", "/collections/c/points?consistency=session", R"({"ids":[1]})"),

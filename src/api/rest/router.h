@@ -14,7 +14,7 @@
 namespace vectron::api::rest {
 
 // The kind of request body that a route accepts. A kStreamed body is not buffered in advance: the
-// handler reads it with HttpExchange::ReadBody.
+// handler reads it with HttpExchange::ReadBodyChunk.
 enum class RouteBody { kNone, kJson, kStreamed };
 
 // Dispatches requests to route handlers. All routes must be added before the first request. After

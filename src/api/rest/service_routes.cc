@@ -39,7 +39,7 @@ void AddServiceRoutes(const RestContext& context, Router* router) {
   }
   router->AddPublic("/readyz", [&context](const CallPtr& call) { SendReadiness(context, call); });
   router->Add("GET", "/metrics", RouteBody::kNone, [&context](const CallPtr& call) {
-    const Status access_status = call->session()->RequireGlobal(Access::kRead);
+    const Status access_status = call->session()->RequireGlobalAccess(Access::kRead);
     if (!access_status.ok()) return call->SendError(access_status);
     SendText(call, 200, RenderMetrics(*context.registry),
              "text/plain; version=0.0.4; charset=utf-8");

@@ -72,7 +72,7 @@ StatusOr<std::string> SnapshotChecksum(const RestContext& context, const CallPtr
                                        const backup::Manifest& manifest) {
   if (!manifest.archive_sha256.empty()) return manifest.archive_sha256;
   return backup::HashArchive(manifest, SnapshotFileOpener(context), [&call] {
-    const bool is_disconnected = call->exchange().client_gone()->load();
+    const bool is_disconnected = call->exchange().client_disconnected()->load();
     return is_disconnected ? MakeError(Reason::kCancelled, "the client disconnected") : OkStatus();
   });
 }
@@ -89,12 +89,13 @@ class UploadedArchive final : public backup::ByteSource {
   explicit UploadedArchive(HttpExchange* exchange) : exchange_(exchange) {
     const std::string boundary = FormDataBoundary(exchange->request().content_type);
     if (boundary.empty()) return;
-    form_.emplace(boundary, "snapshot", [exchange] { return exchange->ReadBody(); });
+    form_.emplace(boundary, "snapshot", [exchange] { return exchange->ReadBodyChunk(); });
   }
 
   StatusOr<size_t> Read(std::span<char> buffer) override {
     if (unread_.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(chunk_, form_.has_value() ? form_->Read() : exchange_->ReadBody());
+      VECTRON_ASSIGN_OR_RETURN(chunk_,
+                               form_.has_value() ? form_->Read() : exchange_->ReadBodyChunk());
       hash_.Update(chunk_);
       unread_ = chunk_;
     }
@@ -173,7 +174,8 @@ void ListSnapshots(const RestContext& context, const CallPtr& call, const Backup
 
 void DeleteSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
   const auto remove = [&context, call, params](const std::string& collection) -> Status {
-    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotOf(context.backups, call->param(1), collection));
+    VECTRON_RETURN_IF_ERROR(
+        backup::CheckSnapshotBelongsToCollection(context.backups, call->param(1), collection));
     const auto start = [&](Callback<backup::JobInfo> done) {
       return context.backups->Delete(backup::SnapshotRef(call->param(1)), std::move(done));
     };
@@ -186,7 +188,8 @@ void DeleteSnapshot(const RestContext& context, const CallPtr& call, const Backu
 void DownloadSnapshot(const RestContext& context, const CallPtr& call, const BackupParams&) {
   const auto download = [&context, call](const std::string& collection) -> Status {
     const std::string& name = call->param(1);
-    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotOf(context.backups, name, collection));
+    VECTRON_RETURN_IF_ERROR(
+        backup::CheckSnapshotBelongsToCollection(context.backups, name, collection));
     VECTRON_ASSIGN_OR_RETURN(const auto manifest,
                              context.backups->ReadManifest(backup::SnapshotRef(name)));
     call->session()->RecordChange("download snapshot " + name, OkStatus());
@@ -194,7 +197,7 @@ void DownloadSnapshot(const RestContext& context, const CallPtr& call, const Bac
     call->Send({.content_type = "application/octet-stream",
                 .streamed_bytes = backup::ArchiveBytes(manifest)});
     const auto send = [&](std::string_view bytes) {
-      return call->exchange().WriteBody(std::string(bytes));
+      return call->exchange().WriteBodyChunk(std::string(bytes));
     };
     const Status status = backup::WriteArchive(manifest, SnapshotFileOpener(context), send);
     // It is too late for an error response. The client sees a body that ends early.

@@ -33,7 +33,7 @@ void AddSessionHeader(const CallPtr& call, const SessionToken& token) {
   if (!token.seen.empty()) call->AddHeader("Vectron-Session", FormatSessionToken(token));
 }
 
-void SendCompleted(const CallPtr& call, uint64_t operation_id) {
+void SendCompletedResponse(const CallPtr& call, uint64_t operation_id) {
   std::string out;
   JsonWriter json(&out);
   json.Begin('{');
@@ -42,7 +42,7 @@ void SendCompleted(const CallPtr& call, uint64_t operation_id) {
   call->SendOk(std::move(out));
 }
 
-void AppendCompleted(const gateway::MergedWriteResult& result, JsonWriter* json) {
+void AppendCompletedWriteResult(const gateway::MergedWriteResult& result, JsonWriter* json) {
   json->Begin('{');
   WriteOperationFields(OperationIdOf(result), json);
   json->Key("changed_count").Value(result.changed_count).End('}');
@@ -66,7 +66,7 @@ void SendWriteResult(const CallPtr& call, const gateway::MergedWriteResult& resu
   }
   std::string out;
   JsonWriter json(&out);
-  AppendCompleted(result, &json);
+  AppendCompletedWriteResult(result, &json);
   call->SendOk(std::move(out));
 }
 

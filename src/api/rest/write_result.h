@@ -11,15 +11,15 @@ namespace vectron::api::rest {
 uint64_t OperationIdOf(const gateway::MergedWriteResult& result);
 
 // Responds with {"operation_id":N,"status":"completed"}.
-void SendCompleted(const CallPtr& call, uint64_t operation_id);
+void SendCompletedResponse(const CallPtr& call, uint64_t operation_id);
 
 // Appends {"operation_id":N,"status":"completed","changed_count":M}, where N is OperationIdOf.
 // changed_count is an extension to Qdrant's API; Qdrant clients ignore it.
-void AppendCompleted(const gateway::MergedWriteResult& result, JsonWriter* json);
+void AppendCompletedWriteResult(const gateway::MergedWriteResult& result, JsonWriter* json);
 
-// Sends the response to a write. On success, the result is the output of AppendCompleted. On
-// failure, the error response lists the ids that were written ("done"), that were not written
-// ("not_done"), and whose outcome is unknown ("unknown").
+// Sends the response to a write. On success, the result is the output of
+// AppendCompletedWriteResult. On failure, the error response lists the ids that were written
+// ("done"), that were not written ("not_done"), and whose outcome is unknown ("unknown").
 void SendWriteResult(const CallPtr& call, const gateway::MergedWriteResult& result);
 
 // Returns `token` to the client in the Vectron-Session header, for read-your-writes consistency.

@@ -26,7 +26,7 @@ void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<gateway::WriteRequest> requests,
-                         ParseOperations(call->request().body, context.limits));
+                         ParseWriteBatch(call->request().body, context.limits));
   gateway::RunWrites(
       call->session(), call->param(0), std::move(requests), std::move(options),
       OnSuccess<gateway::BatchResult>(call,
@@ -38,7 +38,7 @@ void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
                                         JsonWriter json(&out);
                                         json.Begin('[');
                                         for (const gateway::MergedWriteResult& done : result.done)
-                                          AppendCompleted(done, &json);
+                                          AppendCompletedWriteResult(done, &json);
                                         json.End(']');
                                         call->SendOk(std::move(out));
                                       }),

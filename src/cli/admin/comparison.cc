@@ -60,7 +60,7 @@ StatusOr<v1::VerifyShardResponse> CallVerifyShard(const AdminOptions& options,
   return response;
 }
 
-size_t CountWithOutcome(const std::vector<ComparedShard>& shards, Outcome outcome) {
+size_t CountWithOutcome(const std::vector<ShardComparison>& shards, Outcome outcome) {
   return static_cast<size_t>(std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
     return OutcomeOf(shard.response) == outcome;
   }));
@@ -81,7 +81,7 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
     VECTRON_ASSIGN_OR_RETURN(name,
                              ResolveAlias(short_timeout_options, status, collection, &client));
   }
-  std::vector<ComparedShard> shards;
+  std::vector<ShardComparison> shards;
   for (const v1::GroupStatus& group : status.groups()) {
     if (group.collection().empty()) continue;
     if (!name.empty() && group.collection() != name) continue;
@@ -113,10 +113,10 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
   return ComparisonStatus(shards);
 }
 
-std::string ComparisonText(const std::vector<ComparedShard>& shards) {
+std::string ComparisonText(const std::vector<ShardComparison>& shards) {
   Table table({"SHARD", "COLLECTION", "LOG INDEX", "NODE", "POINTS", "CONTENT", "REPLICAS"});
   std::string failures;
-  for (const ComparedShard& shard : shards) {
+  for (const ShardComparison& shard : shards) {
     const char* outcome = OutcomeName(OutcomeOf(shard.response));
     if (!shard.failure.empty()) {
       failures +=
@@ -137,10 +137,10 @@ std::string ComparisonText(const std::vector<ComparedShard>& shards) {
   return table.Render() + failures;
 }
 
-std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
+std::string ComparisonJson(const std::vector<ShardComparison>& shards) {
   JsonWriter json;
   json.BeginArray("shards");
-  for (const ComparedShard& shard : shards) {
+  for (const ShardComparison& shard : shards) {
     json.BeginElement();
     json.Field("shard_id", shard.shard);
     json.Field("collection", shard.collection);
@@ -167,7 +167,7 @@ std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
   return json.Finish();
 }
 
-Status ComparisonStatus(const std::vector<ComparedShard>& shards) {
+Status ComparisonStatus(const std::vector<ShardComparison>& shards) {
   if (const size_t count = CountWithOutcome(shards, Outcome::kDifferent); count > 0) {
     return Corruption(fmt::format("{} of {} shards have replicas that differ or are corrupt", count,
                                   shards.size()));

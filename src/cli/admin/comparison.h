@@ -10,7 +10,7 @@
 
 namespace vectron::cli {
 
-struct ComparedShard {
+struct ShardComparison {
   std::string collection;
   uint64_t shard = 0;
   v1::VerifyShardResponse response;
@@ -23,9 +23,9 @@ struct ComparedShard {
 // and UNAVAILABLE if any could not be compared.
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard);
 
-std::string ComparisonText(const std::vector<ComparedShard>& shards);
-std::string ComparisonJson(const std::vector<ComparedShard>& shards);
+std::string ComparisonText(const std::vector<ShardComparison>& shards);
+std::string ComparisonJson(const std::vector<ShardComparison>& shards);
 // Returns OK if the replicas of every shard are equal. Errors are as for CompareReplicas.
-Status ComparisonStatus(const std::vector<ComparedShard>& shards);
+Status ComparisonStatus(const std::vector<ShardComparison>& shards);
 
 }  // namespace vectron::cli

@@ -126,7 +126,7 @@ TEST_F(GroundTruthTest, MatchesReferenceForEveryMetricAndOddSizes) {
                                  .k = 10,
                                  .quiet = true};
       ASSERT_TRUE(ComputeGroundTruth(options).ok());
-      const auto truth = IdFile::Open(options.out_path);
+      const auto truth = IvecsFile::Open(options.out_path);
       ASSERT_TRUE(truth.ok());
       ASSERT_EQ(truth->count(), queries.size());
       for (size_t i = 0; i < queries.size(); ++i) {

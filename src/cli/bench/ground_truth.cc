@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "base/thread.h"
-#include "cli/bench/dot_block.h"
+#include "cli/bench/inner_product_matrix.h"
 #include "cli/bench/progress.h"
 
 namespace vectron::cli {
@@ -136,8 +136,8 @@ class BlockSearcher {
 
  private:
   void ScoreBlock(size_t first_base) {
-    DotBlock(query_block_.rows.data(), query_block_.count, base_block_.rows.data(),
-             base_block_.count, base_.dimension(), dots_.data());
+    InnerProductMatrix(query_block_.rows.data(), query_block_.count, base_block_.rows.data(),
+                       base_block_.count, base_.dimension(), dots_.data());
     for (size_t i = 0; i < query_block_.count; ++i) {
       auto& heap = candidates_[i];
       for (size_t j = 0; j < base_block_.count; ++j) {
@@ -276,7 +276,7 @@ Status ComputeGroundTruth(const GroundTruthOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(const VectorFile base, VectorFile::Open(options.base_path));
   VECTRON_ASSIGN_OR_RETURN(const VectorFile queries, VectorFile::Open(options.query_path));
   VECTRON_ASSIGN_OR_RETURN(const auto neighbors, ExactNeighbors(base, queries, options));
-  VECTRON_ASSIGN_OR_RETURN(const auto writer, IdFileWriter::Create(options.out_path));
+  VECTRON_ASSIGN_OR_RETURN(const auto writer, IvecsFileWriter::Create(options.out_path));
   for (const auto& row : neighbors) VECTRON_RETURN_IF_ERROR(writer->Append(row));
   return writer->Close();
 }

@@ -37,7 +37,7 @@ struct Measurement {
 // Runs the queries of one file. Search is called concurrently for different clients.
 class Searcher {
  public:
-  Searcher(const SearchOptions& options, const VectorFile& queries, const IdFile* truth)
+  Searcher(const SearchOptions& options, const VectorFile& queries, const IvecsFile* truth)
       : options_(options),
         truth_(truth),
         query_count_(options.query_count == 0 ? queries.count() : options.query_count),
@@ -131,7 +131,7 @@ class Searcher {
   }
 
   const SearchOptions& options_;
-  const IdFile* const truth_;
+  const IvecsFile* const truth_;
   const uint64_t query_count_;
   std::vector<std::vector<float>> queries_;
   std::vector<std::unique_ptr<Client>> clients_;
@@ -139,7 +139,8 @@ class Searcher {
   std::vector<QueryResult> query_results_;
 };
 
-Status CheckOptions(const SearchOptions& options, const VectorFile& queries, const IdFile* truth) {
+Status CheckOptions(const SearchOptions& options, const VectorFile& queries,
+                    const IvecsFile* truth) {
   if (options.query_count > queries.count()) {
     return InvalidArgument(fmt::format("--query-count {}: {} has {} rows", options.query_count,
                                        options.query_path, queries.count()));
@@ -225,11 +226,11 @@ void WriteMeasurement(const SearchOptions& options, const Measurement& measureme
 
 Status RunSearch(const SearchOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(const VectorFile queries, VectorFile::Open(options.query_path));
-  std::optional<IdFile> truth;
+  std::optional<IvecsFile> truth;
   if (!options.ground_truth_path.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(truth, IdFile::Open(options.ground_truth_path));
+    VECTRON_ASSIGN_OR_RETURN(truth, IvecsFile::Open(options.ground_truth_path));
   }
-  const IdFile* truth_or_null = truth.has_value() ? &*truth : nullptr;
+  const IvecsFile* truth_or_null = truth.has_value() ? &*truth : nullptr;
   VECTRON_RETURN_IF_ERROR(CheckOptions(options, queries, truth_or_null));
   Searcher searcher(options, queries, truth_or_null);
   VECTRON_RETURN_IF_ERROR(searcher.WaitConnected());

@@ -21,7 +21,8 @@ struct VerifyOptions {
 
 // Reads the whole collection and checks it against the acknowledgment logs of `bench ingest`:
 // - Every acknowledged point must be present, with a bit-identical vector and payload.
-// - Each point of a random sample must be found by a search for its own vector.
+// - Each point of a random sample must be found by a search for its own vector. (A graph
+//   search is approximate, so it must find 99% of the sample.)
 // - No point may exist that was never sent.
 // Prints a summary to stdout as JSON, then returns an error if any check failed.
 Status RunVerify(const VerifyOptions& options);

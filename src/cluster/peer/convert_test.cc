@@ -7,7 +7,7 @@
 #include "cluster/peer/convert_placement.h"
 #include "cluster/peer/convert_worker.h"
 #include "cluster/peer/relay_service.h"
-#include "cluster/peer/testing/any_value.h"
+#include "cluster/peer/testing/random_value.h"
 #include "cluster/placement_api.h"
 #include "cluster/raft/convert_raft.h"
 #include "cluster/worker_api.h"
@@ -15,7 +15,7 @@
 namespace vectron::cluster {
 namespace {
 
-using vectron::testing::AnyValue;
+using vectron::testing::RandomValue;
 using vectron::testing::Same;
 
 // Every field gets a random value that must survive a round trip. A field that is added to a struct
@@ -23,19 +23,21 @@ using vectron::testing::Same;
 template <typename T>
 class RoundTripTest : public ::testing::Test {};
 
-using Types = ::testing::Types<
-    WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest, GetResponse,
-    ScrollRequest, ScrollResponse, CountRequest, CountResponse, AggregationRequest,
-    AggregationResponse, MarkRequest, MarkResult, CompactRequest, CompactResult, TransferRequest,
-    TransferResponse, VerifyRequest, ContentHash, ForwardRequest, ForwardResponse,
-    CollectionSettings, CollectionInfo, ClusterMapPtr, ClusterChange, RegisterRequest,
-    RegisterResponse, HeartbeatRequest, HeartbeatResponse, ClusterStatus, std::string, uint64_t,
-    bool, ProcessHello, StreamHello, MessageFrame, SnapshotOffer, SnapshotProgress, SnapshotChunk>;
+using Types =
+    ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
+                     GetResponse, ScrollRequest, ScrollResponse, CountRequest, CountResponse,
+                     AggregationRequest, AggregationResponse, AppendMarkerRequest,
+                     AppendMarkerResult, CompactRequest, CompactResult, FileTransferRequest,
+                     FileTransferResponse, VerifyRequest, ContentHash, ForwardRequest,
+                     ForwardResponse, CollectionSettings, CollectionInfo, ClusterMapPtr,
+                     ClusterChange, RegisterRequest, RegisterResponse, HeartbeatRequest,
+                     HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool, ProcessHello,
+                     StreamHello, MessageFrame, SnapshotHeader, SnapshotProgress, SnapshotChunk>;
 TYPED_TEST_SUITE(RoundTripTest, Types);
 
 TYPED_TEST(RoundTripTest, PreservesEveryField) {
   for (uint64_t seed = 0; seed < 300; ++seed) {
-    const TypeParam value = AnyValue<TypeParam>(seed);
+    const TypeParam value = RandomValue<TypeParam>(seed);
     const std::string bytes = Encode(value);
     const StatusOr<TypeParam> decoded = Decode<TypeParam>(bytes);
     ASSERT_TRUE(decoded.ok()) << seed;
@@ -47,7 +49,7 @@ TYPED_TEST(RoundTripTest, PreservesEveryField) {
 // fields, because they are valid protobuf messages. In production, gRPC detects such a truncation
 // from the length that precedes each message.
 TYPED_TEST(RoundTripTest, RejectsTruncatedField) {
-  const std::string bytes = Encode(AnyValue<TypeParam>(1));
+  const std::string bytes = Encode(RandomValue<TypeParam>(1));
   google::protobuf::UnknownFieldSet fields;
   for (size_t size = 1; size < bytes.size(); ++size) {
     if (fields.ParseFromArray(bytes.data(), static_cast<int>(size))) continue;
@@ -57,7 +59,7 @@ TYPED_TEST(RoundTripTest, RejectsTruncatedField) {
 }
 
 TYPED_TEST(RoundTripTest, IgnoresAFieldFromANewerRelease) {
-  const TypeParam value = AnyValue<TypeParam>(1);
+  const TypeParam value = RandomValue<TypeParam>(1);
   const StatusOr<TypeParam> decoded =
       Decode<TypeParam>(Encode(value) + "\xa0\x06\x01");  // field 100
   ASSERT_TRUE(decoded.ok()) << decoded.status();

@@ -620,31 +620,31 @@ Status FromProto(const peer::AggregationResponse& message, AggregationResponse* 
   return OkStatus();
 }
 
-void ToProto(const MarkRequest& value, peer::MarkRequest* out) {
+void ToProto(const AppendMarkerRequest& value, peer::AppendMarkerRequest* out) {
   Pack(value.route, out->mutable_route());
 }
 
-Status FromProto(const peer::MarkRequest& message, MarkRequest* out) {
+Status FromProto(const peer::AppendMarkerRequest& message, AppendMarkerRequest* out) {
   out->route = UnpackRoute(message.route());
   return OkStatus();
 }
 
-void ToProto(const MarkResult& value, peer::MarkResult* out) {
+void ToProto(const AppendMarkerResult& value, peer::AppendMarkerResult* out) {
   out->set_index(value.index.value());
 }
 
-Status FromProto(const peer::MarkResult& message, MarkResult* out) {
+Status FromProto(const peer::AppendMarkerResult& message, AppendMarkerResult* out) {
   out->index = LogIndex(message.index());
   return OkStatus();
 }
 
 void ToProto(const VerifyRequest& value, peer::VerifyRequest* out) {
   PackRead(value, out);
-  out->set_mark(value.mark.value());
+  out->set_mark(value.marker_index.value());
 }
 
 Status FromProto(const peer::VerifyRequest& message, VerifyRequest* out) {
-  out->mark = LogIndex(message.mark());
+  out->marker_index = LogIndex(message.mark());
   return UnpackRead(message, out);
 }
 
@@ -661,11 +661,11 @@ Status FromProto(const peer::ContentHash& message, ContentHash* out) {
 
 void ToProto(const CompactRequest& value, peer::CompactRequest* out) {
   PackRead(value, out);
-  out->set_mark(value.mark.value());
+  out->set_mark(value.marker_index.value());
 }
 
 Status FromProto(const peer::CompactRequest& message, CompactRequest* out) {
-  out->mark = LogIndex(message.mark());
+  out->marker_index = LogIndex(message.mark());
   return UnpackRead(message, out);
 }
 
@@ -678,31 +678,32 @@ Status FromProto(const peer::CompactResult& message, CompactResult* out) {
   return OkStatus();
 }
 
-void ToProto(const TransferRequest& value, peer::TransferRequest* out) {
+void ToProto(const FileTransferRequest& value, peer::FileTransferRequest* out) {
   PackRead(value, out);
-  out->set_transfer(value.transfer);
+  out->set_transfer(value.transfer_id);
   out->set_step(static_cast<uint32_t>(value.step));
   out->set_path(value.path);
   out->set_offset(value.offset);
   out->set_data(value.data);
 }
 
-Status FromProto(const peer::TransferRequest& message, TransferRequest* out) {
-  if (message.step() == 0 || message.step() > static_cast<uint32_t>(TransferRequest::Step::kEnd)) {
+Status FromProto(const peer::FileTransferRequest& message, FileTransferRequest* out) {
+  if (message.step() == 0 ||
+      message.step() > static_cast<uint32_t>(FileTransferRequest::Step::kEnd)) {
     return InvalidArgument("unknown step of a file transfer");
   }
-  out->transfer = message.transfer();
-  out->step = static_cast<TransferRequest::Step>(message.step());
+  out->transfer_id = message.transfer();
+  out->step = static_cast<FileTransferRequest::Step>(message.step());
   out->path = message.path();
   out->offset = message.offset();
   out->data = message.data();
   return UnpackRead(message, out);
 }
 
-void ToProto(const TransferResponse& value, peer::TransferResponse* out) {
+void ToProto(const FileTransferResponse& value, peer::FileTransferResponse* out) {
   out->set_point_count(value.point_count);
   for (const ShardFile& file : value.files) {
-    peer::TransferResponse::File* message = out->add_files();
+    peer::FileTransferResponse::File* message = out->add_files();
     message->set_path(file.path);
     message->set_size_bytes(file.size_bytes);
     message->set_sha256(file.sha256);
@@ -710,9 +711,9 @@ void ToProto(const TransferResponse& value, peer::TransferResponse* out) {
   out->set_data(value.data);
 }
 
-Status FromProto(const peer::TransferResponse& message, TransferResponse* out) {
+Status FromProto(const peer::FileTransferResponse& message, FileTransferResponse* out) {
   out->point_count = message.point_count();
-  for (const peer::TransferResponse::File& file : message.files()) {
+  for (const peer::FileTransferResponse::File& file : message.files()) {
     out->files.push_back({file.path(), file.size_bytes(), file.sha256()});
   }
   out->data = message.data();

@@ -24,15 +24,15 @@ VECTRON_DECLARE_PROTO(CountResponse, peer::CountResponse);
 VECTRON_DECLARE_PROTO(AggregationRequest, peer::AggregationRequest);
 VECTRON_DECLARE_PROTO(AggregationResponse, peer::AggregationResponse);
 // Appends a marker entry to the shard's log, so that all replicas verify or compact at one index.
-VECTRON_DECLARE_PROTO(MarkRequest, peer::MarkRequest);
-VECTRON_DECLARE_PROTO(MarkResult, peer::MarkResult);
+VECTRON_DECLARE_PROTO(AppendMarkerRequest, peer::AppendMarkerRequest);
+VECTRON_DECLARE_PROTO(AppendMarkerResult, peer::AppendMarkerResult);
 VECTRON_DECLARE_PROTO(VerifyRequest, peer::VerifyRequest);
 VECTRON_DECLARE_PROTO(ContentHash, peer::ContentHash);
 VECTRON_DECLARE_PROTO(CompactRequest, peer::CompactRequest);
 VECTRON_DECLARE_PROTO(CompactResult, peer::CompactResult);
 // Copies a shard's files from or to a worker.
-VECTRON_DECLARE_PROTO(TransferRequest, peer::TransferRequest);
-VECTRON_DECLARE_PROTO(TransferResponse, peer::TransferResponse);
+VECTRON_DECLARE_PROTO(FileTransferRequest, peer::FileTransferRequest);
+VECTRON_DECLARE_PROTO(FileTransferResponse, peer::FileTransferResponse);
 VECTRON_DECLARE_PROTO(ShardStats, peer::ShardStats);
 
 }  // namespace vectron::cluster

@@ -10,9 +10,9 @@
 namespace vectron::cluster {
 
 HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
-    : ValueService("vectron.peer.Hello"), hello_(std::move(hello)) {
-  AddCall<EmptyRequest, ProcessHello>(
-      "Hello", [this, identity](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
+    : PeerUnaryService("vectron.peer.Hello"), hello_(std::move(hello)) {
+  AddUnaryMethod<EmptyRequest, ProcessHello>(
+      "Hello", [this, identity](PeerUnaryCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
         ProcessHello response;
         {
           MutexLock lock(mutex_);
@@ -38,7 +38,7 @@ Status HelloService::CheckCaller(const std::string& cluster_id) const {
 
 void FetchHello(PeerChannels* channels, const std::string& address, Deadline deadline,
                 Callback<ProcessHello> done, const ExpectedPeer& expected) {
-  const auto channel = channels->To(address, expected);
+  const auto channel = channels->NewChannel(address, expected);
   if (!channel.ok()) return done(channel.status());
   channels->Call(channel->get(), {.method = "/vectron.peer.Hello/Hello", .deadline = deadline},
                  EmptyRequest(), std::move(done));

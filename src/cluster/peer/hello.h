@@ -9,7 +9,7 @@
 #include "base/ids.h"
 #include "base/mutex.h"
 #include "cluster/peer/peer_channels.h"
-#include "cluster/peer/value_call.h"
+#include "cluster/peer/peer_unary_call.h"
 #include "cluster/placement_api.h"
 
 namespace vectron::cluster {
@@ -45,7 +45,7 @@ struct ProcessHello {
 };
 
 // Serves this node's ProcessHello. Thread-safe.
-class HelloService final : public ValueService {
+class HelloService final : public PeerUnaryService {
  public:
   // `identity` provides ProcessHello::address. If not null, it must outlive this object.
   explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr);

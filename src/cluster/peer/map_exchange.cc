@@ -19,16 +19,16 @@ constexpr std::string_view kGetNewerMethod = "/vectron.peer.MapExchange/GetNewer
 
 MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
                          PlacementClient* placement, const std::vector<std::string>& seeds)
-    : ValueService("vectron.peer.MapExchange"),
+    : PeerUnaryService("vectron.peer.MapExchange"),
       channels_(*channels),
       directory_(*directory),
       placement_(*placement) {
   for (const std::string& address : seeds) {
-    auto channel = channels_.To(address, {.is_member = true});
+    auto channel = channels_.NewChannel(address, {.must_be_member = true});
     if (channel.ok()) seeds_.push_back(*std::move(channel));
   }
-  AddCall<uint64_t, ClusterMapPtr>(
-      "GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
+  AddUnaryMethod<uint64_t, ClusterMapPtr>(
+      "GetNewer", [this](PeerUnaryCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
         const ClusterMapPtr map = placement_.Map();
         // Compare the caller's cluster id with this node's own, not with the id in the cluster map.
         // A cluster that was started from copies of another cluster's data directories gives its
@@ -47,7 +47,8 @@ ClusterMapPtr MapExchange::Poll() {
   const StoreId self = channels_.identity().Self().store;
   for (const NodeInfo& info : directory_.All()) {
     if (info.store == self) continue;
-    if (auto channel = channels_.ToNode(info); channel.ok()) peers.push_back(*std::move(channel));
+    if (auto channel = channels_.ChannelToNode(info); channel.ok())
+      peers.push_back(*std::move(channel));
   }
   const uint64_t known_version = current_map == nullptr ? 0 : current_map->version;
   const size_t count =
@@ -65,7 +66,7 @@ ClusterMapPtr MapExchange::Poll() {
 
 void FetchNewerMap(PeerChannels* channels, const NodeInfo& node, uint64_t known_version,
                    Deadline deadline, Callback<ClusterMapPtr> done) {
-  const auto channel = channels->To(node.addresses.internal, {.store = node.store});
+  const auto channel = channels->NewChannel(node.addresses.internal, {.store = node.store});
   if (!channel.ok()) return done(channel.status());
   channels->Call(channel->get(), {.method = kGetNewerMethod, .deadline = deadline}, known_version,
                  std::move(done));

@@ -8,8 +8,8 @@
 
 #include "cluster/peer/peer_channels.h"
 #include "cluster/peer/peer_directory.h"
+#include "cluster/peer/peer_unary_call.h"
 #include "cluster/peer/placement_client.h"
-#include "cluster/peer/value_call.h"
 #include "cluster/placement_api.h"
 
 namespace vectron::cluster {
@@ -19,7 +19,7 @@ namespace vectron::cluster {
 // has cached, and fills that cache from other nodes. A map from another node contains only
 // committed changes, but may be stale. This is safe because shards reject requests that are based
 // on outdated collection metadata (ADR 48). Thread-safe.
-class MapExchange final : public ValueService {
+class MapExchange final : public PeerUnaryService {
  public:
   // The pointer arguments must outlive this object. Stop `channels` before destroying this object.
   // `seeds` (HOST:PORT) are polled in addition to the nodes in the directory.

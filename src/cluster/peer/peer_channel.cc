@@ -54,7 +54,7 @@ StatusOr<PeerChannel::Route> PeerChannel::CurrentRoute() {
   if (!info.has_value()) {
     return MakeError(Reason::kUnavailable, fmt::format("node {} is not known", node_.value()));
   }
-  VECTRON_ASSIGN_OR_RETURN(route_.direct, channels_.ToNode(*info));
+  VECTRON_ASSIGN_OR_RETURN(route_.direct, channels_.ChannelToNode(*info));
   route_.store = info->store;
   directory_version_ = version;
   return route_;
@@ -74,7 +74,8 @@ void PeerChannel::ProbeRelays(const Route& route) {
   std::vector<Channel> relays;
   for (const NodeInfo& info : directory_.All()) {
     if (info.node == node_ || info.store == self) continue;
-    if (auto channel = channels_.ToNode(info); channel.ok()) relays.push_back(*std::move(channel));
+    if (auto channel = channels_.ChannelToNode(info); channel.ok())
+      relays.push_back(*std::move(channel));
   }
   for (size_t i = 0; i < std::min(kProbesPerRound, relays.size()); ++i) {
     Probe(relays[(first + i) % relays.size()], route.store);

@@ -71,7 +71,7 @@ void PeerChannels::Stop() {
   decode_pool_.Stop();
 }
 
-void PeerChannels::SetCluster(std::string cluster_id) {
+void PeerChannels::SetClusterId(std::string cluster_id) {
   if (has_cluster_) {
     VECTRON_CHECK(cluster_id == cluster_id_);
     return;
@@ -83,15 +83,15 @@ void PeerChannels::SetCluster(std::string cluster_id) {
   has_cluster_.store(true, std::memory_order_release);
 }
 
-StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::To(const std::string& address,
-                                                               const ExpectedPeer& expected) {
+StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::NewChannel(
+    const std::string& address, const ExpectedPeer& expected) {
   net::ClientChannelOptions options = options_.channel;
   options.connection.address = address;
   return options_.identity->MakeChannel(options, expected,
                                         loops_[next_loop_++ % loops_.size()].get());
 }
 
-StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::ToNode(const NodeInfo& node) {
+StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::ChannelToNode(const NodeInfo& node) {
   const bool is_removed = node.state == NodeState::kRemoved;
   MutexLock lock(mutex_);
   if (is_removed || node.addresses.internal.empty()) {
@@ -102,7 +102,7 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::ToNode(const NodeInf
   }
   std::shared_ptr<net::ClientChannel>& channel = channels_[{node.node, node.store}];
   if (channel == nullptr || channel->address() != node.addresses.internal) {
-    VECTRON_ASSIGN_OR_RETURN(channel, To(node.addresses.internal, {.store = node.store}));
+    VECTRON_ASSIGN_OR_RETURN(channel, NewChannel(node.addresses.internal, {.store = node.store}));
   }
   return channel;
 }

@@ -53,16 +53,16 @@ class PeerChannels {
 
   // Attaches `cluster_id` to all later RPCs, so that nodes of other clusters reject them. May be
   // called again only with the same id.
-  void SetCluster(std::string cluster_id);
+  void SetClusterId(std::string cluster_id);
 
   IdentityService& identity() { return *options_.identity; }
 
   // Creates a new channel to HOST:PORT. Returns INVALID_ARGUMENT if the address is malformed.
-  StatusOr<std::shared_ptr<net::ClientChannel>> To(const std::string& address,
-                                                   const ExpectedPeer& expected = {});
+  StatusOr<std::shared_ptr<net::ClientChannel>> NewChannel(const std::string& address,
+                                                           const ExpectedPeer& expected = {});
   // Returns the channel to `node`, which all callers share. Returns UNAVAILABLE if the node was
   // removed from the cluster or has no address.
-  StatusOr<std::shared_ptr<net::ClientChannel>> ToNode(const NodeInfo& node);
+  StatusOr<std::shared_ptr<net::ClientChannel>> ChannelToNode(const NodeInfo& node);
 
   // Runs `task` on a loop thread after `delay`. The task must not block. It is dropped if the loop
   // stops first.

@@ -9,7 +9,7 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
   for (const NodeInfo& node : nodes) update.emplace(node.node, node);
   MutexLock lock(mutex_);
   // `nodes` comes from the cluster map (the cluster's replicated metadata), which may still list a
-  // node's old address after Relocate has overridden it. Keep applying each override until the
+  // node's old address after a call to OverrideAddress. Keep applying each override until the
   // cluster map lists a new address for the node or no longer lists the node.
   std::erase_if(address_overrides_, [&](const auto& entry) {
     const auto node = update.find(entry.first);
@@ -34,7 +34,8 @@ void PeerDirectory::Set(const NodeInfo& node) {
   version_.fetch_add(1, std::memory_order_release);
 }
 
-bool PeerDirectory::Relocate(NodeId node, StoreId store, const std::string& internal_address) {
+bool PeerDirectory::OverrideAddress(NodeId node, StoreId store,
+                                    const std::string& internal_address) {
   MutexLock lock(mutex_);
   const auto it = nodes_.find(node);
   if (it == nodes_.end() || it->second.store != store) return false;

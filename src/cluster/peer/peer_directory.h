@@ -26,7 +26,7 @@ class PeerDirectory {
   // map lists. The override lasts until the map lists a new address for the node. Returns false and
   // does nothing if the directory already has this address, if the node is unknown, or if `store`
   // (the id of the node's data directory) does not match the node's entry.
-  bool Relocate(NodeId node, StoreId store, const std::string& internal_address);
+  bool OverrideAddress(NodeId node, StoreId store, const std::string& internal_address);
 
   // Both methods also return nodes that have been removed from the cluster.
   std::optional<NodeInfo> Find(NodeId node) const;

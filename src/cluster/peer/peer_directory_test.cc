@@ -27,11 +27,11 @@ class PeerDirectoryTest : public ::testing::Test {
   PeerDirectory directory_;
 };
 
-// Update supplies the addresses from the cluster map. Relocate overrides one node's address.
+// Update supplies the addresses from the cluster map. OverrideAddress replaces one node's address.
 TEST_F(PeerDirectoryTest, AddressOverrideLastsUntilClusterMapHasNewAddress) {
   const uint64_t version = directory_.version();
-  EXPECT_TRUE(directory_.Relocate(kNode, kStore, "found"));
-  EXPECT_FALSE(directory_.Relocate(kNode, kStore, "found"));
+  EXPECT_TRUE(directory_.OverrideAddress(kNode, kStore, "found"));
+  EXPECT_FALSE(directory_.OverrideAddress(kNode, kStore, "found"));
   EXPECT_GT(directory_.version(), version);
   directory_.Update({NodeWithAddress("old")});
   EXPECT_EQ(Address(), "found");
@@ -44,8 +44,8 @@ TEST_F(PeerDirectoryTest, AddressOverrideLastsUntilClusterMapHasNewAddress) {
 }
 
 TEST_F(PeerDirectoryTest, RelocateIgnoresUnknownNodeOrStore) {
-  EXPECT_FALSE(directory_.Relocate(kNode, StoreId(8), "found"));
-  EXPECT_FALSE(directory_.Relocate(NodeId(3), kStore, "found"));
+  EXPECT_FALSE(directory_.OverrideAddress(kNode, StoreId(8), "found"));
+  EXPECT_FALSE(directory_.OverrideAddress(NodeId(3), kStore, "found"));
   EXPECT_EQ(Address(), "old");
 }
 

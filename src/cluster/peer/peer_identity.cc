@@ -70,15 +70,17 @@ class IdentityService::Handshake final : public net::ClientHandshake {
     if (!peer.ok()) return peer.status();
     // If the caller accepts any node and did not dial the peer's advertised address, `ip` may
     // belong to a load balancer. It must not be recorded as the peer's IP address.
-    const bool may_be_load_balancer = expected_.store == StoreId() && !expected_.is_member &&
-                                      !expected_.advertises_address && peer->address != address_;
+    const bool may_be_load_balancer = expected_.store == StoreId() && !expected_.must_be_member &&
+                                      !expected_.must_advertise_address &&
+                                      peer->address != address_;
     if (!may_be_load_balancer) service_->RecordAddresses({.sender = *peer}, ip);
     if (IsExpected(*peer)) {
       // The caller expects no particular store id when it contacts a seed node to join a cluster.
       // Skip the version check here, so that the caller can still ask the seed for its version
       // (see FetchHello).
       if (expected_.store == StoreId()) return OkStatus();
-      return CheckOverlap("the node", peer->versions, "this node", service_->Self().versions);
+      return CheckVersionRangesOverlap("the node", peer->versions, "this node",
+                                       service_->Self().versions);
     }
     return MakeError(
         Reason::kUnavailable,
@@ -94,8 +96,8 @@ class IdentityService::Handshake final : public net::ClientHandshake {
     const bool is_other_cluster = AreInDifferentClusters(peer, service_->Self());
     if (expected_.store != StoreId() && (peer.store != expected_.store || is_other_cluster))
       return false;
-    if (expected_.advertises_address && peer.address != address_) return false;
-    if (!expected_.is_member) return true;
+    if (expected_.must_advertise_address && peer.address != address_) return false;
+    if (!expected_.must_be_member) return true;
     return !peer.cluster_id.empty() && !is_other_cluster;
   }
 
@@ -106,8 +108,10 @@ class IdentityService::Handshake final : public net::ClientHandshake {
 
 IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver,
                                  std::shared_ptr<net::TlsContext> tls)
-    : ValueService("vectron.peer.Identity"), resolver_(std::move(resolver)), tls_(std::move(tls)) {
-  AddCall<HandshakeMessage, HandshakeMessage>(
+    : PeerUnaryService("vectron.peer.Identity"),
+      resolver_(std::move(resolver)),
+      tls_(std::move(tls)) {
+  AddUnaryMethod<HandshakeMessage, HandshakeMessage>(
       "Introduce", [this](auto* call, const HandshakeMessage& peer) {
         RecordAddresses(peer, peer.ip);
         call->Finish(HandshakeMessage{Self(), "", resolver_->ObservedIps()});

@@ -5,7 +5,7 @@
 
 #include "base/ids.h"
 #include "base/mutex.h"
-#include "cluster/peer/value_call.h"
+#include "cluster/peer/peer_unary_call.h"
 #include "model/cluster_version.h"
 #include "net/grpc/client/client_channel.h"
 #include "net/grpc/client/resolver.h"
@@ -24,10 +24,10 @@ struct ExpectedPeer {
   // The peer must have this store id and must not belong to another cluster. 0 accepts any store.
   StoreId store = {};
   // If true, the dialed HOST:PORT must be the peer's advertised address, not an alias.
-  bool advertises_address = false;
+  bool must_advertise_address = false;
   // If true, the peer must belong to this node's cluster. If this node has not joined a cluster
   // yet, the peer must belong to some cluster.
-  bool is_member = false;
+  bool must_be_member = false;
 };
 
 // Both sides of the handshake that opens every connection between nodes (ADR 50). If the client
@@ -35,7 +35,7 @@ struct ExpectedPeer {
 // before sending a request. Both sides also exchange the IP addresses that they know, so that they
 // can reconnect without DNS. Authentication is left to mutual TLS (ADR 60). Thread-safe; must be
 // owned by a shared_ptr.
-class IdentityService final : public ValueService,
+class IdentityService final : public PeerUnaryService,
                               public std::enable_shared_from_this<IdentityService> {
  public:
   static constexpr std::string_view kMethod = "/vectron.peer.Identity/Introduce";

@@ -22,7 +22,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
   std::vector<net::Service*> services = {&server->hello_, &server->worker_, &server->placement_,
                                          &server->raft_};
   if (options.relay != nullptr) services.push_back(options.relay);
-  if (options.maps != nullptr) services.push_back(options.maps);
+  if (options.map_exchange != nullptr) services.push_back(options.map_exchange);
   if (options.identity != nullptr) {
     services.push_back(options.identity);
     grpc.high_priority_services.push_back(options.identity);

@@ -29,7 +29,7 @@ struct PeerServerOptions {
   // Optional additional services. They must outlive the server.
   IdentityService* identity = nullptr;
   RelayService* relay = nullptr;
-  MapExchange* maps = nullptr;
+  MapExchange* map_exchange = nullptr;
 };
 
 // The gRPC server on a node's internal address, which serves the other nodes of the cluster. The

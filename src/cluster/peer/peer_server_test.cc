@@ -3,19 +3,19 @@
 #include <gtest/gtest.h>
 
 #include "base/sync_call.h"
-#include "cluster/peer/testing/any_value.h"
 #include "cluster/peer/testing/channel_options.h"
+#include "cluster/peer/testing/random_value.h"
 
 namespace vectron::cluster {
 namespace {
 
 using std::chrono::seconds;
-using vectron::testing::AnyValue;
+using vectron::testing::RandomValue;
 
 // The Hello RPC returns a node's identity and bootstrap state. It must work while the node is still
 // starting, before its worker and placement driver exist.
 TEST(PeerServerTest, ServesHelloDuringStartup) {
-  auto hello = AnyValue<ProcessHello>(1);
+  auto hello = RandomValue<ProcessHello>(1);
   const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
@@ -26,7 +26,7 @@ TEST(PeerServerTest, ServesHelloDuringStartup) {
     });
   };
   EXPECT_EQ(*fetch_hello((*server)->address()), hello);
-  hello = AnyValue<ProcessHello>(2);
+  hello = RandomValue<ProcessHello>(2);
   (*server)->hello().Set(hello);
   EXPECT_EQ(*fetch_hello((*server)->address()), hello);
   EXPECT_EQ(ReasonOf(fetch_hello("127.0.0.1:1").status()), Reason::kUnavailable);
@@ -42,7 +42,7 @@ TEST(PeerServerTest, RejectsMatchingStoreIdInDifferentCluster) {
   ASSERT_TRUE(server.ok()) << server.status();
   const auto call_from = [&](const std::string& cluster_id) {
     const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
-    (*channels)->SetCluster(cluster_id);
+    (*channels)->SetClusterId(cluster_id);
     const auto hello = SyncCall<ProcessHello>([&](auto done) {
       FetchHello(channels->get(), (*server)->address(), SystemClock().Now() + seconds(20),
                  std::move(done), {.store = StoreId(7)});

@@ -17,7 +17,7 @@ constexpr std::chrono::seconds kHeartbeatTotalTimeout{2};
 
 // Returns true if a retry, on this member or another, may succeed.
 bool IsTransient(const Status& status) {
-  if (IsFenceFailure(status)) return false;
+  if (IsFenceNotCommitted(status)) return false;
   switch (ReasonOf(status)) {
     case Reason::kNotLeader:
     case Reason::kUnavailable:
@@ -209,7 +209,7 @@ PlacementClient::~PlacementClient() = default;
 
 // Member list --------------------------------------------------------------------------
 
-void PlacementClient::AddAddresses(std::vector<std::string> addresses) {
+void PlacementClient::AddSeedAddresses(std::vector<std::string> addresses) {
   MutexLock lock(mutex_);
   for (std::string& address : addresses) {
     if (std::find(seed_addresses_.begin(), seed_addresses_.end(), address) != seed_addresses_.end())
@@ -219,7 +219,7 @@ void PlacementClient::AddAddresses(std::vector<std::string> addresses) {
   }
 }
 
-void PlacementClient::SetLocal(NodeId self, PlacementApi* placement) {
+void PlacementClient::SetLocalMember(NodeId self, PlacementApi* placement) {
   {
     MutexLock lock(mutex_);
     self_ = placement == nullptr ? std::nullopt : std::optional(self);
@@ -228,10 +228,10 @@ void PlacementClient::SetLocal(NodeId self, PlacementApi* placement) {
   local_.Set(placement);
 }
 
-void PlacementClient::SetSavedMap(ClusterMapPtr map) {
+void PlacementClient::SetFallbackMap(ClusterMapPtr map) {
   UpdateMap(map);
   MutexLock lock(mutex_);
-  saved_map_ = std::move(map);
+  fallback_map_ = std::move(map);
 }
 
 ClusterMapPtr PlacementClient::Map() {
@@ -244,7 +244,7 @@ Callback<ClusterMapPtr> PlacementClient::WithMapUpdate(Callback<ClusterMapPtr> d
     if (map.ok() && *map != nullptr) {
       UpdateMap(*map);
       MutexLock lock(mutex_);
-      saved_map_ = nullptr;
+      fallback_map_ = nullptr;
     }
     done(std::move(map));
   };
@@ -317,7 +317,7 @@ PlacementClient::Member PlacementClient::MemberAt(const std::string& address) {
   if (stub == nullptr) {
     // Create the channel now so that it lives as long as the stub.
     stub = std::make_shared<PlacementStub>(
-        [&channels = channels_, channel = channels_.To(address, {.is_member = true})](
+        [&channels = channels_, channel = channels_.NewChannel(address, {.must_be_member = true})](
             const PeerCallOptions& options, std::string request, Callback<std::string> done) {
           if (!channel.ok()) return done(channel.status());
           channels.CallBytes(channel->get(), options, std::move(request), std::move(done));
@@ -374,7 +374,7 @@ void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
   ClusterMapPtr cached;
   {
     MutexLock lock(mutex_);
-    cached = saved_map_;
+    cached = fallback_map_;
   }
   if (cached != nullptr && cached->version > known_version) return done(std::move(cached));
   Start<ClusterMapPtr>(

@@ -41,16 +41,16 @@ class PlacementClient final : public PlacementApi {
   ~PlacementClient() override;
 
   // Adds seed addresses. See PlacementClientOptions::addresses.
-  void AddAddresses(std::vector<std::string> addresses);
+  void AddSeedAddresses(std::vector<std::string> addresses);
 
   // Sets the placement driver member that runs in this process, on node `self`. Passing null
-  // detaches the member, which receives no calls after SetLocal returns.
-  void SetLocal(NodeId self, PlacementApi* placement);
+  // detaches the member, which receives no calls after SetLocalMember returns.
+  void SetLocalMember(NodeId self, PlacementApi* placement);
 
   // Sets a fallback map, read from disk or from another node, for starting while the placement
   // driver is unreachable. Until a member returns a map, WatchMap returns the fallback map if it is
   // newer than the caller's `known_version`.
-  void SetSavedMap(ClusterMapPtr map);
+  void SetFallbackMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
   // Caches a map of this cluster from any source, unless a newer one is already cached.
@@ -99,7 +99,7 @@ class PlacementClient final : public PlacementApi {
   Mutex mutex_;
   std::vector<std::string> seed_addresses_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // Set if this node is a member.
-  ClusterMapPtr saved_map_ ABSL_GUARDED_BY(mutex_);     // See SetSavedMap. May be null.
+  ClusterMapPtr fallback_map_ ABSL_GUARDED_BY(mutex_);  // See SetFallbackMap. May be null.
   ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   std::vector<NodeId> member_nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);

@@ -9,8 +9,8 @@
 #include "base/sync_call.h"
 #include "cluster/peer/convert_placement.h"
 #include "cluster/peer/placement_service.h"
-#include "cluster/peer/testing/any_value.h"
 #include "cluster/peer/testing/channel_options.h"
+#include "cluster/peer/testing/random_value.h"
 #include "net/grpc/grpc_server.h"
 
 namespace vectron::cluster {
@@ -19,7 +19,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using ::testing::AnyOf;
-using vectron::testing::AnyValue;
+using vectron::testing::RandomValue;
 using vectron::testing::Same;
 
 Deadline DeadlineAfter(Duration time) { return SystemClock().Now() + time; }
@@ -79,11 +79,11 @@ class FakePlacement final : public PlacementApi {
     return last_request_ == Encode(request);
   }
 
-  const CollectionInfo info = AnyValue<CollectionInfo>(1);
-  ClusterMapPtr map = AnyValue<ClusterMapPtr>(2);
-  const RegisterResponse register_response = AnyValue<RegisterResponse>(3);
-  const HeartbeatResponse heartbeat = AnyValue<HeartbeatResponse>(4);
-  const ClusterStatus status = AnyValue<ClusterStatus>(5);
+  const CollectionInfo info = RandomValue<CollectionInfo>(1);
+  ClusterMapPtr map = RandomValue<ClusterMapPtr>(2);
+  const RegisterResponse register_response = RandomValue<RegisterResponse>(3);
+  const HeartbeatResponse heartbeat = RandomValue<HeartbeatResponse>(4);
+  const ClusterStatus status = RandomValue<ClusterStatus>(5);
 
  private:
   template <typename Request, typename Response>
@@ -175,20 +175,20 @@ TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
     EXPECT_TRUE(Same(*response, expected));
     EXPECT_TRUE(remote.LastRequestIs(request));
   };
-  const auto config = AnyValue<CollectionSettings>(11);
+  const auto config = RandomValue<CollectionSettings>(11);
   check(config, remote.info,
         [&](auto done) { client_->CreateCollection({config}, kNoDeadline, std::move(done)); });
   check(std::string("name"), true,
         [&](auto done) { client_->DropCollection("name", kNoDeadline, std::move(done)); });
   check(uint64_t{5}, remote.map,
         [&](auto done) { client_->WatchMap(5, kNoDeadline, std::move(done)); });
-  const auto change = AnyValue<ClusterChange>(12);
+  const auto change = RandomValue<ClusterChange>(12);
   check(change, uint64_t{7},
         [&](auto done) { client_->ChangeCluster(change, kNoDeadline, std::move(done)); });
-  const auto register_request = AnyValue<RegisterRequest>(13);
+  const auto register_request = RandomValue<RegisterRequest>(13);
   check(register_request, remote.register_response,
         [&](auto done) { client_->Register(register_request, kNoDeadline, std::move(done)); });
-  const auto heartbeat = AnyValue<HeartbeatRequest>(14);
+  const auto heartbeat = RandomValue<HeartbeatRequest>(14);
   check(heartbeat, remote.heartbeat,
         [&](auto done) { client_->Heartbeat(heartbeat, std::move(done)); });
   check(heartbeat, remote.status,
@@ -281,10 +281,10 @@ TEST_F(PlacementClientTest, TriesLocalMemberFirst) {
   FakePlacement local;
   MakeClient({});
   EXPECT_EQ(ReasonOf(GetMap(milliseconds(5)).status()), Reason::kUnavailable);
-  client_->SetLocal(NodeId(1), &local);
+  client_->SetLocalMember(NodeId(1), &local);
   EXPECT_TRUE(Drop().ok());
   EXPECT_EQ(local.call_count(), 1);
-  client_->SetLocal(NodeId(1), nullptr);
+  client_->SetLocalMember(NodeId(1), nullptr);
   EXPECT_EQ(ReasonOf(Drop(milliseconds(5)).status()), Reason::kUnavailable);
   EXPECT_EQ(local.call_count(), 1);
 }
@@ -298,9 +298,9 @@ TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
   const NodeInfo before{.node = NodeId(1),
                         .addresses = {.internal = ProcessOf(2).server->address()}};
   directory_.Set(before);
-  client_->SetLocal(NodeId(1), &local);
+  client_->SetLocalMember(NodeId(1), &local);
   EXPECT_TRUE(GetMap().ok()) << "the client must try a seed that is at its own former address";
-  directory_.Relocate(before.node, before.store, "127.0.0.1:1");
+  directory_.OverrideAddress(before.node, before.store, "127.0.0.1:1");
   EXPECT_TRUE(GetMap().ok());
 }
 

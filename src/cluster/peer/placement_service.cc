@@ -8,8 +8,8 @@ namespace vectron::cluster {
 
 template <typename Request, typename Response, typename Invoke>
 void PlacementService::Add(std::string_view name, Invoke invoke_api) {
-  using Call = ValueCall<Request, Response>;
-  AddCall<Request, Response>(name, [this, invoke_api](Call* call, Request request) {
+  using Call = PeerUnaryCall<Request, Response>;
+  AddUnaryMethod<Request, Response>(name, [this, invoke_api](Call* call, Request request) {
     const Status caller_status = hello_.CheckCaller(call->cluster_id());
     if (!caller_status.ok()) return call->Finish(caller_status);
     const auto placement = placement_.Acquire();
@@ -23,7 +23,7 @@ void PlacementService::Add(std::string_view name, Invoke invoke_api) {
 }
 
 PlacementService::PlacementService(const HelloService* hello)
-    : ValueService("vectron.peer.Placement"), hello_(*hello) {
+    : PeerUnaryService("vectron.peer.Placement"), hello_(*hello) {
   using Api = PlacementApi;
   Add<CollectionSettings, CollectionInfo>(
       "CreateCollection", [](Api& api, CollectionSettings settings, Deadline deadline, auto done) {

@@ -2,14 +2,14 @@
 
 #include "cluster/peer/detachable_ptr.h"
 #include "cluster/peer/hello.h"
-#include "cluster/peer/value_call.h"
+#include "cluster/peer/peer_unary_call.h"
 #include "cluster/placement_api.h"
 
 namespace vectron::cluster {
 
 // Exposes this node's placement driver member to other nodes. The client is PlacementStub.
 // Thread-safe.
-class PlacementService final : public ValueService {
+class PlacementService final : public PeerUnaryService {
  public:
   // `hello` supplies this node's cluster id; calls from other clusters are rejected. `hello` must
   // outlive this object.

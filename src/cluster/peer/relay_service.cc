@@ -29,12 +29,12 @@ Status FromProto(const peer::ForwardResponse& message, ForwardResponse* out) {
 }
 
 RelayService::RelayService(PeerChannels* channels, const PeerDirectory* directory)
-    : ValueService("vectron.peer.Relay"), channels_(*channels), directory_(*directory) {
-  AddCall<ForwardRequest, ForwardResponse>(
+    : PeerUnaryService("vectron.peer.Relay"), channels_(*channels), directory_(*directory) {
+  AddUnaryMethod<ForwardRequest, ForwardResponse>(
       "Forward", [this](auto* call, ForwardRequest request) { Forward(call, std::move(request)); });
 }
 
-void RelayService::Forward(ValueCall<ForwardRequest, ForwardResponse>* call,
+void RelayService::Forward(PeerUnaryCall<ForwardRequest, ForwardResponse>* call,
                            ForwardRequest request) {
   if (request.method == kForwardMethod) {
     return call->Finish(InvalidArgument("a call is forwarded at most once"));
@@ -43,7 +43,7 @@ void RelayService::Forward(ValueCall<ForwardRequest, ForwardResponse>* call,
   if (!target.has_value() || target->store != request.store) {
     return call->Finish(MakeError(Reason::kUnavailable, "the target node is unknown to the relay"));
   }
-  const auto channel = channels_.ToNode(*target);
+  const auto channel = channels_.ChannelToNode(*target);
   if (!channel.ok()) return call->Finish(channel.status());
   // The outgoing call holds a string_view of the method name, so the string must outlive the call.
   const auto method = std::make_shared<const std::string>(std::move(request.method));

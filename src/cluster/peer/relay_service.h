@@ -7,7 +7,7 @@
 #include "cluster/peer/convert.h"
 #include "cluster/peer/peer_channels.h"
 #include "cluster/peer/peer_directory.h"
-#include "cluster/peer/value_call.h"
+#include "cluster/peer/peer_unary_call.h"
 #include "vectron/peer/worker.pb.h"
 
 namespace vectron::cluster {
@@ -35,13 +35,13 @@ VECTRON_DECLARE_PROTO(ForwardResponse, peer::ForwardResponse);
 // is forwarded at most once. Its deadline and cancellation propagate to the target. As with a
 // direct call, a mutation fails with UNAVAILABLE if it had no effect, and with OUTCOME_UNKNOWN if
 // the target may have processed it. Thread-safe.
-class RelayService final : public ValueService {
+class RelayService final : public PeerUnaryService {
  public:
   // `channels` and `directory` must outlive the service.
   RelayService(PeerChannels* channels, const PeerDirectory* directory);
 
  private:
-  void Forward(ValueCall<ForwardRequest, ForwardResponse>* call, ForwardRequest request);
+  void Forward(PeerUnaryCall<ForwardRequest, ForwardResponse>* call, ForwardRequest request);
 
   PeerChannels& channels_;
   const PeerDirectory& directory_;

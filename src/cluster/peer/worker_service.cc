@@ -7,7 +7,7 @@
 namespace vectron::cluster {
 
 WorkerService::WorkerService(const HelloService* hello)
-    : ValueService("vectron.peer.Worker"), hello_(*hello) {
+    : PeerUnaryService("vectron.peer.Worker"), hello_(*hello) {
   Add("Write", &WorkerApi::Write);
   Add("Search", &WorkerApi::Search);
   Add("Get", &WorkerApi::Get);
@@ -15,7 +15,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Count", &WorkerApi::Count);
   Add("Aggregate", &WorkerApi::Aggregate);
   Add("Compact", &WorkerApi::Compact);
-  Add("Mark", &WorkerApi::Mark);  // Appends a marker entry to a Raft log and returns its index.
+  Add("Mark", &WorkerApi::AppendMarker);
   Add("Verify", &WorkerApi::Verify);
   Add("TransferFiles", &WorkerApi::TransferFiles);
 }
@@ -23,8 +23,8 @@ WorkerService::WorkerService(const HelloService* hello)
 template <typename Request, typename Response>
 void WorkerService::Add(std::string_view name,
                         void (WorkerApi::*method)(Request, Callback<Response>)) {
-  using Call = ValueCall<Request, Response>;
-  AddCall<Request, Response>(name, [this, method](Call* call, Request request) {
+  using Call = PeerUnaryCall<Request, Response>;
+  AddUnaryMethod<Request, Response>(name, [this, method](Call* call, Request request) {
     // Reject callers from another cluster.
     const Status caller_status = hello_.CheckCaller(call->cluster_id());
     if (!caller_status.ok()) return call->Finish(caller_status);

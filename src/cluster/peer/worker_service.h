@@ -2,13 +2,13 @@
 
 #include "cluster/peer/detachable_ptr.h"
 #include "cluster/peer/hello.h"
-#include "cluster/peer/value_call.h"
+#include "cluster/peer/peer_unary_call.h"
 #include "cluster/worker_api.h"
 
 namespace vectron::cluster {
 
 // Exposes this node's worker to other nodes. The client is WorkerStubs. Thread-safe.
-class WorkerService final : public ValueService {
+class WorkerService final : public PeerUnaryService {
  public:
   // `hello` is the handshake service, which checks that a caller belongs to this node's cluster.
   // It must outlive this object.

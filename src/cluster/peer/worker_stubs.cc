@@ -34,7 +34,7 @@ class WorkerStubs::Stub final : public WorkerApi {
   }
   // Appends a marker entry to the shard's Raft log. Verify and Compact take the marker's log index,
   // so that all replicas act at the same position in the log.
-  void Mark(MarkRequest request, Callback<MarkResult> done) override {
+  void AppendMarker(AppendMarkerRequest request, Callback<AppendMarkerResult> done) override {
     Call({.method = "/vectron.peer.Worker/Mark", .deadline = request.deadline, .is_mutation = true},
          request, std::move(done));
   }
@@ -44,7 +44,7 @@ class WorkerStubs::Stub final : public WorkerApi {
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
     CallCancellable("/vectron.peer.Worker/Verify", request, std::move(done));
   }
-  void TransferFiles(TransferRequest request, Callback<TransferResponse> done) override {
+  void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) override {
     CallCancellable("/vectron.peer.Worker/TransferFiles", request, std::move(done));
   }
 

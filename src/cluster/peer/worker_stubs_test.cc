@@ -7,8 +7,8 @@
 
 #include "base/sync_call.h"
 #include "cluster/peer/relay_service.h"
-#include "cluster/peer/testing/any_value.h"
 #include "cluster/peer/testing/channel_options.h"
+#include "cluster/peer/testing/random_value.h"
 #include "cluster/peer/worker_service.h"
 #include "net/grpc/grpc_server.h"
 #include "net/testing/tcp_proxy.h"
@@ -19,8 +19,8 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using ::testing::HasSubstr;
-using vectron::testing::AnyValue;
 using vectron::testing::PortOf;
+using vectron::testing::RandomValue;
 using vectron::testing::Same;
 using vectron::testing::TcpProxy;
 
@@ -60,11 +60,11 @@ class FakeWorker final : public WorkerApi {
     aggregation = request;
     Respond(request.read, aggregation_response, std::move(done));
   }
-  void Mark(MarkRequest request, Callback<MarkResult> done) override {
+  void AppendMarker(AppendMarkerRequest request, Callback<AppendMarkerResult> done) override {
     mark = request;
     done(mark_result);
   }
-  void TransferFiles(TransferRequest request, Callback<TransferResponse> done) override {
+  void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) override {
     transfer = request;
     Respond(request.read, transfer_response, std::move(done));
   }
@@ -96,20 +96,20 @@ class FakeWorker final : public WorkerApi {
   ScrollRequest scroll;
   CountRequest count;
   AggregationRequest aggregation;
-  MarkRequest mark;
+  AppendMarkerRequest mark;
   CompactRequest compact;
-  TransferRequest transfer;
+  FileTransferRequest transfer;
   VerifyRequest verify;
-  WriteResult write_result = AnyValue<WriteResult>(1);
-  SearchResponse search_response = AnyValue<SearchResponse>(2);
-  GetResponse get_response = AnyValue<GetResponse>(3);
-  ScrollResponse scroll_response = AnyValue<ScrollResponse>(4);
-  CountResponse count_response = AnyValue<CountResponse>(5);
-  AggregationResponse aggregation_response = AnyValue<AggregationResponse>(6);
-  MarkResult mark_result = AnyValue<MarkResult>(6);
-  CompactResult compact_result = AnyValue<CompactResult>(8);
-  TransferResponse transfer_response = AnyValue<TransferResponse>(9);
-  ContentHash content_hash = AnyValue<ContentHash>(7);
+  WriteResult write_result = RandomValue<WriteResult>(1);
+  SearchResponse search_response = RandomValue<SearchResponse>(2);
+  GetResponse get_response = RandomValue<GetResponse>(3);
+  ScrollResponse scroll_response = RandomValue<ScrollResponse>(4);
+  CountResponse count_response = RandomValue<CountResponse>(5);
+  AggregationResponse aggregation_response = RandomValue<AggregationResponse>(6);
+  AppendMarkerResult mark_result = RandomValue<AppendMarkerResult>(6);
+  CompactResult compact_result = RandomValue<CompactResult>(8);
+  FileTransferResponse transfer_response = RandomValue<FileTransferResponse>(9);
+  ContentHash content_hash = RandomValue<ContentHash>(7);
 
  private:
   template <typename Response>
@@ -192,18 +192,22 @@ TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
     EXPECT_TRUE(Same(*result, response));
     EXPECT_TRUE(Same(without_local_fields(received), request));
   };
-  check(&WorkerApi::Write, AnyValue<WriteRequest>(11), worker_.write, worker_.write_result);
-  check(&WorkerApi::Search, AnyValue<SearchRequest>(12), worker_.search, worker_.search_response);
-  check(&WorkerApi::Get, AnyValue<GetRequest>(13), worker_.get, worker_.get_response);
-  check(&WorkerApi::Scroll, AnyValue<ScrollRequest>(14), worker_.scroll, worker_.scroll_response);
-  check(&WorkerApi::Count, AnyValue<CountRequest>(15), worker_.count, worker_.count_response);
-  check(&WorkerApi::Aggregate, AnyValue<AggregationRequest>(17), worker_.aggregation,
+  check(&WorkerApi::Write, RandomValue<WriteRequest>(11), worker_.write, worker_.write_result);
+  check(&WorkerApi::Search, RandomValue<SearchRequest>(12), worker_.search,
+        worker_.search_response);
+  check(&WorkerApi::Get, RandomValue<GetRequest>(13), worker_.get, worker_.get_response);
+  check(&WorkerApi::Scroll, RandomValue<ScrollRequest>(14), worker_.scroll,
+        worker_.scroll_response);
+  check(&WorkerApi::Count, RandomValue<CountRequest>(15), worker_.count, worker_.count_response);
+  check(&WorkerApi::Aggregate, RandomValue<AggregationRequest>(17), worker_.aggregation,
         worker_.aggregation_response);
-  check(&WorkerApi::Mark, AnyValue<MarkRequest>(16), worker_.mark, worker_.mark_result);
-  check(&WorkerApi::Compact, AnyValue<CompactRequest>(18), worker_.compact, worker_.compact_result);
-  check(&WorkerApi::TransferFiles, AnyValue<TransferRequest>(19), worker_.transfer,
+  check(&WorkerApi::AppendMarker, RandomValue<AppendMarkerRequest>(16), worker_.mark,
+        worker_.mark_result);
+  check(&WorkerApi::Compact, RandomValue<CompactRequest>(18), worker_.compact,
+        worker_.compact_result);
+  check(&WorkerApi::TransferFiles, RandomValue<FileTransferRequest>(19), worker_.transfer,
         worker_.transfer_response);
-  check(&WorkerApi::Verify, AnyValue<VerifyRequest>(17), worker_.verify, worker_.content_hash);
+  check(&WorkerApi::Verify, RandomValue<VerifyRequest>(17), worker_.verify, worker_.content_hash);
 }
 
 TEST_F(WorkerStubsTest, LargeRequestsAndResponsesRoundTrip) {

@@ -62,23 +62,23 @@ Status FromProto(const peer::MessageFrame& in, MessageFrame* out) {
   return OkStatus();
 }
 
-void ToProto(const SnapshotOffer& offer, peer::SnapshotOffer* out) {
-  ToProto(offer.hello, out->mutable_hello());
-  out->set_transfer_id(offer.transfer_id);
-  out->set_name(offer.name);
-  WriteGroupMessage(offer.message, out->mutable_message());
-  for (const SnapshotFile& file : offer.files) {
-    peer::SnapshotOffer::File* message = out->add_files();
+void ToProto(const SnapshotHeader& header, peer::SnapshotHeader* out) {
+  ToProto(header.hello, out->mutable_hello());
+  out->set_transfer_id(header.transfer_id);
+  out->set_name(header.name);
+  WriteGroupMessage(header.message, out->mutable_message());
+  for (const SnapshotFile& file : header.files) {
+    peer::SnapshotHeader::File* message = out->add_files();
     message->set_path(file.path);
     message->set_size_bytes(file.size_bytes);
   }
 }
 
-Status FromProto(const peer::SnapshotOffer& in, SnapshotOffer* out) {
+Status FromProto(const peer::SnapshotHeader& in, SnapshotHeader* out) {
   out->transfer_id = in.transfer_id();
   out->name = in.name();
   out->message = ReadGroupMessage(in.message());
-  for (const peer::SnapshotOffer::File& file : in.files()) {
+  for (const peer::SnapshotHeader::File& file : in.files()) {
     out->files.push_back({file.path(), file.size_bytes()});
   }
   return FromProto(in.hello(), &out->hello);

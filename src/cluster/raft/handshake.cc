@@ -14,7 +14,7 @@ std::string NameOf(const PeerId& id) {
 
 }  // namespace
 
-StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self) {
+StreamHello MakeStreamHello(const NodeInfo& peer, const LocalNodeIdentity& self) {
   return {.versions = self.versions,
           .cluster_id = self.cluster_id,
           .from = self.id,
@@ -22,17 +22,19 @@ StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self) {
           .address = self.address};
 }
 
-Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
+Status CheckHello(const StreamHello& hello, const LocalNodeIdentity& self,
                   const PeerDirectory& directory) {
   const std::string caller = NameOf(hello.from);
   const std::string local_name = NameOf(self.id);
-  VECTRON_RETURN_IF_ERROR(CheckOverlap(caller, hello.versions, local_name, self.versions));
+  VECTRON_RETURN_IF_ERROR(
+      CheckVersionRangesOverlap(caller, hello.versions, local_name, self.versions));
   if (hello.cluster_id != self.cluster_id) {
     return InvalidArgument(fmt::format(
         "cluster id mismatch: {} belongs to cluster '{}', but {} belongs to cluster '{}'", caller,
         hello.cluster_id, local_name, self.cluster_id));
   }
-  VECTRON_RETURN_IF_ERROR(CheckSupports(caller, hello.versions, directory.cluster_version()));
+  VECTRON_RETURN_IF_ERROR(
+      CheckClusterVersionSupported(caller, hello.versions, directory.cluster_version()));
   if (hello.to != self.id) {
     return InvalidArgument(fmt::format(
         "node or store id mismatch: {} tried to connect to {}, but that address belongs to {}",

@@ -10,20 +10,20 @@
 namespace vectron::cluster {
 
 // The identity of this node.
-struct ProcessIdentity {
+struct LocalNodeIdentity {
   std::string cluster_id;
   PeerId id;
   std::string address = {};  // The advertised address, or empty if there is none.
   VersionRange versions = kSupportedVersions;
 };
 
-StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
+StreamHello MakeStreamHello(const NodeInfo& peer, const LocalNodeIdentity& self);
 
 // Validates the first message of an incoming Raft stream. Returns INCOMPATIBLE_FORMAT if the
 // sender's range of supported versions excludes the current cluster version, or does not overlap
 // this node's range. Returns INVALID_ARGUMENT for any other mismatch, such as a wrong cluster id.
 // Retrying cannot succeed until one of the two nodes is reconfigured or upgraded.
-Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
+Status CheckHello(const StreamHello& hello, const LocalNodeIdentity& self,
                   const PeerDirectory& directory);
 // Returns true if the peer rejected the stream, as opposed to a transient failure.
 bool IsRejection(const Status& status);

@@ -38,7 +38,7 @@ class IncomingMessages final : public IncomingCall {
 
   Status HandleHello(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(const StreamHello hello, Decode<StreamHello>(message));
-    VECTRON_RETURN_IF_ERROR(transport->Admit(shared_from_this(), hello));
+    VECTRON_RETURN_IF_ERROR(transport->AcceptStream(shared_from_this(), hello));
     from_ = hello.from.node.value();
     reader_.emplace(transport->message_bytes_max());
     Respond(Encode(StreamHelloAck()));
@@ -51,7 +51,7 @@ class IncomingMessages final : public IncomingCall {
     // Make that call even if the frame also has complete messages. Otherwise it would rarely happen
     // on a slow link, where most frames with a fragment also carry a heartbeat.
     if (frame.part.has_value()) transport->OnMessages(NodeId(from_), {});
-    VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Take(std::move(frame)));
+    VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Reassemble(std::move(frame)));
     if (!messages.empty()) transport->OnMessages(NodeId(from_), std::move(messages));
     return OkStatus();
   }
@@ -78,13 +78,13 @@ class IncomingSnapshot final : public IncomingCall {
   void OnMessage(std::string message) override {
     const auto transport = transport_.Acquire();
     if (!transport) return End(net::ToGrpcStatus(TransportNotStarted()));
-    SnapshotReceiver* const receiver = transport->snapshots();
+    SnapshotReceiver* const receiver = transport->snapshot_receiver();
     if (!is_admitted_) {
-      const StatusOr<SnapshotOffer> offer = Decode<SnapshotOffer>(message);
-      const Status status = offer.ok() ? transport->Check(offer->hello) : offer.status();
+      const StatusOr<SnapshotHeader> header = Decode<SnapshotHeader>(message);
+      const Status status = header.ok() ? transport->ValidateHello(header->hello) : header.status();
       if (!status.ok()) return End(net::ToGrpcStatus(status));
       is_admitted_ = true;
-      return Run(receiver, [this, receiver, offer = *offer] { return Begin(receiver, offer); });
+      return Run(receiver, [this, receiver, header = *header] { return Begin(receiver, header); });
     }
     Run(receiver,
         [this, receiver, message = std::move(message)] { return Write(receiver, message); });
@@ -105,8 +105,8 @@ class IncomingSnapshot final : public IncomingCall {
     if (!submitted)
       End(net::ToGrpcStatus(MakeError(Reason::kOverloaded, "too many incoming snapshots")));
   }
-  StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotOffer& offer) {
-    VECTRON_ASSIGN_OR_RETURN(snapshot_, receiver->Begin(offer, this));
+  StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotHeader& header) {
+    VECTRON_ASSIGN_OR_RETURN(snapshot_, receiver->Begin(header, this));
     if (snapshot_ == nullptr) return true;
     Respond(Encode(SnapshotProgress{snapshot_->writer.received_bytes()}));
     return false;
@@ -123,11 +123,11 @@ class IncomingSnapshot final : public IncomingCall {
 
 }  // namespace
 
-std::shared_ptr<IncomingCall> MakeIncomingMessages(DetachablePtr<RaftTransport>* transport) {
+std::shared_ptr<IncomingCall> MakeMessageStreamHandler(DetachablePtr<RaftTransport>* transport) {
   return std::make_shared<IncomingMessages>(transport);
 }
 
-std::shared_ptr<IncomingCall> MakeIncomingSnapshot(DetachablePtr<RaftTransport>* transport) {
+std::shared_ptr<IncomingCall> MakeSnapshotStreamHandler(DetachablePtr<RaftTransport>* transport) {
   return std::make_shared<IncomingSnapshot>(transport);
 }
 

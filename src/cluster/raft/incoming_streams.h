@@ -13,7 +13,7 @@ namespace vectron::cluster {
 //
 // The DetachablePtr must outlive the handler. The stream fails if the DetachablePtr does not
 // currently point to a RaftTransport.
-std::shared_ptr<IncomingCall> MakeIncomingMessages(DetachablePtr<RaftTransport>* transport);
-std::shared_ptr<IncomingCall> MakeIncomingSnapshot(DetachablePtr<RaftTransport>* transport);
+std::shared_ptr<IncomingCall> MakeMessageStreamHandler(DetachablePtr<RaftTransport>* transport);
+std::shared_ptr<IncomingCall> MakeSnapshotStreamHandler(DetachablePtr<RaftTransport>* transport);
 
 }  // namespace vectron::cluster

@@ -61,7 +61,7 @@ MessageQueue::PushResult MessageQueue::Push(std::vector<GroupMessage> messages) 
   return pushed;
 }
 
-bool MessageQueue::TakeFrame(MessageFrame* frame) {
+bool MessageQueue::PopFrame(MessageFrame* frame) {
   MutexLock lock(mutex_);
   frame->messages = std::exchange(high_priority_, {});
   size_t frame_bytes = 0;
@@ -105,7 +105,7 @@ void MessageQueue::Close() {
   bytes_ = 0;
 }
 
-StatusOr<std::vector<GroupMessage>> FrameReader::Take(MessageFrame frame) {
+StatusOr<std::vector<GroupMessage>> FrameReader::Reassemble(MessageFrame frame) {
   std::vector<GroupMessage> messages = std::move(frame.messages);
   for (const GroupMessage& message : messages) {
     if (message.bytes.size() > message_bytes_max_) {
@@ -114,12 +114,12 @@ StatusOr<std::vector<GroupMessage>> FrameReader::Take(MessageFrame frame) {
     }
   }
   if (frame.part.has_value()) {
-    VECTRON_RETURN_IF_ERROR(TakePart(*std::move(frame.part), &messages));
+    VECTRON_RETURN_IF_ERROR(AppendPart(*std::move(frame.part), &messages));
   }
   return messages;
 }
 
-Status FrameReader::TakePart(MessageFrame::Part part, std::vector<GroupMessage>* messages) {
+Status FrameReader::AppendPart(MessageFrame::Part part, std::vector<GroupMessage>* messages) {
   const bool is_first = remaining_bytes_ == 0;
   const uint64_t bytes = part.bytes.size() + part.remaining_bytes;
   const bool is_in_sequence = is_first ? bytes <= message_bytes_max_ && part.group != GroupId()

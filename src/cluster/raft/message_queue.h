@@ -30,14 +30,14 @@ class MessageQueue {
 
   struct PushResult {
     size_t dropped_count = 0;
-    // True if the last TakeFrame found the queue empty, so the consumer must be woken.
+    // True if the last PopFrame found the queue empty, so the consumer must be woken.
     bool wake_consumer = false;
   };
   PushResult Push(std::vector<consensus::GroupMessage> messages);
 
   // Fills `frame` with the next messages to send. A large message is split into fragments, one per
   // frame. Returns false if the queue is empty.
-  bool TakeFrame(MessageFrame* frame);
+  bool PopFrame(MessageFrame* frame);
 
   // Close drops the queued messages, and Push drops new ones until Open is called. Messages kept
   // for a disconnected peer would be stale by the time they were delivered.
@@ -68,10 +68,10 @@ class FrameReader {
 
   // Returns the whole messages in `frame`, plus the reassembled message if `frame` holds its last
   // fragment. Returns INVALID_ARGUMENT for an oversized message or an invalid fragment.
-  StatusOr<std::vector<consensus::GroupMessage>> Take(MessageFrame frame);
+  StatusOr<std::vector<consensus::GroupMessage>> Reassemble(MessageFrame frame);
 
  private:
-  Status TakePart(MessageFrame::Part part, std::vector<consensus::GroupMessage>* messages);
+  Status AppendPart(MessageFrame::Part part, std::vector<consensus::GroupMessage>* messages);
 
   const size_t message_bytes_max_;
   consensus::GroupMessage partial_;

@@ -17,8 +17,8 @@ GroupMessage Message(uint64_t group, size_t bytes, bool is_high_priority = false
 std::vector<GroupMessage> Drain(MessageQueue* queue, FrameReader* reader) {
   std::vector<GroupMessage> received;
   MessageFrame frame;
-  while (queue->TakeFrame(&frame)) {
-    StatusOr<std::vector<GroupMessage>> messages = reader->Take(std::exchange(frame, {}));
+  while (queue->PopFrame(&frame)) {
+    StatusOr<std::vector<GroupMessage>> messages = reader->Reassemble(std::exchange(frame, {}));
     EXPECT_TRUE(messages.ok()) << messages.status();
     for (GroupMessage& message : *messages) received.push_back(std::move(message));
   }
@@ -59,11 +59,11 @@ TEST(MessageQueueTest, HighPriorityMessageOvertakesRestOfLargeMessage) {
   FrameReader reader(64 << 20);
   queue.Push({Message(1, 10 << 20)});
   MessageFrame frame;
-  ASSERT_TRUE(queue.TakeFrame(&frame));
-  EXPECT_TRUE(reader.Take(std::exchange(frame, {}))->empty());
+  ASSERT_TRUE(queue.PopFrame(&frame));
+  EXPECT_TRUE(reader.Reassemble(std::exchange(frame, {}))->empty());
   queue.Push({Message(2, 10), Message(3, 10, /*is_high_priority=*/true)});
-  ASSERT_TRUE(queue.TakeFrame(&frame));
-  const auto first = reader.Take(std::exchange(frame, {}));
+  ASSERT_TRUE(queue.PopFrame(&frame));
+  const auto first = reader.Reassemble(std::exchange(frame, {}));
   ASSERT_EQ(first->size(), 1u);
   EXPECT_EQ((*first)[0].group, GroupId(3));
   const auto rest = Drain(&queue, &reader);
@@ -96,8 +96,8 @@ TEST(MessageQueueTest, PushReportsWhenConsumerMustWake) {
   MessageQueue queue({});
   EXPECT_FALSE(queue.Push({Message(1, 1)}).wake_consumer);
   MessageFrame frame;
-  EXPECT_TRUE(queue.TakeFrame(&frame));
-  EXPECT_FALSE(queue.TakeFrame(&frame));
+  EXPECT_TRUE(queue.PopFrame(&frame));
+  EXPECT_FALSE(queue.PopFrame(&frame));
   EXPECT_TRUE(queue.Push({Message(1, 1)}).wake_consumer);
   EXPECT_FALSE(queue.Push({Message(1, 1)}).wake_consumer);
   queue.Close();
@@ -108,7 +108,7 @@ TEST(FrameReaderTest, RejectsInvalidFrames) {
   const auto accepts = [](std::vector<MessageFrame> frames) {
     FrameReader reader(100);
     for (MessageFrame& frame : frames) {
-      if (!reader.Take(std::move(frame)).ok()) return false;
+      if (!reader.Reassemble(std::move(frame)).ok()) return false;
     }
     return true;
   };

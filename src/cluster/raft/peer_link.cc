@@ -36,7 +36,7 @@ class PeerLink::Stream final : public net::ClientCall {
       return Next::kMessage;
     }
     MessageFrame frame;
-    if (!link_->queue_.TakeFrame(&frame)) return Next::kNothing;
+    if (!link_->queue_.PopFrame(&frame)) return Next::kNothing;
     *message = Encode(frame);
     return Next::kMessage;
   }
@@ -47,7 +47,7 @@ class PeerLink::Stream final : public net::ClientCall {
   std::string hello_;
 };
 
-PeerLink::PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
+PeerLink::PeerLink(const LocalNodeIdentity& self, const PeerLinkOptions& options,
                    const Environment& environment, NodeId node)
     : self_(self),
       options_(options),
@@ -114,7 +114,7 @@ void PeerLink::Dial() {
     }
     return DialAfter(options_.retry_delay_after_rejection);
   }
-  auto stream = std::make_shared<Stream>(shared_from_this(), HelloTo(*peer, self_));
+  auto stream = std::make_shared<Stream>(shared_from_this(), MakeStreamHello(*peer, self_));
   {
     MutexLock lock(mutex_);
     if (is_closed_) return;

@@ -47,7 +47,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   };
 
   // Creates a link from `self` to `node`.
-  PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
+  PeerLink(const LocalNodeIdentity& self, const PeerLinkOptions& options,
            const Environment& environment, NodeId node);
   ~PeerLink();
 
@@ -70,7 +70,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void OnEnd(const net::CallOutcome& outcome);
   StatusOr<std::shared_ptr<net::ClientChannel>> ChannelTo(const NodeInfo& peer);
 
-  const ProcessIdentity self_;
+  const LocalNodeIdentity self_;
   const PeerLinkOptions options_;
   const Environment environment_;
   const NodeId node_;

@@ -11,8 +11,8 @@ namespace vectron::cluster {
 class RaftService final : public net::Service {
  public:
   RaftService() : net::Service("vectron.peer.Raft") {
-    AddMethod("Messages", [this] { return MakeIncomingMessages(&transport_); });
-    AddMethod("Snapshot", [this] { return MakeIncomingSnapshot(&transport_); });
+    AddMethod("Messages", [this] { return MakeMessageStreamHandler(&transport_); });
+    AddMethod("Snapshot", [this] { return MakeSnapshotStreamHandler(&transport_); });
   }
 
   // Routes incoming streams to `transport`. While no transport is attached, streams fail with a

@@ -173,7 +173,7 @@ void RaftTransport::CleanUpSnapshots() {
 // Receiving ----------------------------------------------------------------------------
 
 // `hello` is the first message of an incoming stream. It identifies the sender and the recipient.
-Status RaftTransport::Check(const StreamHello& hello) {
+Status RaftTransport::ValidateHello(const StreamHello& hello) {
   Status status = CheckHello(hello, options_.self, *environment_.directory);
   if (status.ok()) return status;
   MutexLock lock(mutex_);
@@ -183,8 +183,9 @@ Status RaftTransport::Check(const StreamHello& hello) {
   return status;
 }
 
-Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello) {
-  VECTRON_RETURN_IF_ERROR(Check(hello));
+Status RaftTransport::AcceptStream(const std::shared_ptr<IncomingCall>& stream,
+                                   const StreamHello& hello) {
+  VECTRON_RETURN_IF_ERROR(ValidateHello(hello));
   std::shared_ptr<IncomingCall> previous;
   {
     MutexLock lock(mutex_);
@@ -202,7 +203,7 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
   }
   dispatcher_.OnStreamOpened(hello.from.node);
   if (!hello.address.empty() &&
-      environment_.directory->Relocate(hello.from.node, hello.from.store, hello.address)) {
+      environment_.directory->OverrideAddress(hello.from.node, hello.from.store, hello.address)) {
     VECTRON_LOG_INFO("node {} has moved to {}", hello.from.node.value(), hello.address);
   }
   // The peer is alive, so reconnect to it without waiting for the backoff.

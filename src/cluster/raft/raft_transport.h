@@ -22,7 +22,7 @@
 namespace vectron::cluster {
 
 struct RaftTransportOptions {
-  ProcessIdentity self;
+  LocalNodeIdentity self;
   PeerLinkOptions link;
   SnapshotSenderOptions send;
   SnapshotReceiverOptions receive;
@@ -63,14 +63,14 @@ class RaftTransport final : public consensus::Transport {
   // Used by incoming streams -------------------------------------------------------------
 
   // Validates a stream's handshake message, and logs a warning if the stream is rejected.
-  Status Check(const StreamHello& hello);
-  // Like Check, but also registers the stream so that it is ended when the transport stops.
-  Status Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
+  Status ValidateHello(const StreamHello& hello);
+  // Like ValidateHello, but also registers the stream so that it is ended when the transport stops.
+  Status AcceptStream(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages);
   // Called once when an admitted stream ends.
   void OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from);
 
-  SnapshotReceiver* snapshots() const { return snapshot_receiver_.get(); }
+  SnapshotReceiver* snapshot_receiver() const { return snapshot_receiver_.get(); }
   size_t message_bytes_max() const { return options_.link.queue.message_bytes_max; }
 
  private:

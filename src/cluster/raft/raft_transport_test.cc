@@ -145,8 +145,8 @@ TEST_F(RaftTransportTest, RemovedNodeIsDisconnectedAndRejected) {
   removed.state = NodeState::kRemoved;
   one_.directory.Set(removed);
   two_.receiver.WaitForLoss(kOne);
-  const StreamHello hello = HelloTo(one_.Info(), two_.options.self);
-  EXPECT_THAT(std::string(one_.transport->Check(hello).message()),
+  const StreamHello hello = MakeStreamHello(one_.Info(), two_.options.self);
+  EXPECT_THAT(std::string(one_.transport->ValidateHello(hello).message()),
               HasSubstr("removed from the cluster"));
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 0);
 }
@@ -161,7 +161,8 @@ class HandshakeRejectionTest : public RaftTransportTest {
     one_.Start();
     two_.Start();
     // Check only the direction from node 1 to node 2. The reverse streams are validated separately.
-    const Status status = two_.transport->Check(HelloTo(two_.Info(), one_.options.self));
+    const Status status =
+        two_.transport->ValidateHello(MakeStreamHello(two_.Info(), one_.options.self));
     EXPECT_THAT(std::string(status.message()), HasSubstr(cause));
     EXPECT_TRUE(IsRejection(status));
     while (to_two_.connection_count() == 0) one_.Send(2, {"x"});
@@ -188,7 +189,7 @@ TEST_F(HandshakeRejectionTest, RejectsStreamAddressedToDifferentStore) {
   one_.Start();
   two_.Start();
   EXPECT_THAT(
-      std::string(two_.transport->Check(HelloTo(two, one_.options.self)).message()),
+      std::string(two_.transport->ValidateHello(MakeStreamHello(two, one_.options.self)).message()),
       HasSubstr("tried to connect to node 2 (store 0000000000000007), but that address belongs to "
                 "node 2 (store 0000000000000066)"));
 }
@@ -216,14 +217,14 @@ TEST_F(HandshakeRejectionTest, AcceptsNodeWithAnOverlappingVersionRange) {
   two_.options.self.versions = {2, 3};
   two_.directory.set_cluster_version(2);
   two_.Start();
-  EXPECT_TRUE(two_.transport->Check(HelloTo(two_.Info(), one_.options.self)).ok());
+  EXPECT_TRUE(two_.transport->ValidateHello(MakeStreamHello(two_.Info(), one_.options.self)).ok());
 }
 
 TEST_F(HandshakeRejectionTest, RejectsOversizedAddress) {
   two_.Start();
-  StreamHello hello = HelloTo(two_.Info(), one_.options.self);
+  StreamHello hello = MakeStreamHello(two_.Info(), one_.options.self);
   hello.address.assign(301, 'x');
-  EXPECT_THAT(std::string(two_.transport->Check(hello).message()), HasSubstr("301 bytes"));
+  EXPECT_THAT(std::string(two_.transport->ValidateHello(hello).message()), HasSubstr("301 bytes"));
 }
 
 // Sends malformed input, which a Vectron node never produces.
@@ -267,7 +268,7 @@ class MalformedStreamTest : public RaftTransportTest {
 
 TEST_F(MalformedStreamTest, EndsStreamWithError) {
   two_.Start();
-  const std::string hello = Encode(HelloTo(two_.Info(), one_.options.self));
+  const std::string hello = Encode(MakeStreamHello(two_.Info(), one_.options.self));
   const std::string_view kMessages = "/vectron.peer.Raft/Messages";
   EXPECT_EQ(ReasonOf(Call(kMessages, {"garbage"})), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Call(kMessages, {hello, "garbage"})), Reason::kInvalidArgument);
@@ -275,15 +276,18 @@ TEST_F(MalformedStreamTest, EndsStreamWithError) {
   two_.receiver.WaitForMessages(kOne, 1);
 
   const std::string_view kSnapshot = "/vectron.peer.Raft/Snapshot";
-  const auto offer = [&](std::vector<SnapshotFile> files) {
-    return Encode(SnapshotOffer{
-        HelloTo(two_.Info(), one_.options.self), 1, "name", {GroupId(1), "x"}, std::move(files)});
+  const auto header = [&](std::vector<SnapshotFile> files) {
+    return Encode(SnapshotHeader{MakeStreamHello(two_.Info(), one_.options.self),
+                                 1,
+                                 "name",
+                                 {GroupId(1), "x"},
+                                 std::move(files)});
   };
   EXPECT_EQ(ReasonOf(Call(kSnapshot, {"garbage"})), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Call(kSnapshot, {offer({{"../../etc/passwd", 1}})})),
+  EXPECT_EQ(ReasonOf(Call(kSnapshot, {header({{"../../etc/passwd", 1}})})),
             Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Call(kSnapshot, {offer({{"a", 1}}), "garbage"})), Reason::kInvalidArgument);
-  EXPECT_FALSE(Call(kSnapshot, {offer({{"a", 1}}), Encode(SnapshotChunk{})}).ok());
+  EXPECT_EQ(ReasonOf(Call(kSnapshot, {header({{"a", 1}}), "garbage"})), Reason::kInvalidArgument);
+  EXPECT_FALSE(Call(kSnapshot, {header({{"a", 1}}), Encode(SnapshotChunk{})}).ok());
   EXPECT_EQ(two_.receiver.snapshot_count(), 0u);
 }
 

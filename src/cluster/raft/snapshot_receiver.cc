@@ -28,17 +28,17 @@ SnapshotReceiver::SnapshotReceiver(const SnapshotReceiverOptions& options,
       thread_({.name = "snapshot-write", .priority = ThreadPriority::kBackground}) {}
 
 StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::Begin(
-    const SnapshotOffer& offer, const void* stream) {
+    const SnapshotHeader& header, const void* stream) {
   const TimePoint now = SystemClock().Now();
   DropIdle(now);
-  const Key key = KeyOf(offer);
+  const Key key = KeyOf(header);
   if (std::find(completed_transfers_.begin(), completed_transfers_.end(), key) !=
       completed_transfers_.end())
     return nullptr;  // This snapshot has already been received.
   auto existing = transfers_.find(key);
   if (existing == transfers_.end()) {
-    VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(offer));
-    auto created = std::make_shared<IncomingTransfer>(IncomingTransfer{offer, std::move(writer)});
+    VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(header));
+    auto created = std::make_shared<IncomingTransfer>(IncomingTransfer{header, std::move(writer)});
     existing = transfers_.emplace(key, std::move(created)).first;
   }
   const std::shared_ptr<IncomingTransfer>& snapshot = existing->second;
@@ -47,16 +47,16 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
   return snapshot;
 }
 
-StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
-  if (offer.message.group == GroupId()) return InvalidArgument("snapshot offer has no group id");
-  VECTRON_RETURN_IF_ERROR(CheckSnapshotFiles(offer.files));
+StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotHeader& header) {
+  if (header.message.group == GroupId()) return InvalidArgument("snapshot header has no group id");
+  VECTRON_RETURN_IF_ERROR(CheckSnapshotFiles(header.files));
   if (transfers_.size() >= options_.concurrent_max) {
     return MakeError(Reason::kOverloaded,
                      fmt::format("already receiving {} snapshots", options_.concurrent_max));
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string dir,
-                           dispatcher_.OfferSnapshot(offer.hello.from.node, offer.message.group,
-                                                     offer.name, TotalBytes(offer.files)));
+                           dispatcher_.OfferSnapshot(header.hello.from.node, header.message.group,
+                                                     header.name, TotalBytes(header.files)));
   // Discard any earlier transfer into the same directory. The sender has abandoned it.
   std::erase_if(transfers_, [&](const auto& entry) {
     const std::shared_ptr<IncomingTransfer>& other = entry.second;
@@ -65,7 +65,7 @@ StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
     return true;
   });
   RemoveSnapshotDir(dir);
-  SnapshotWriter writer(dir, offer.files);
+  SnapshotWriter writer(dir, header.files);
   const Status status = writer.Begin();
   if (status.ok()) return writer;
   RemoveSnapshotDir(dir);
@@ -83,7 +83,7 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   if (ReasonOf(status) == Reason::kInvalidArgument) {
     return MakeError(Reason::kUnavailable, std::string(status.message()));
   }
-  const Key key = KeyOf(snapshot->offer);
+  const Key key = KeyOf(snapshot->header);
   if (!status.ok()) {
     RemoveSnapshotDir(snapshot->writer.dir());
     transfers_.erase(key);
@@ -91,9 +91,9 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
     return status;
   }
   if (!chunk.is_last) return false;
-  const NodeId from = snapshot->offer.hello.from.node;
+  const NodeId from = snapshot->header.hello.from.node;
   if (!dispatcher_.Deliver(
-          from, {snapshot->offer.name, snapshot->offer.message, snapshot->writer.dir()})) {
+          from, {snapshot->header.name, snapshot->header.message, snapshot->writer.dir()})) {
     return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
   }
   transfers_.erase(key);

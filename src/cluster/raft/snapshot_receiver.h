@@ -26,7 +26,7 @@ struct SnapshotReceiverOptions {
 
 // Receives Raft snapshots for the host, the consensus::Host that runs this node's Raft groups. Each
 // snapshot is written to a directory that the host chooses, and is passed to the host once it is
-// complete. A sender opens a stream and sends an offer, which describes the snapshot, followed by
+// complete. A sender opens a stream and sends a header, which describes the snapshot, followed by
 // the data in chunks.
 //
 // All work happens on one thread. Run() is thread-safe. Begin(), Write() and DropIdle() must be
@@ -44,17 +44,18 @@ class SnapshotReceiver {
 
   // A snapshot that is being received.
   struct IncomingTransfer {
-    SnapshotOffer offer;
+    SnapshotHeader header;
     SnapshotWriter writer;
     const void* stream = nullptr;  // The stream that currently owns the transfer.
     TimePoint used_at;
   };
 
   // Starts receiving a snapshot from `stream`, or resumes an interrupted transfer. Returns null if
-  // the snapshot is already complete. Errors: INVALID_ARGUMENT (invalid offer), OVERLOADED (too
+  // the snapshot is already complete. Errors: INVALID_ARGUMENT (invalid header), OVERLOADED (too
   // many concurrent snapshots), DISK_FULL, INTERNAL, or the error with which the host rejected the
-  // offer.
-  StatusOr<std::shared_ptr<IncomingTransfer>> Begin(const SnapshotOffer& offer, const void* stream);
+  // snapshot.
+  StatusOr<std::shared_ptr<IncomingTransfer>> Begin(const SnapshotHeader& header,
+                                                    const void* stream);
   // Writes a chunk. Returns true if it was the last one and the host now has the snapshot. Errors:
   // UNAVAILABLE (the sender should resend the chunk on a new stream), DISK_FULL, INTERNAL.
   StatusOr<bool> Write(const std::shared_ptr<IncomingTransfer>& snapshot, const void* stream,
@@ -65,11 +66,11 @@ class SnapshotReceiver {
  private:
   using Key = std::pair<StoreId, uint64_t>;  // The sender's store id and the transfer id.
 
-  static Key KeyOf(const SnapshotOffer& offer) {
-    return {offer.hello.from.store, offer.transfer_id};
+  static Key KeyOf(const SnapshotHeader& header) {
+    return {header.hello.from.store, header.transfer_id};
   }
   // Gets a directory path from the host, creates it, and returns a writer for it.
-  StatusOr<SnapshotWriter> Accept(const SnapshotOffer& offer);
+  StatusOr<SnapshotWriter> Accept(const SnapshotHeader& header);
 
   const SnapshotReceiverOptions options_;
   RaftDispatcher& dispatcher_;

@@ -112,15 +112,15 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
 class SnapshotSender::Transfer::Stream final : public net::ClientCall,
                                                public std::enable_shared_from_this<Stream> {
  public:
-  Stream(std::shared_ptr<Transfer> transfer, const SnapshotOffer& offer)
+  Stream(std::shared_ptr<Transfer> transfer, const SnapshotHeader& header)
       : net::ClientCall({.method = "/vectron.peer.Raft/Snapshot", .message_bytes_max = 4 << 10}),
         transfer_(std::move(transfer)),
-        offer_(Encode(offer)) {}
+        header_(Encode(header)) {}
 
  private:
   Next TakeNextMessage(std::string* message) override {
-    if (!offer_.empty()) {
-      *message = std::exchange(offer_, {});
+    if (!header_.empty()) {
+      *message = std::exchange(header_, {});
       return Next::kMessage;
     }
     bool is_last = false;
@@ -134,7 +134,7 @@ class SnapshotSender::Transfer::Stream final : public net::ClientCall,
   void OnEnd(net::CallOutcome outcome) override { transfer_->OnEnd(this, outcome); }
 
   const std::shared_ptr<Transfer> transfer_;
-  std::string offer_;
+  std::string header_;
 };
 
 void SnapshotSender::Transfer::Dial() {
@@ -148,12 +148,12 @@ void SnapshotSender::Transfer::Dial() {
     const auto created = ChannelTo(*peer);
     if (created.ok()) {
       channel = channel_ = *created;
-      const SnapshotOffer offer{.hello = HelloTo(*peer, sender_.self_),
-                                .transfer_id = id_,
-                                .name = snapshot_.name,
-                                .message = snapshot_.message,
-                                .files = reader_->files()};
-      stream = stream_ = std::make_shared<Stream>(shared_from_this(), offer);
+      const SnapshotHeader header{.hello = MakeStreamHello(*peer, sender_.self_),
+                                  .transfer_id = id_,
+                                  .name = snapshot_.name,
+                                  .message = snapshot_.message,
+                                  .files = reader_->files()};
+      stream = stream_ = std::make_shared<Stream>(shared_from_this(), header);
     }
   }
   if (channel == nullptr) return DialLater();
@@ -255,7 +255,7 @@ bool SnapshotSender::Transfer::TakeChunk(const std::shared_ptr<Stream>& stream,
 
 // SnapshotSender -----------------------------------------------------------------------
 
-SnapshotSender::SnapshotSender(const ProcessIdentity& self, const SnapshotSenderOptions& options,
+SnapshotSender::SnapshotSender(const LocalNodeIdentity& self, const SnapshotSenderOptions& options,
                                const Environment& environment)
     : self_(self), options_(options), environment_(environment) {}
 

@@ -44,7 +44,7 @@ class SnapshotSender {
   using Done = std::function<void(Status)>;
 
   // `self` identifies this node.
-  SnapshotSender(const ProcessIdentity& self, const SnapshotSenderOptions& options,
+  SnapshotSender(const LocalNodeIdentity& self, const SnapshotSenderOptions& options,
                  const Environment& environment);
   ~SnapshotSender();
 
@@ -64,7 +64,7 @@ class SnapshotSender {
   void OnDone(const std::shared_ptr<Transfer>& transfer);
   void StartQueuedTransfers();
 
-  const ProcessIdentity self_;
+  const LocalNodeIdentity self_;
   const SnapshotSenderOptions options_;
   const Environment environment_;
 

@@ -55,8 +55,9 @@ struct SnapshotFile {
   bool operator==(const SnapshotFile&) const = default;
 };
 
-// Starts a snapshot transfer, or resumes one after its stream broke.
-struct SnapshotOffer {
+// The first message of a snapshot stream. Starts a transfer, or resumes one after its stream broke.
+// Serialized as the protobuf message SnapshotHeader.
+struct SnapshotHeader {
   StreamHello hello;
   uint64_t transfer_id = 0;  // A random id that stays the same when the transfer resumes.
   std::string name;          // Identifies the snapshot's content (see consensus::SnapshotTransfer).

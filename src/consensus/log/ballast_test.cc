@@ -4,19 +4,19 @@
 
 #include <filesystem>
 
-#include "consensus/testing/log_disk.h"
+#include "consensus/testing/fake_log_file_system.h"
 
 namespace vectron::consensus {
 namespace {
 
-using vectron::testing::LogDisk;
+using vectron::testing::FakeLogFileSystem;
 
 constexpr uint64_t kMiB = 1 << 20;
 
 // A ballast is a preallocated file that is deleted to free space when the disk is full. Its size is
 // 1/32 of the constructor's `reserve_bytes` argument, up to 8 MiB.
 TEST(BallastTest, IsAllocatedOnceSurvivesReopenAndIsReleasedWhenDiskIsFull) {
-  LogDisk disk;
+  FakeLogFileSystem disk;
   disk.SetFreeBytes(100 * kMiB);
   Ballast ballast("log/ballast", 128 * kMiB, &disk);
   EXPECT_FALSE(ballast.is_allocated());
@@ -36,7 +36,7 @@ TEST(BallastTest, IsAllocatedOnceSurvivesReopenAndIsReleasedWhenDiskIsFull) {
 }
 
 TEST(BallastTest, FailedAllocationCanBeRetried) {
-  LogDisk disk;
+  FakeLogFileSystem disk;
   Ballast ballast("log/ballast", 128 * kMiB, &disk);
   disk.FailAfter(0);
   ballast.Allocate();
@@ -48,7 +48,7 @@ TEST(BallastTest, FailedAllocationCanBeRetried) {
 }
 
 TEST(BallastTest, SizeIsCappedAndZeroReserveBytesCreatesNoFile) {
-  LogDisk disk;
+  FakeLogFileSystem disk;
   EXPECT_EQ(Ballast("log/ballast", uint64_t{1} << 40, &disk).size_bytes(), 8 * kMiB);
   Ballast none("log/ballast", 0, &disk);
   none.Allocate();

@@ -9,7 +9,7 @@
 #include "consensus/coding.h"
 #include "consensus/log/durable_watermark.h"
 #include "consensus/log/log_store.h"
-#include "consensus/testing/log_disk.h"
+#include "consensus/testing/fake_log_file_system.h"
 
 // Tests how recovery treats invalid or missing data at the end of the Raft log. A torn write of
 // unsynced data must be dropped, but a loss of synced data must be reported as corruption. To tell
@@ -21,8 +21,8 @@ namespace {
 
 using ::testing::AnyOf;
 using ::testing::Contains;
+using testing::FakeLogFileSystem;
 using ::testing::HasSubstr;
-using testing::LogDisk;
 
 constexpr GroupId kGroup{3};
 constexpr size_t kEntryBytes = 3000;
@@ -36,7 +36,7 @@ class LogEndTest : public ::testing::Test {
   }
   ~LogEndTest() override { EXPECT_TRUE(SetUpLogging("warn").ok()); }
 
-  Status TryOpen(LogDisk* disk) {
+  Status TryOpen(FakeLogFileSystem* disk) {
     store_.reset();
     auto store = LogStore::Open(options_, disk);
     if (!store.ok()) return store.status();
@@ -72,7 +72,7 @@ class LogEndTest : public ::testing::Test {
   }
 
   // Like FillTwoSegments, but in the legacy format without a durable watermark.
-  LogDisk::Image CreateLegacyLog() {
+  FakeLogFileSystem::Image CreateLegacyLog() {
     FillTwoSegments();
     EXPECT_TRUE(disk_.Remove(DurableWatermarkPath(options_.dir)).ok());
     for (uint64_t i = 0; i < 2; ++i) {
@@ -94,7 +94,7 @@ class LogEndTest : public ::testing::Test {
 
   // Expects two open attempts to fail with CORRUPTION and leave the files unchanged.
   void ExpectCorruption(const std::string& expected_path) {
-    const LogDisk::Image image = disk_.Copy();
+    const FakeLogFileSystem::Image image = disk_.Copy();
     for (int i = 0; i < 2; ++i) {
       const Status status = TryOpen();
       EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
@@ -103,7 +103,7 @@ class LogEndTest : public ::testing::Test {
     }
   }
 
-  LogDisk disk_;
+  FakeLogFileSystem disk_;
   LogStore::Options options_;
   std::unique_ptr<LogStore> store_;
   uint64_t appended_ = 0;
@@ -111,7 +111,7 @@ class LogEndTest : public ::testing::Test {
 
 TEST_F(LogEndTest, CorruptLastSegmentIsRejectedAndPreserved) {
   FillTwoSegments();
-  const LogDisk::Image image = disk_.Copy();
+  const FakeLogFileSystem::Image image = disk_.Copy();
   const std::string last = Segments().back();
   const uint64_t size = disk_.SizeOf(last);
   const std::vector<std::function<void()>> corruptions = {
@@ -152,7 +152,7 @@ TEST_F(LogEndTest, InvalidRecordIsCorruptionIfLaterRecordProvesItWasSynced) {
   // Record 2 is still unsynced when record 3 is written, so a power loss may leave record 2
   // incomplete and record 3 intact.
   ASSERT_TRUE(TryAppend(3).ok());
-  const LogDisk::Image image = disk_.Copy();
+  const FakeLogFileSystem::Image image = disk_.Copy();
   const std::string last = Segments().back();
   const uint64_t sector = (start / 512 + 2) * 512;
   disk_.Overwrite(last, sector, std::string(512, '\0'));
@@ -173,7 +173,7 @@ TEST_F(LogEndTest, InvalidRecordIsCorruptionIfLaterRecordProvesItWasSynced) {
 TEST_F(LogEndTest, AnyTruncationAfterCleanShutdownIsDetected) {
   FillTwoSegments();
   store_->Close();
-  const LogDisk::Image image = disk_.Copy();
+  const FakeLogFileSystem::Image image = disk_.Copy();
   const std::string last = Segments().back();
   for (uint64_t size = 0; size < disk_.SizeOf(last); size += 97) {
     disk_.Restore(image);
@@ -226,7 +226,7 @@ TEST_F(LogEndTest, OpenSucceedsWithoutSpaceToSaveTornTail) {
 
 TEST_F(LogEndTest, MissingOrCorruptWatermarkIsRejected) {
   FillTwoSegments();
-  const LogDisk::Image image = disk_.Copy();
+  const FakeLogFileSystem::Image image = disk_.Copy();
   const std::string watermark = DurableWatermarkPath(options_.dir);
   ASSERT_TRUE(disk_.Remove(watermark).ok());
   ExpectCorruption(watermark);
@@ -243,7 +243,7 @@ TEST_F(LogEndTest, MissingOrCorruptWatermarkIsRejected) {
 }
 
 TEST_F(LogEndTest, LegacyLogGetsWatermarkOnOpen) {
-  const LogDisk::Image image = CreateLegacyLog();
+  const FakeLogFileSystem::Image image = CreateLegacyLog();
   // Corruption that is detectable without a watermark is still rejected.
   disk_.Overwrite(Segments().back(), 0, std::string(4096, '\0'));
   ExpectCorruption(Segments().back());
@@ -255,8 +255,8 @@ TEST_F(LogEndTest, LegacyLogGetsWatermarkOnOpen) {
   ExpectCorruption(last);
 }
 
-std::vector<LogDisk::PowerLoss> PowerLosses() {
-  std::vector<LogDisk::PowerLoss> losses;
+std::vector<FakeLogFileSystem::PowerLoss> PowerLosses() {
+  std::vector<FakeLogFileSystem::PowerLoss> losses;
   for (const int percent : {0, 1, 13, 50, 77, 99, 100}) {
     for (const bool keep_new_files : {false, true}) {
       losses.push_back({percent, false, false, keep_new_files});
@@ -269,16 +269,16 @@ std::vector<LogDisk::PowerLoss> PowerLosses() {
 
 // The legacy log's last segment is full, so the first open starts a new segment.
 TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfLegacyUpgrade) {
-  const LogDisk::Image image = CreateLegacyLog();
+  const FakeLogFileSystem::Image image = CreateLegacyLog();
   ASSERT_GE(disk_.SizeOf(Segments().back()), options_.segment_bytes);
   bool all_done = false;
   for (uint64_t steps = 0; !all_done; ++steps) {
     SCOPED_TRACE(steps);
-    LogDisk disk;
+    FakeLogFileSystem disk;
     disk.Restore(image);
     disk.FailAfter(steps);
     all_done = TryOpen(&disk).ok();
-    for (const LogDisk::PowerLoss& loss : PowerLosses()) {
+    for (const FakeLogFileSystem::PowerLoss& loss : PowerLosses()) {
       SCOPED_TRACE(::testing::Message() << loss.keep_percent << "% " << loss.keep_sizes
                                         << loss.keep_last << loss.keep_new_files);
       const auto recovered_disk = disk.AfterPowerLoss(loss);
@@ -293,11 +293,11 @@ TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfLegacyUpgrade) {
 // Cuts the power after each mutating disk call, with various subsets of the unsynced data
 // surviving.
 TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfSegmentCreation) {
-  const std::vector<LogDisk::PowerLoss> losses = PowerLosses();
+  const std::vector<FakeLogFileSystem::PowerLoss> losses = PowerLosses();
   bool all_done = false;
   for (uint64_t steps = 0; !all_done; ++steps) {
     SCOPED_TRACE(steps);
-    LogDisk disk;
+    FakeLogFileSystem disk;
     disk.FailAfter(steps);
     uint64_t acknowledged = 0;
     uint64_t sent = 0;
@@ -311,7 +311,7 @@ TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfSegmentCreation) {
       }
       all_done = acknowledged == 9;
     }
-    for (const LogDisk::PowerLoss& loss : losses) {
+    for (const FakeLogFileSystem::PowerLoss& loss : losses) {
       SCOPED_TRACE(::testing::Message() << loss.keep_percent << "% " << loss.keep_sizes
                                         << loss.keep_last << loss.keep_new_files);
       const auto recovered_disk = disk.AfterPowerLoss(loss);

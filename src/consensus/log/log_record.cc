@@ -131,7 +131,7 @@ void LogBatch::AddGroupState(GroupId group, const HardState& state, LogIndex tru
                              Term truncated_term, LogIndex membership_index,
                              std::string_view membership,
                              const std::optional<PendingSnapshot>& pending) {
-  std::string op = OpHeader(LogOpKind::kGroup, group);
+  std::string op = OpHeader(LogOpKind::kGroupState, group);
   PutHardState(state, &op);
   PutFixed64(truncated_index.value(), &op);
   PutFixed64(truncated_term.value(), &op);
@@ -154,7 +154,7 @@ std::optional<LogOpView> LogOpReader::Next() {
   op.group = GroupId(reader_.Fixed64());
   switch (op.kind) {
     case LogOpKind::kAppend:
-    case LogOpKind::kRewrite: {
+    case LogOpKind::kCopiedEntries: {
       op.index = LogIndex(reader_.Fixed64());
       op.last = LogIndex(reader_.Fixed64());
       op.term = Term(reader_.Fixed64());
@@ -181,7 +181,7 @@ std::optional<LogOpView> LogOpReader::Next() {
       op.term = Term(reader_.Fixed64());
       op.membership = reader_.Bytes();
       break;
-    case LogOpKind::kGroup:
+    case LogOpKind::kGroupState:
       op.hard_state = GetHardState(&reader_);
       op.index = LogIndex(reader_.Fixed64());
       op.term = Term(reader_.Fixed64());
@@ -241,9 +241,10 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
 
 namespace {
 
-// Whiten XORs a segment file with a pseudorandom stream, so that a written disk sector is never all
-// zeros. Returns the 64-bit word at position `index` of that stream. Uses splitmix64, which allows
-// random access (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
+// XorScramble combines a segment file with a pseudorandom stream, so that a written disk sector is
+// never all zeros. Returns the 64-bit word at position `index` of that stream. Uses splitmix64,
+// which allows random access (Steele, Lea and Flood, "Fast splittable pseudorandom number
+// generators", 2014).
 inline uint64_t StreamWord(uint64_t segment, uint64_t index) {
   uint64_t word = segment * 0xd1342543de82ef95u + (index + 1) * 0x9e3779b97f4a7c15u;
   word = (word ^ (word >> 30)) * 0xbf58476d1ce4e5b9u;
@@ -253,7 +254,7 @@ inline uint64_t StreamWord(uint64_t segment, uint64_t index) {
 
 }  // namespace
 
-void Whiten(uint64_t segment, uint64_t offset, char* bytes, size_t size) {
+void XorScramble(uint64_t segment, uint64_t offset, char* bytes, size_t size) {
   size_t done = 0;
   while (done < size) {
     const uint64_t word = StreamWord(segment, (offset + done) / sizeof(uint64_t));

@@ -12,7 +12,7 @@
 
 // On-disk format of the Raft log, which all Raft groups on a node share.
 //
-//   segment:  header, record*; all bytes after the header are XOR-scrambled (see Whiten)
+//   segment:  header, record*; all bytes after the header are XOR-scrambled (see XorScramble)
 //   record:   RecordHeader, payload, zero padding to a multiple of kRecordAlignment
 //   payload:  op*
 //   op:       kind (u8), group (u64), fields (see LogOpView)
@@ -29,15 +29,15 @@ struct PendingSnapshot {
 };
 
 enum class LogOpKind : uint8_t {
-  kGroup = 1,   // A group's full state except its entries. Written at each segment's start.
-  kAppend = 2,  // Entries, which replace any entries at or after their first index.
+  kGroupState = 1,  // A group's full state except its entries. Written at each segment's start.
+  kAppend = 2,      // Entries, which replace any entries at or after their first index.
   kHardState = 3,
   kTruncate = 4,  // Discards the entries up to an index.
   kMembership = 5,
   kPendingSnapshot = 6,  // The state machine is about to restore a snapshot.
   kInstallSnapshot = 7,  // The snapshot was restored. The log now starts after it.
   kDestroy = 8,
-  kRewrite = 9,  // Live entries copied from an old segment.
+  kCopiedEntries = 9,  // Live entries copied from an old segment.
 };
 
 // A set of log changes that is written atomically.
@@ -79,18 +79,18 @@ class LogBatch {
 
 // One decoded op. `kind` determines which fields are set. The views point into the payload.
 struct LogOpView {
-  LogOpKind kind = LogOpKind::kGroup;
+  LogOpKind kind = LogOpKind::kGroupState;
   GroupId group;
-  HardState hard_state;  // kGroup, kHardState
-  // Truncated index (kGroup, kTruncate), snapshot index (kPendingSnapshot, kInstallSnapshot) or
-  // first entry index (kAppend, kRewrite).
+  HardState hard_state;  // kGroupState, kHardState
+  // Truncated index (kGroupState, kTruncate), snapshot index (kPendingSnapshot, kInstallSnapshot)
+  // or first entry index (kAppend, kCopiedEntries).
   LogIndex index;
-  LogIndex last;                // kAppend, kRewrite
+  LogIndex last;                // kAppend, kCopiedEntries
   Term term;                    // Term at `index`, or of the whole block.
-  LogIndex membership_index;    // kGroup, kMembership
-  std::string_view membership;  // kGroup, kMembership, kPendingSnapshot, kInstallSnapshot
-  std::optional<PendingSnapshot> pending;  // kGroup
-  std::string_view block;                  // kAppend, kRewrite
+  LogIndex membership_index;    // kGroupState, kMembership
+  std::string_view membership;  // kGroupState, kMembership, kPendingSnapshot, kInstallSnapshot
+  std::optional<PendingSnapshot> pending;  // kGroupState
+  std::string_view block;                  // kAppend, kCopiedEntries
   uint64_t block_checksum = 0;
   size_t block_offset = 0;  // Offset of `block` in the payload.
 };
@@ -117,7 +117,7 @@ class LogOpReader {
 inline constexpr uint32_t kLogFormatVersion = 2;
 inline constexpr size_t kSegmentHeaderBytes = 32;
 inline constexpr size_t kRecordHeaderBytes = 40;
-// Recovery treats an all-zero disk sector as unwritten (see Whiten). Records are padded to a
+// Recovery treats an all-zero disk sector as unwritten (see XorScramble). Records are padded to a
 // multiple of this size so that a record never ends with just one or two bytes in its last sector.
 // So few scrambled bytes could all be zero by chance.
 inline constexpr size_t kRecordAlignment = 8;
@@ -154,7 +154,7 @@ std::optional<RecordHeader> DecodeRecordHeader(std::string_view bytes, uint64_t 
 // XORs the bytes at `offset` of a segment file with a pseudorandom stream. Applied to everything
 // after the segment header, both when writing and when reading. A written sector is then never all
 // zeros, so a zero sector means that the write did not reach the disk.
-void Whiten(uint64_t segment, uint64_t offset, char* bytes, size_t size);
+void XorScramble(uint64_t segment, uint64_t offset, char* bytes, size_t size);
 
 // Returns the magic bytes that start every record.
 std::string_view RecordMagic();

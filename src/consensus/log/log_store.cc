@@ -36,8 +36,8 @@ bool IsZeros(std::string_view bytes) {
 
 // Returns true if any sector of `bytes`, which starts at file offset `offset`, is all zeros and so
 // may never have reached the disk. If `bytes` starts in the middle of a sector, only the rest of
-// that sector is checked. Written data is never all zeros, because it is whitened (XORed with a
-// pseudorandom stream; see Whiten).
+// that sector is checked. Written data is never all zeros, because it is scrambled (XORed with a
+// pseudorandom stream; see XorScramble).
 bool HasUnwrittenSector(std::string_view bytes, uint64_t offset) {
   size_t end = kSectorBytes - offset % kSectorBytes;
   for (size_t at = 0; at < bytes.size(); at = end, end += kSectorBytes) {
@@ -178,7 +178,7 @@ StatusOr<bool> LogStore::MayBeIncompleteSegment(uint64_t id, const LogFile& file
   //   crash cannot lose the header and keep the record.
   if (!watermark_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
-  Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
+  XorScramble(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
   return !HasRecordWrittenAfterSync(id, bytes);
 }
 
@@ -186,7 +186,7 @@ StatusOr<LogStore::ParsedRecord> LogStore::ReadRecord(uint64_t id, const LogFile
                                                       uint64_t offset, uint64_t end) const {
   ParsedRecord record;
   VECTRON_ASSIGN_OR_RETURN(std::string head, file.Read(offset, kRecordHeaderBytes));
-  Whiten(id, offset, head.data(), head.size());
+  XorScramble(id, offset, head.data(), head.size());
   record.header = DecodeRecordHeader(head, id);
   if (!record.header.has_value()) {
     record.problem = "has a corrupt header";
@@ -200,7 +200,7 @@ StatusOr<LogStore::ParsedRecord> LogStore::ReadRecord(uint64_t id, const LogFile
   const uint64_t payload_bytes = record.header->payload_bytes;
   VECTRON_ASSIGN_OR_RETURN(payload,
                            file.Read(offset + kRecordHeaderBytes, PaddedBytes(payload_bytes)));
-  Whiten(id, offset + kRecordHeaderBytes, payload.data(), payload.size());
+  XorScramble(id, offset + kRecordHeaderBytes, payload.data(), payload.size());
   if (payload.find_first_not_of('\0', payload_bytes) != std::string::npos) {
     record.problem = "has corrupt padding";
   }
@@ -272,9 +272,9 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
     return Corruption(fmt::format("{}; {} bytes of the file were synced", what, SyncedBytes(id)));
   }
   VECTRON_ASSIGN_OR_RETURN(std::string rest, file.Read(offset, end - offset));
-  // Check before undoing the whitening, while only unwritten sectors are all zeros.
+  // Check before unscrambling, while only unwritten sectors are all zeros.
   const bool has_unwritten_sector = HasUnwrittenSector(rest, offset);
-  Whiten(id, offset, rest.data(), rest.size());
+  XorScramble(id, offset, rest.data(), rest.size());
   const auto header = DecodeRecordHeader(rest, id);
   const bool is_truncated =
       rest.size() < kRecordHeaderBytes || (header.has_value() && !RecordFits(*header, rest.size()));
@@ -290,7 +290,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
     }
     return DropSegment(id, end, what);
   }
-  Whiten(id, offset, rest.data(), rest.size());
+  XorScramble(id, offset, rest.data(), rest.size());
   const std::string copy = SaveDroppedBytes(id, rest);
   VECTRON_LOG_WARN(
       "{}: torn write; it was never acknowledged unless the file was modified afterwards. Dropping "
@@ -446,7 +446,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
     case LogOpKind::kAppend:
       TruncateSuffix(op.index, &log);
       return ApplyBlock(op, location, &log);
-    case LogOpKind::kRewrite:
+    case LogOpKind::kCopiedEntries:
       return ApplyBlock(op, location, &log);
     case LogOpKind::kHardState:
       log.hard_state = op.hard_state;
@@ -470,7 +470,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
       log.membership_index = op.index;
       log.pending_snapshot.reset();
       break;
-    case LogOpKind::kGroup:
+    case LogOpKind::kGroupState:
       log.hard_state = op.hard_state;
       log.membership = op.membership;
       log.membership_index = op.membership_index;
@@ -505,7 +505,7 @@ Status LogStore::ApplyBlock(const LogOpView& op, Location location, GroupLog* lo
   chunk.bytes = op.block.size();
   chunk.checksum = op.block_checksum;
   Retain(chunk, log);
-  // An appended block goes at the end. A block that compaction copied (kRewrite) replaces the
+  // An appended block goes at the end. A block that compaction copied (kCopiedEntries) replaces the
   // original block. During recovery, the original is absent if its segment was already deleted.
   const auto pos =
       std::partition_point(log->chunks.begin(), log->chunks.end(),
@@ -666,7 +666,7 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
 
   const uint64_t start = current_file_->size();
   mutex_.Unlock();  // Do not block readers during the disk write.
-  Status status = AppendWhitened(id, parts);
+  Status status = AppendScrambled(id, parts);
   if (!status.ok()) headroom_end_ = 0;
   if (!status.ok() && !current_file_->Truncate(start).ok()) {
     // The partial record could not be removed, so nothing can be appended after it.
@@ -686,7 +686,7 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
     // next element holds that block.
     const std::string_view header = batch.parts_[i];
     const auto kind = static_cast<LogOpKind>(header[0]);
-    const bool has_block = kind == LogOpKind::kAppend || kind == LogOpKind::kRewrite;
+    const bool has_block = kind == LogOpKind::kAppend || kind == LogOpKind::kCopiedEntries;
     LogOpReader reader(header, has_block ? std::string_view(batch.parts_[++i]) : "");
     const auto op = reader.Next();
     VECTRON_CHECK(op.has_value());
@@ -696,26 +696,26 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   return OkStatus();
 }
 
-// Processes the data in pieces small enough to stay in the CPU cache between whitening and writing.
-Status LogStore::AppendWhitened(uint64_t segment, std::span<const std::string_view> parts) {
+// Uses pieces small enough to stay in the CPU cache between scrambling and writing.
+Status LogStore::AppendScrambled(uint64_t segment, std::span<const std::string_view> parts) {
   constexpr size_t kPieceBytes = 256 << 10;
   const auto flush = [&] {
-    Whiten(segment, current_file_->size(), whitened_.data(), whitened_.size());
-    const std::string_view piece = whitened_;
+    XorScramble(segment, current_file_->size(), scramble_buffer_.data(), scramble_buffer_.size());
+    const std::string_view piece = scramble_buffer_;
     const Status status = current_file_->Append({&piece, 1});
-    whitened_.clear();
+    scramble_buffer_.clear();
     return status;
   };
-  whitened_.clear();
+  scramble_buffer_.clear();
   for (std::string_view part : parts) {
     while (!part.empty()) {
-      const size_t count = std::min(part.size(), kPieceBytes - whitened_.size());
-      whitened_.append(part.substr(0, count));
+      const size_t count = std::min(part.size(), kPieceBytes - scramble_buffer_.size());
+      scramble_buffer_.append(part.substr(0, count));
       part.remove_prefix(count);
-      if (whitened_.size() == kPieceBytes) VECTRON_RETURN_IF_ERROR(flush());
+      if (scramble_buffer_.size() == kPieceBytes) VECTRON_RETURN_IF_ERROR(flush());
     }
   }
-  return whitened_.empty() ? OkStatus() : flush();
+  return scramble_buffer_.empty() ? OkStatus() : flush();
 }
 
 Status LogStore::SyncCurrent() {
@@ -856,7 +856,7 @@ Status LogStore::CopyOldestSegmentEntries(LogBatch* batch, uint64_t bytes_max) c
   for (const auto& [group, chunk] : chunks) {
     if (batch->bytes() >= bytes_max) break;
     VECTRON_ASSIGN_OR_RETURN(std::string block, ReadChunk(group, chunk, *file));
-    batch->AddBlock(LogOpKind::kRewrite, group, chunk.first, chunk.last, chunk.term,
+    batch->AddBlock(LogOpKind::kCopiedEntries, group, chunk.first, chunk.last, chunk.term,
                     std::move(block));
   }
   return OkStatus();
@@ -889,7 +889,7 @@ Status LogStore::DeleteDeadSegments() {
 StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk,
                                           const LogFile& file) const {
   VECTRON_ASSIGN_OR_RETURN(std::string block, file.Read(chunk.offset, chunk.bytes));
-  Whiten(chunk.segment, chunk.offset, block.data(), block.size());
+  XorScramble(chunk.segment, chunk.offset, block.data(), block.size());
   if (block.size() != chunk.bytes || ChecksumOf(block) != chunk.checksum) {
     return Corruption(
         fmt::format("raft log {}: entries of group {} at offset {} do not match "

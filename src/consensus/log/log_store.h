@@ -207,9 +207,9 @@ class LogStore {
   void Release(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Status WriteRecord(const LogBatch& batch);
-  // Appends `parts` to current_file_, XORed with a pseudorandom stream ("whitened") so that a
+  // Appends `parts` to current_file_, XORed with a pseudorandom stream (see XorScramble) so that a
   // written sector is never all zeros. Writer thread only.
-  Status AppendWhitened(uint64_t segment, std::span<const std::string_view> parts);
+  Status AppendScrambled(uint64_t segment, std::span<const std::string_view> parts);
   Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();
   // Whether the disk would still have enough free space for a restart after preallocating
@@ -241,7 +241,7 @@ class LogStore {
   std::optional<LogPosition> watermark_;
   std::deque<uint64_t> dead_segments_;  // No longer in segments_, but still on disk.
   Status permanent_error_;              // Once set, every later write returns this error.
-  std::string whitened_;                // Scratch buffer for AppendWhitened.
+  std::string scramble_buffer_;         // Scratch buffer for AppendScrambled.
 
   mutable Mutex mutex_;
   std::map<uint64_t, Segment> segments_ ABSL_GUARDED_BY(mutex_);

@@ -9,12 +9,12 @@
 
 #include "base/logging.h"
 #include "base/testing/temp_dir.h"
-#include "consensus/testing/log_disk.h"
+#include "consensus/testing/fake_log_file_system.h"
 
 namespace vectron::consensus {
 namespace {
 
-using testing::LogDisk;
+using testing::FakeLogFileSystem;
 
 constexpr GroupId kA{3};
 constexpr GroupId kB{4};
@@ -103,7 +103,7 @@ class LogStoreTest : public ::testing::Test {
   // Returns the path of the newest segment.
   std::string LastSegment() { return Segments().back(); }
 
-  LogDisk disk_;
+  FakeLogFileSystem disk_;
   LogStore::Options options_;
   std::unique_ptr<LogStore> store_;
 };
@@ -120,7 +120,7 @@ TEST_F(LogStoreTest, PurgeErasesDiscardedEntriesAndKeepsLiveOnesDespiteCrashes) 
   batch.Truncate(kA, LogIndex(1), Term(1));
   batch.Destroy(kB);
   Write(std::move(batch));
-  const LogDisk::Image before = disk_.Copy();
+  const FakeLogFileSystem::Image before = disk_.Copy();
   bool is_purged = false;
   for (uint64_t changes = 0; !is_purged; ++changes) {
     ASSERT_LT(changes, 100u);

@@ -73,7 +73,7 @@ TEST_F(CatchUpTest, ManyGroupsCatchUpConcurrently) {
 TEST_F(CatchUpTest, NewReplicaIsSentTheWholeLog) {
   SimCluster cluster(Nodes(3));
   ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 20, kReadLatency));
-  cluster.StartJoining(4, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
   const std::vector<Member> members = {{ReplicaId(1), NodeId(1), false},
                                        {ReplicaId(2), NodeId(2), false},
                                        {ReplicaId(4), NodeId(4), true}};

@@ -105,9 +105,9 @@ TEST_F(ClusterTest, WritesSucceedWithOneStalledFollower) {
 }
 
 // Under load, TCP retransmissions can stall a link for longer than the election timeout. A follower
-// that has received part of a large message (SendFragment) assumes that the link is congested and
-// extends its election timeout. The leader then keeps its leadership through a short outage, but
-// not through a lasting partition.
+// that has received part of a large message (SignalPartialMessage) assumes that the link is
+// congested and extends its election timeout. The leader then keeps its leadership through a short
+// outage, but not through a lasting partition.
 TEST_F(ClusterTest, CongestedLeaderSurvivesAShortOutageButNotAPartition) {
   for (const bool is_congested : {true, false}) {
     SimCluster cluster(Nodes(3));
@@ -118,7 +118,7 @@ TEST_F(ClusterTest, CongestedLeaderSurvivesAShortOutageButNotAPartition) {
     cluster.Run(milliseconds(100));
     for (const int node : cluster.Nodes()) {
       if (!is_congested || node == leader) continue;
-      cluster.network().SendFragment(leader_node, NodeId(static_cast<uint64_t>(node)));
+      cluster.network().SignalPartialMessage(leader_node, NodeId(static_cast<uint64_t>(node)));
     }
     cluster.Run(milliseconds(60));
     cluster.network().Isolate(leader_node, true);
@@ -163,7 +163,7 @@ TEST_F(ClusterTest, RestartedFollowerIgnoresResponseToReadIndexSentBeforeRestart
   const NodeId follower_node(static_cast<uint64_t>(follower));
 
   // Delay the response to the follower's first read index request until after the next write.
-  cluster.network().Hold(follower_node, true);
+  cluster.network().SetDeliveryPaused(follower_node, true);
   cluster.host(follower).ReadIndex(kGroup, kNoDeadline, [](StatusOr<LogIndex>) {});
   cluster.Run(milliseconds(20));
   cluster.RestartGroup(follower, kGroup);
@@ -181,13 +181,13 @@ TEST_F(ClusterTest, RestartedFollowerIgnoresResponseToReadIndexSentBeforeRestart
   // The restarted follower sends a new read index request, which the network drops. The delayed
   // response to the old request must not complete the new one.
   const auto read = std::make_shared<std::optional<StatusOr<LogIndex>>>();
-  cluster.network().Cut(follower_node, leader_node, true);
+  cluster.network().SetLinkCut(follower_node, leader_node, true);
   cluster.host(follower).ReadIndex(kGroup, kNoDeadline,
                                    [read](StatusOr<LogIndex> index) { *read = std::move(index); });
-  cluster.network().Hold(follower_node, false);
+  cluster.network().SetDeliveryPaused(follower_node, false);
   cluster.Run(milliseconds(20));
   EXPECT_FALSE(read->has_value());
-  cluster.network().Cut(follower_node, leader_node, false);
+  cluster.network().SetLinkCut(follower_node, leader_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return read->has_value(); }));
   ASSERT_TRUE((*read)->ok()) << (*read)->status();
   EXPECT_GE((*read)->value(), written->index);
@@ -441,7 +441,7 @@ TEST_F(ClusterTest, LaggingFollowerCatchesUpFromTheLog) {
 
 TEST_F(ClusterTest, FollowerBehindTruncatedLogGetsSnapshot) {
   SimCluster::Options options = Nodes(3);
-  options.host.log_bytes_flush = 1 << 20;
+  options.host.flush_threshold_bytes = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -465,7 +465,7 @@ TEST_F(ClusterTest, FollowerBehindTruncatedLogGetsSnapshot) {
 
 TEST_F(ClusterTest, FollowersTruncateLargeLog) {
   SimCluster::Options options = Nodes(3);
-  options.host.log_bytes_flush = 1 << 20;
+  options.host.flush_threshold_bytes = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
   const std::string large(200 << 10, 'x');
@@ -638,11 +638,11 @@ TEST_F(ClusterTest, LowDiskSpaceAllowsDeletesButRejectsWritesThatAddData) {
   };
   cluster.disk(1).SetFreeBytes(100 << 20);  // `disk_reserve_bytes` is 256 MiB.
   cluster.Run(milliseconds(200));
-  EXPECT_EQ(propose("b", DiskSpaceUse::kGrowth), Reason::kDiskFull);
-  EXPECT_EQ(propose("c", DiskSpaceUse::kRemoval), Reason::kNone);
+  EXPECT_EQ(propose("b", DiskSpaceUse::kAddData), Reason::kDiskFull);
+  EXPECT_EQ(propose("c", DiskSpaceUse::kDeleteData), Reason::kNone);
   cluster.disk(1).SetFreeBytes(60 << 20);
   cluster.Run(milliseconds(200));
-  EXPECT_EQ(propose("d", DiskSpaceUse::kRemoval), Reason::kDiskFull);
+  EXPECT_EQ(propose("d", DiskSpaceUse::kDeleteData), Reason::kDiskFull);
   EXPECT_EQ(propose("e", DiskSpaceUse::kEssential), Reason::kNone);
   // With no free space at all, the node deletes a ballast file (a file that only reserves space).
   cluster.disk(1).SetFreeBytes(0);
@@ -688,7 +688,7 @@ TEST_F(ClusterTest, AcknowledgedWritesSurviveRandomFaults) {
     options.network.loss_percent = static_cast<int>(seed % 4) * 3;
     options.network.duplicate_percent = 5;
     options.network.delay_max = milliseconds(1 + seed % 8);
-    options.host.log_bytes_flush = 20'000;
+    options.host.flush_threshold_bytes = 20'000;
     options.host.log_segment_bytes = 10'000;
     SimCluster cluster(options);
     Random random(seed);
@@ -733,8 +733,8 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasConverge) {
   constexpr int kEntries = 100'000 / kGroups;
   SimCluster::Options options = Nodes(3);
   options.group_count = kGroups;
-  options.host.log_entries_flush = 1000;
-  options.host.log_bytes_flush = 64 << 10;
+  options.host.flush_threshold_entries = 1000;
+  options.host.flush_threshold_bytes = 64 << 10;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.AllHaveLeaders(); }));

@@ -35,7 +35,7 @@ Process Open(const std::string& dir) {
   options.self = NodeId(1);
   options.dir = dir + "/log";
   options.log_segment_bytes = 256 << 10;
-  options.log_bytes_flush = 512 << 10;
+  options.flush_threshold_bytes = 512 << 10;
   HostEnvironment environment;
   environment.clock = &SystemClock();
   auto host = Host::Open(options, environment);

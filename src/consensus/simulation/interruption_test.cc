@@ -23,7 +23,7 @@ class InterruptionTest : public testing::SimTest {
   // Uses small logs, so that the leader soon truncates entries that an unreachable follower needs.
   static SimCluster::Options Nodes(int count) {
     SimCluster::Options options = SimTest::Nodes(count);
-    options.host.log_bytes_flush = 1 << 20;
+    options.host.flush_threshold_bytes = 1 << 20;
     options.host.log_segment_bytes = 1 << 20;
     return options;
   }
@@ -127,7 +127,7 @@ TEST_F(InterruptionTest, PowerLossDiscardsUnsyncedWrites) {
 TEST_F(InterruptionTest, LearnerReceivesNoEntriesFromUnpersistedTerm) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.StartJoining(2, kGroup);
+  cluster.StartJoiningReplica(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   // This write syncs the log, which also makes the new membership durable.
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
@@ -267,7 +267,7 @@ TEST_F(InterruptionTest, OlderChangesDoNotOverwriteSnapshotMembership) {
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
   const NodeId slow_node(static_cast<uint64_t>(slow));
-  cluster.StartJoining(4, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
   cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
   ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3}, {4})).ok());
   cluster.Run(milliseconds(200));
@@ -290,7 +290,7 @@ TEST_F(InterruptionTest, LearnerReceivesSnapshotThatIsSlowToSave) {
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, LogIndex(1)));
   cluster.SetLatencies(1, {.snapshots = seconds(2)});
-  cluster.StartJoining(2, kGroup);
+  cluster.StartJoiningReplica(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(1));
   EXPECT_EQ(cluster.network().snapshot_count(), 0u);
@@ -307,7 +307,7 @@ TEST_F(InterruptionTest, LogKeepsUnflushedEntriesWhileSnapshotIsSaved) {
   // Write too little data to trigger a flush, but enough to trigger a truncation.
   for (int i = 0; i < 8; ++i) ASSERT_TRUE(cluster.Write(kGroup, LargeCommand(i)).has_value());
   cluster.SetLatencies(1, {.snapshots = seconds(10)});
-  cluster.StartJoining(2, kGroup);
+  cluster.StartJoiningReplica(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(8));
   ASSERT_EQ(cluster.network().snapshot_count(), 0u);

@@ -45,8 +45,8 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
     ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{}", i)).has_value());
   }
   EXPECT_TRUE(cluster.host(1).TryReadIndex(kGroup).has_value());
-  cluster.StartJoining(2, kGroup);
-  cluster.StartJoining(3, kGroup);
+  cluster.StartJoiningReplica(2, kGroup);
+  cluster.StartJoiningReplica(3, kGroup);
   auto changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2, true), MemberOf(3, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 10); }));
@@ -79,7 +79,7 @@ TEST_F(MembershipTest, ChangeIsRejectedIfNewQuorumNeedsDeadReplica) {
 
 TEST_F(MembershipTest, MemberAddedAfterSnapshotGetsNewerSnapshot) {
   SimCluster::Options options = Nodes(3);
-  options.host.log_bytes_flush = 1 << 20;
+  options.host.flush_threshold_bytes = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -93,7 +93,7 @@ TEST_F(MembershipTest, MemberAddedAfterSnapshotGetsNewerSnapshot) {
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 61); }));
   ASSERT_EQ(cluster.network().snapshot_count(), 1u);
-  cluster.StartJoining(4, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
   const auto changed =
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -104,7 +104,7 @@ TEST_F(MembershipTest, MemberAddedAfterSnapshotGetsNewerSnapshot) {
 TEST_F(MembershipTest, AllMembersIncludingLeaderAreReplaced) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  for (uint64_t id = 4; id <= 6; ++id) cluster.StartJoining(static_cast<int>(id), kGroup);
+  for (uint64_t id = 4; id <= 6; ++id) cluster.StartJoiningReplica(static_cast<int>(id), kGroup);
   const std::vector<std::vector<Member>> steps = {
       {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true), MemberOf(5, true),
        MemberOf(6, true)},
@@ -126,7 +126,7 @@ TEST_F(MembershipTest, AllMembersIncludingLeaderAreReplaced) {
 TEST_F(MembershipTest, LeaderBeingRemovedTransfersLeadershipToLiveReplica) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.StartJoining(4, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
   auto changed =
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -167,20 +167,21 @@ TEST_F(MembershipTest, ChangeBasedOnStaleMembershipIsRejected) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
-  const LogIndex before = cluster.host(leader).GetStatus(kGroup)->members_index;
+  const LogIndex before = cluster.host(leader).GetStatus(kGroup)->membership_index;
   const std::vector<Member> members = {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)};
   ASSERT_TRUE(ChangeMembers(&cluster, members).ok());
   std::optional<StatusOr<LogIndex>> response;
-  const auto propose_change = [&](LogIndex based_on) {
+  const auto propose_change = [&](LogIndex expected_membership_index) {
     response.reset();
     cluster.host(leader).ChangeMembers(
-        kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3)}, based_on}, kNoDeadline,
+        kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3)}, expected_membership_index}, kNoDeadline,
         [&](StatusOr<LogIndex> result) { response = std::move(result); });
     cluster.RunUntil([&] { return response.has_value(); });
     return ReasonOf(response->status());
   };
   EXPECT_EQ(propose_change(before), Reason::kStaleEpoch);
-  EXPECT_EQ(propose_change(cluster.host(leader).GetStatus(kGroup)->members_index), Reason::kNone);
+  EXPECT_EQ(propose_change(cluster.host(leader).GetStatus(kGroup)->membership_index),
+            Reason::kNone);
 }
 
 TEST_F(MembershipTest, NewVoterMustBeCaughtUpLearner) {
@@ -194,17 +195,17 @@ TEST_F(MembershipTest, NewVoterMustBeCaughtUpLearner) {
   EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).status()),
             Reason::kUnavailable);
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
-  cluster.StartJoining(2, kGroup);
+  cluster.StartJoiningReplica(2, kGroup);
   EXPECT_TRUE(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).ok());
 }
 
 TEST_F(MembershipTest, MembershipSurvivesCrashes) {
   SimCluster::Options options = Nodes(3);
-  options.host.log_bytes_flush = 1 << 20;
+  options.host.flush_threshold_bytes = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.StartJoining(4, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
   const auto changed =
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -259,7 +260,7 @@ TEST_F(MembershipTest, OverwrittenMembershipChangeIsReportedAsNotApplied) {
 
 TEST_F(MembershipTest, MembershipChangeCoveredBySnapshotHasUnknownOutcome) {
   SimCluster::Options options = Nodes(3);
-  options.host.log_bytes_flush = 1 << 20;
+  options.host.flush_threshold_bytes = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "consensus/testing/random_run.h"
+#include "consensus/testing/randomized_simulation.h"
 #include "consensus/testing/sim_fixture.h"
 
 namespace vectron::consensus {
@@ -16,11 +16,11 @@ constexpr uint64_t kSeeds = 300;
 class RandomTest : public testing::SimTest, public ::testing::WithParamInterface<uint64_t> {};
 
 TEST_P(RandomTest, GroupSurvivesRandomFaults) {
-  testing::RandomRun::Stats total;
+  testing::RandomizedSimulation::Stats total;
   testing::ForEachSeed(GetParam(), kParts, kSeeds, [&](uint64_t seed) {
-    testing::RandomRun run(seed);
+    testing::RandomizedSimulation run(seed);
     const auto failure = run.Run();
-    const testing::RandomRun::Stats stats = run.GetStats();
+    const testing::RandomizedSimulation::Stats stats = run.GetStats();
     total.writes += stats.writes;
     total.terms += stats.terms;
     total.memberships += stats.memberships;

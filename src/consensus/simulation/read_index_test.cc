@@ -39,8 +39,8 @@ class ReadIndexTest : public testing::SimTest {
       cluster->SetPaused(inside, true);
       for (const int outside : cluster->Nodes()) {
         if (outside == leader || outside == follower) continue;
-        cluster->network().Cut(NodeId(inside), NodeId(outside), true);
-        cluster->network().Cut(NodeId(outside), NodeId(inside), true);
+        cluster->network().SetLinkCut(NodeId(inside), NodeId(outside), true);
+        cluster->network().SetLinkCut(NodeId(outside), NodeId(inside), true);
       }
     }
     ASSERT_TRUE(cluster->RunUntil([&] { return cluster->LeaderOf(kGroup) != leader; }));
@@ -119,7 +119,7 @@ TEST_F(ReadIndexTest, StaleLeaderAndItsLearnerServeNoReads) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
-  cluster.StartJoining(4, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
   std::vector<Member> members = cluster.host(leader).GetStatus(kGroup)->members;
   members.push_back({ReplicaId(4), NodeId(4), /*learner=*/true});
   cluster.host(leader).ChangeMembers(kGroup, {members, {}}, kNoDeadline,

@@ -67,8 +67,8 @@ TEST_F(UnsafeRecoveryTest, SurvivorRecoversAloneAndAddsMembers) {
   ASSERT_TRUE(WriteOnNode(&cluster, 1, "after a restart"));
 
   // Replicas that join by replaying the log reach the same membership as the recovered replica.
-  cluster.StartJoining(4, kGroup);
-  cluster.StartJoining(5, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
+  cluster.StartJoiningReplica(5, kGroup);
   const Member recovered{kRecoveredReplica, NodeId(1), false};
   ASSERT_EQ(ChangeMembersOnNode(
                 &cluster, 1,
@@ -115,7 +115,7 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 3u);
   // Once an old replica is destroyed, its node can host a replica of the recovered group.
   cluster.Destroy(2, kGroup);
-  cluster.StartJoining(2, kGroup, ReplicaId(12));
+  cluster.StartJoiningReplica(2, kGroup, ReplicaId(12));
   const Member recovered{kRecoveredReplica, NodeId(1), false};
   ASSERT_EQ(ChangeMembersOnNode(&cluster, 1, {recovered, {ReplicaId(12), NodeId(2), true}}),
             OkStatus());
@@ -128,8 +128,8 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
 TEST_F(UnsafeRecoveryTest, RecoverySupersedesPendingMembershipChange) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.StartJoining(4, kGroup);
-  cluster.StartJoining(5, kGroup);
+  cluster.StartJoiningReplica(4, kGroup);
+  cluster.StartJoiningReplica(5, kGroup);
   const int leader = cluster.LeaderOf(kGroup);
   const auto member = [](uint64_t id, bool learner) {
     return Member{ReplicaId(id), NodeId(id), learner};
@@ -153,7 +153,7 @@ TEST_F(UnsafeRecoveryTest, RecoverySupersedesPendingMembershipChange) {
   ASSERT_TRUE(WriteOnNode(&cluster, leader, "b"));
   EXPECT_THAT(cluster.host(leader).GetStatus(kGroup)->members,
               ::testing::ElementsAre(Member{kRecoveredReplica, NodeId(self), false}));
-  cluster.StartJoining(6, kGroup);
+  cluster.StartJoiningReplica(6, kGroup);
   ASSERT_EQ(
       ChangeMembersOnNode(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, true)}),
       OkStatus());

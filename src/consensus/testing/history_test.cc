@@ -63,7 +63,6 @@ TEST(HistoryTest, DetectsStaleReadsInRandomHistories) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
     std::vector<Operation> operations;
-    std::vector<int64_t> instants;
     uint64_t value = kAbsent;
     uint64_t next_value = 1;
     for (int64_t instant = 1'000; instant < 200'000; instant += 1'000) {

@@ -91,7 +91,7 @@ void MemoryNetwork::SendSnapshot(NodeId from, NodeId to, SnapshotTransfer transf
 }
 
 // A packet without messages tells the receiver that part of a large message has arrived.
-void MemoryNetwork::SendFragment(NodeId from, NodeId to) {
+void MemoryNetwork::SignalPartialMessage(NodeId from, NodeId to) {
   MutexLock lock(mutex_);
   queue_.emplace(std::pair(DueTime(), next_packet_++), Packet{from, to, {}, "", "", {}});
 }
@@ -168,7 +168,7 @@ TimePoint MemoryNetwork::NextDelivery() const {
   return queue_.empty() ? TimePoint::max() : queue_.begin()->first.first;
 }
 
-void MemoryNetwork::Cut(NodeId from, NodeId to, bool cut) {
+void MemoryNetwork::SetLinkCut(NodeId from, NodeId to, bool cut) {
   MutexLock lock(mutex_);
   if (cut) {
     cut_links_.emplace(from, to);
@@ -177,7 +177,7 @@ void MemoryNetwork::Cut(NodeId from, NodeId to, bool cut) {
   }
 }
 
-void MemoryNetwork::Hold(NodeId node, bool held) {
+void MemoryNetwork::SetDeliveryPaused(NodeId node, bool held) {
   MutexLock lock(mutex_);
   if (held) {
     held_nodes_.insert(node);

@@ -37,15 +37,16 @@ class MemoryNetwork {
   bool DeliverDuePackets();
 
   // Tells `to` that part of a large message from `from` has arrived. Delivers no message.
-  void SendFragment(NodeId from, NodeId to);
+  void SignalPartialMessage(NodeId from, NodeId to);
 
   // Partitions `node` from all other nodes.
   void Isolate(NodeId node, bool isolated);
   // Drops traffic from `from` to `to`, but not in the reverse direction.
-  void Cut(NodeId from, NodeId to, bool cut);
+  void SetLinkCut(NodeId from, NodeId to, bool cut);
   // Queues traffic to `node` instead of delivering it.
-  void Hold(NodeId node, bool held);
-  // Undoes Isolate, Cut, Hold and DropSnapshotResponses, and turns off packet loss.
+  void SetDeliveryPaused(NodeId node, bool held);
+  // Undoes Isolate, SetLinkCut, SetDeliveryPaused and DropSnapshotResponses, and turns off packet
+  // loss.
   void Heal();
   void SetLoss(int percent);
   // Delivers snapshots but reports failure to their senders.

@@ -12,9 +12,9 @@
 
 namespace vectron::testing {
 
-// The system under test in a RandomRun, the randomized fault-injection test of a Raft group.
-// Supplies the real state machines, a workload, and a reference model. The state machines must be
-// deterministic, and their RequestFlush method must complete synchronously.
+// The system under test in a RandomizedSimulation, the randomized fault-injection test of a Raft
+// group. Supplies the real state machines, a workload, and a reference model. The state machines
+// must be deterministic, and their RequestFlush method must complete synchronously.
 //
 // When a write fails, only the error's Reason is compared with the model's result, not its message.
 class SystemUnderTest {

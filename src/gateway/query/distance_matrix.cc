@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "model/payload/filter_ref.h"
@@ -16,7 +16,7 @@ namespace {
 class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
  public:
   MatrixExecutor(Gateway* gateway, size_t batch_queries_max, std::string collection,
-                 MatrixQuery request, RequestOptions options, Callback<Matrix> done)
+                 MatrixQuery request, RequestOptions options, Callback<DistanceMatrixResult> done)
       : gateway_(gateway),
         batch_queries_max_(batch_queries_max),
         collection_(std::move(collection)),
@@ -33,12 +33,13 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
     std::erase_if(sample_, [](const ScoredRecord& hit) { return hit.record.vectors.empty(); });
     if (sample_.size() < 2) return done_(std::move(matrix_));
     const Status sorted = RunWithBudget(options_.budget.get(), [this] {
-      ChargedSort(&sample_, [](const auto& a, const auto& b) { return a.record.id < b.record.id; });
+      InterruptibleSort(&sample_,
+                        [](const auto& a, const auto& b) { return a.record.id < b.record.id; });
       return OkStatus();
     });
     if (!sorted.ok()) return done_(sorted);
     for (const ScoredRecord& hit : sample_) matrix_.ids.push_back(hit.record.id);
-    filter_ = WithIds(matrix_.ids);
+    filter_ = HasIdFilter(matrix_.ids);
     SendBatch();
   }
 
@@ -95,10 +96,10 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
   const std::string collection_;
   const MatrixQuery request_;
   const RequestOptions options_;
-  Callback<Matrix> done_;
+  Callback<DistanceMatrixResult> done_;
   std::vector<ScoredRecord> sample_;  // In id order.
   FilterRef filter_;
-  Matrix matrix_;
+  DistanceMatrixResult matrix_;
   ResultMemory sample_memory_;
   MemoryCharge batch_memory_{options_.budget};
 };
@@ -107,11 +108,11 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
 
 void ComputeDistanceMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
                            const MatrixQuery& request, RequestOptions options,
-                           Callback<Matrix> done) {
+                           Callback<DistanceMatrixResult> done) {
   QueryTree sample;
   sample.query = SampleQuery{};
   sample.limit = request.sample_count;
-  sample.filter = AllOf(request.filter, WithVector(request.vector_name));
+  sample.filter = AllOf(request.filter, HasVectorFilter(request.vector_name));
   std::vector<QueryTree> trees;
   trees.push_back(std::move(sample));
   const Select select{.vectors = true, .vector_names = {request.vector_name}};

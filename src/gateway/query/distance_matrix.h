@@ -10,6 +10,6 @@ namespace vectron::gateway {
 // Fails with the same errors as Gateway::Query. `gateway` must stay alive until `done` is called.
 void ComputeDistanceMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
                            const MatrixQuery& request, RequestOptions options,
-                           Callback<Matrix> done);
+                           Callback<DistanceMatrixResult> done);
 
 }  // namespace vectron::gateway

@@ -80,7 +80,7 @@ double ApplyUnary(Op op, double value) {
 }  // namespace
 
 // A prefetch is a subquery that supplies the candidates to be scored. `prefetch` is its index.
-std::string ScoreName(uint32_t prefetch) {
+std::string PrefetchScoreKey(uint32_t prefetch) {
   return prefetch == 0 ? "$score" : fmt::format("$score[{}]", prefetch);
 }
 
@@ -136,7 +136,7 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
       if (term.prefetch >= prefetch_count) {
         return InvalidArgument(
             fmt::format("the formula refers to {}, but there are only {} prefetches",
-                        ScoreName(term.prefetch), prefetch_count));
+                        PrefetchScoreKey(term.prefetch), prefetch_count));
       }
       break;
     case Op::kCondition: {
@@ -206,13 +206,14 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const ScoringIn
     case Op::kScore: {
       if (const float* score = input.scores[term.prefetch]; score != nullptr) return *score;
       double default_value = 0;
-      const auto error = defaults_.at_key(ScoreName(term.prefetch)).get(default_value);
+      const auto error = defaults_.at_key(PrefetchScoreKey(term.prefetch)).get(default_value);
       return error == simdjson::SUCCESS ? default_value : 0;
     }
     case Op::kCondition: {
       const FilterInput filter_input{&input.record.id, input.record.payload, {}};
-      VECTRON_ASSIGN_OR_RETURN(const bool matches,
-                               MatchesParsed(conditions_.at(&term), filter_input, input.payload));
+      VECTRON_ASSIGN_OR_RETURN(
+          const bool matches,
+          MatchesParsedPayload(conditions_.at(&term), filter_input, input.payload));
       return matches ? 1 : 0;
     }
     case Op::kField:

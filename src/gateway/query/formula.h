@@ -20,7 +20,7 @@ inline constexpr size_t kFormulaDepthMax = 64;
 // that supply the query's candidates.
 
 // Returns the key in FormulaQuery::defaults for the score from the prefetch with the given index.
-std::string ScoreName(uint32_t prefetch);
+std::string PrefetchScoreKey(uint32_t prefetch);
 
 // Returns the payload fields that the formula reads.
 Select PayloadFieldsOf(const Expression& formula);

@@ -6,7 +6,7 @@
 #include <cmath>
 #include <utility>
 
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 
 namespace vectron::gateway {
 namespace {
@@ -39,7 +39,7 @@ void NormalizeScores(RankedHits* list) {
 }  // namespace
 
 void SortByScore(std::vector<ScoredRecord>* hits) {
-  ChargedSort(hits, [](const ScoredRecord& a, const ScoredRecord& b) {
+  InterruptibleSort(hits, [](const ScoredRecord& a, const ScoredRecord& b) {
     return a.score != b.score ? a.score > b.score : a.record.id < b.record.id;
   });
 }

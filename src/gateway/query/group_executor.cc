@@ -7,7 +7,7 @@
 #include "gateway/query/groups.h"
 #include "gateway/query/query_dispatch.h"
 #include "gateway/query/query_plan.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 #include "model/payload/filter_ref.h"
 #include "model/select.h"
 #include "model/validation.h"
@@ -98,7 +98,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
   void Search() {
     QueryTree tree = query_.query;
     tree.limit = round_limit_;
-    if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextFilter()});
+    if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextRoundFilter()});
     Select select = UnionOf(select_, SelectPaths({query_.group_by}));
     std::vector<QueryTree> trees;
     trees.push_back(std::move(tree));

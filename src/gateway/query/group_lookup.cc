@@ -13,7 +13,7 @@ namespace vectron::gateway {
 void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery query,
                            Select select, std::optional<Select> lookup, RequestOptions options,
                            Callback<GroupsWithLookup> done) {
-  EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
   auto on_groups = [gateway, from = query.lookup_collection, lookup = std::move(lookup), options,
                     done = std::move(done)](StatusOr<GroupsResult> result) mutable {
     if (!result.ok()) return done(result.status());

@@ -15,7 +15,7 @@ bool GroupCollector::AddToGroup(PayloadValue value) {
   std::string_view text;
   AggregationValue key;
   if (value.get(text) == simdjson::SUCCESS) {
-    const auto uuid = options_.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
+    const auto uuid = options_.merges_uuids ? CanonicalPayloadUuid(text) : std::nullopt;
     key = uuid.value_or(std::string(text));
   } else if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
     key = *integer > INT64_MAX ? AggregationValue(static_cast<uint64_t>(*integer))
@@ -71,10 +71,10 @@ bool GroupCollector::is_complete() const {
              [this](const Group& group) { return group.hits.size() == options_.group_size; });
 }
 
-FilterRef GroupCollector::NextFilter() const {
+FilterRef GroupCollector::NextRoundFilter() const {
   const std::string path = options_.path.ToString();
-  std::vector<FilterRef> filters = {WithField(path)};
-  if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
+  std::vector<FilterRef> filters = {NonEmptyFieldFilter(path)};
+  if (!seen_.empty()) filters.push_back(ExcludeIdsFilter({seen_.begin(), seen_.end()}));
   // If there are enough groups, match only those of the best groups that are not full yet.
   // Otherwise, match everything except the full groups.
   std::vector<FilterValue> group_values;
@@ -83,8 +83,8 @@ FilterRef GroupCollector::NextFilter() const {
     if (is_full != has_enough_groups()) group_values.push_back(groups_[i].value);
   }
   if (!group_values.empty()) {
-    filters.push_back(has_enough_groups() ? WithValueIn(path, group_values)
-                                          : WithValueNotIn(path, group_values));
+    filters.push_back(has_enough_groups() ? ValueInFilter(path, group_values)
+                                          : ValueNotInFilter(path, group_values));
   }
   return AllOf(filters);
 }

@@ -16,7 +16,7 @@ namespace vectron::gateway {
 
 // Groups hits by the string and integer values of a payload field. If the field holds an array, the
 // point joins the group of each element. Filling the groups may take several searches, called
-// rounds: the caller passes each round's hits to Add, and searches again with NextFilter.
+// rounds: the caller passes each round's hits to Add, and searches again with NextRoundFilter.
 // Not thread-safe.
 class GroupCollector {
  public:
@@ -47,7 +47,7 @@ class GroupCollector {
   // Returns the filter for the next round. It excludes points that were already seen and points of
   // groups that are full. Once `group_count` groups exist, it also excludes all points outside the
   // best `group_count` groups.
-  FilterRef NextFilter() const;
+  FilterRef NextRoundFilter() const;
 
   // Returns the best groups. A point is copied into each of its groups, with its payload only if
   // `with_payload`. Returns RESPONSE_TOO_LARGE if the points' total size exceeds `bytes_max`.

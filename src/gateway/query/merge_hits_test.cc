@@ -4,10 +4,10 @@
 #include <string>
 #include <vector>
 
-#include "gateway/query/example_vectors.h"
 #include "gateway/query/formula.h"
 #include "gateway/query/fusion.h"
 #include "gateway/query/mmr.h"
+#include "gateway/query/vector_math.h"
 #include "model/testing/json_filter.h"
 
 // Tests of reciprocal rank fusion (RRF), distribution-based score fusion (DBSF), score formulas,
@@ -152,12 +152,12 @@ TEST(ExampleVectorsTest, MultivectorSimilarityTakesTheBestMatchOfEachVector) {
 TEST(ExampleVectorsTest, SumsOnlyCompatibleVectors) {
   const QueryVector a{{1, 2}, {3, 5}};
   const QueryVector b{{10, 20}, {5, 9}};
-  EXPECT_EQ(*Sum({{a, 1}, {b, 0.5F}}), (QueryVector{{1, 7, 10}, {3, 5, 9}}));
-  EXPECT_EQ(*Sum({{{{1, 2}}, 2}, {{{1, 1}}, -1}}), (QueryVector{{1, 3}}));
-  EXPECT_EQ(Sum({{{{1, 2}}, 1}, {{{1}}, 1}}).status().message(),
+  EXPECT_EQ(*WeightedSum({{a, 1}, {b, 0.5F}}), (QueryVector{{1, 7, 10}, {3, 5, 9}}));
+  EXPECT_EQ(*WeightedSum({{{{1, 2}}, 2}, {{{1, 1}}, -1}}), (QueryVector{{1, 3}}));
+  EXPECT_EQ(WeightedSum({{{{1, 2}}, 1}, {{{1}}, 1}}).status().message(),
             "the examples have different dimensions: 2 and 1");
-  EXPECT_FALSE(Sum({{a, 1}, {{{1, 2}}, 1}}).ok());
-  EXPECT_EQ(Sum({{{{1}, {3, 5, 9}}, 1}}).status().message(),
+  EXPECT_FALSE(WeightedSum({{a, 1}, {{{1, 2}}, 1}}).ok());
+  EXPECT_EQ(WeightedSum({{{{1}, {3, 5, 9}}, 1}}).status().message(),
             "an example has 3 indices and 1 values");
 }
 

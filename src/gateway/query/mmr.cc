@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/budget.h"
-#include "gateway/query/example_vectors.h"
+#include "gateway/query/vector_math.h"
 
 namespace vectron::gateway {
 namespace {

@@ -18,7 +18,7 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
     search.vector_name = std::move(tree.vector_name);
     auto& nearest = std::get<NearestQuery>(tree.query);
     search.vector = std::move(std::get<QueryVector>(nearest.vector).values);
-    search.k = HitCountOf(tree);
+    search.k = LimitPlusOffset(tree);
     search.params = std::move(tree.params);
     search.after = std::move(tree.after);
     search.offset = tree.offset;

@@ -10,15 +10,15 @@
 #include "base/random.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
-#include "gateway/query/example_vectors.h"
 #include "gateway/query/formula.h"
 #include "gateway/query/fusion.h"
 #include "gateway/query/mmr.h"
 #include "gateway/query/vector_lookup.h"
+#include "gateway/query/vector_math.h"
 #include "gateway/query/wait_group.h"
 #include "gateway/read_requests.h"
 #include "model/payload/filter.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 #include "model/payload/filter_ref.h"
 #include "model/select.h"
 #include "model/validation.h"
@@ -63,7 +63,7 @@ FilterRef PrefetchFilter(const QueryNode& node) {
     filters.push_back(AllOf({prefetch->tree->filter, PrefetchFilter(*prefetch)}));
   }
   const FilterRef any = AnyOf(filters);
-  return any.shape().depth > kFilterDepthMax ? FilterRef() : any;
+  return any.size_stats().depth > kFilterDepthMax ? FilterRef() : any;
 }
 
 // Adds the options of the payload's text indexes, such as the tokenizer, to each filter condition
@@ -79,7 +79,7 @@ uint32_t CandidateCount(const QueryTree& tree) {
   if (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0) {
     return nearest->mmr->candidate_count;
   }
-  return HitCountOf(tree);
+  return LimitPlusOffset(tree);
 }
 
 // Calls visit(indices, values) for all vectors of a search.
@@ -301,18 +301,18 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
   FilterRef filter = FilterOf(*node);
   if (!node->prefetches.empty()) {
-    filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
+    filter = AllOf({HasIdFilter(IdsOf(node->prefetches)), filter});
     query.params.set_exact(true);  // The prefetches yield few candidates.
   }
   const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
   if (referenced_ids.size() <= kOverfetchMax && query.k + referenced_ids.size() <= UINT32_MAX) {
     query.k += static_cast<uint32_t>(referenced_ids.size());
   } else {
-    filter = AllOf({WithoutIds(referenced_ids), filter});
+    filter = AllOf({ExcludeIdsFilter(referenced_ids), filter});
   }
   query.filter = std::move(filter);
   VECTRON_RETURN_IF_ERROR(
-      stage_memory_.Add(MemoryBytes(query) + query.filter.shape().memory_bytes));
+      stage_memory_.Add(MemoryBytes(query) + query.filter.size_stats().memory_bytes));
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
   // Send an invalid search separately, so that its error can identify the query.
@@ -336,18 +336,18 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   ScrollCall& call = scrolls_.emplace_back();
   call.node = node;
   call.select = SelectFor(*node);
-  call.query.limit = HitCountOf(tree);
+  call.query.limit = LimitPlusOffset(tree);
   call.query.explain = RootOf(*node).tree->params.explain();
   std::vector<FilterRef> filters = {FilterOf(*node)};
-  if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
-  if (!ReferencedIds(*node).empty()) filters.push_back(WithoutIds(ReferencedIds(*node)));
+  if (!node->prefetches.empty()) filters.push_back(HasIdFilter(IdsOf(node->prefetches)));
+  if (!ReferencedIds(*node).empty()) filters.push_back(ExcludeIdsFilter(ReferencedIds(*node)));
   call.query.filter = AllOf(filters);
   if (const auto* order = std::get_if<OrderBy>(&tree.query)) {
     call.query.order_by = *order;
   } else if (std::holds_alternative<SampleQuery>(tree.query)) {
     call.query.sample_seed = RandomSeed();
   }
-  return stage_memory_.Add(call.query.filter.shape().memory_bytes);
+  return stage_memory_.Add(call.query.filter.size_stats().memory_bytes);
 }
 
 void QueryExecutor::SendStage() {
@@ -437,7 +437,7 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
       if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));
       MemoryCharge memory;  // The candidates and a copy of their vectors.
       VECTRON_RETURN_IF_ERROR(memory.Add(2 * MemoryBytes(hits)));
-      hits = RerankByMmr(std::move(hits), **config, nearest->mmr->diversity, HitCountOf(tree));
+      hits = RerankByMmr(std::move(hits), **config, nearest->mmr->diversity, LimitPlusOffset(tree));
     }
   }
   hits.erase(hits.begin(), hits.begin() + std::min<ptrdiff_t>(tree.offset, std::ssize(hits)));
@@ -455,7 +455,7 @@ void QueryExecutor::FetchRecords(size_t first) {
     const auto& node = nodes_[next++];
     const bool needs_fetch =
         node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty();
-    if (needs_fetch && !reads_records_inline_ && select_.includes_content())
+    if (needs_fetch && !reads_records_inline_ && select_.includes_payload_or_vectors())
       fetches_.push_back({node.get(), {}});
   }
   if (fetches_.empty()) return SendResults();
@@ -473,7 +473,7 @@ void QueryExecutor::FetchRecords(size_t first) {
       continue;
     }
     const ScrollQuery query{.limit = static_cast<uint32_t>(ids.size()),
-                            .filter = AllOf({WithIds(ids), filter})};
+                            .filter = AllOf({HasIdFilter(ids), filter})};
     gateway_->Scroll(collection_, query, select_, options_, calls->AddCall(&call.result));
   }
   calls->DoneAdding();

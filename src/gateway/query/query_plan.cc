@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "base/budget.h"
-#include "gateway/query/example_vectors.h"
 #include "gateway/query/formula.h"
+#include "gateway/query/vector_math.h"
 
 namespace vectron::gateway {
 namespace {
@@ -181,7 +181,7 @@ Status PlanRecommend(const VectorConfig& config, const RecommendQuery& query, Se
     terms.emplace_back(NormalizeIfCosine(config, VectorOf(input)),
                        -1.0F / static_cast<float>(query.negatives.size()));
   }
-  VECTRON_ASSIGN_OR_RETURN(QueryVector sum, Sum(terms));
+  VECTRON_ASSIGN_OR_RETURN(QueryVector sum, WeightedSum(terms));
   SetVector(std::move(sum), search);
   return OkStatus();
 }
@@ -231,7 +231,7 @@ Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, Quer
   // A cosine search divides that sum by its length, so score_factor multiplies the scores by the
   // same length.
   for (auto& term : terms) term.first = NormalizeIfCosine(config, std::move(term.first));
-  VECTRON_ASSIGN_OR_RETURN(QueryVector sum, Sum(terms));
+  VECTRON_ASSIGN_OR_RETURN(QueryVector sum, WeightedSum(terms));
   if (config.metric == Metric::kCosine) {
     double squares = 0;
     for (const float value : sum.values) squares += double{value} * value;

@@ -164,7 +164,7 @@ struct QueryTree {
 };
 
 // Returns limit + offset, capped at UINT32_MAX.
-inline uint32_t HitCountOf(const QueryTree& tree) {
+inline uint32_t LimitPlusOffset(const QueryTree& tree) {
   return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{tree.limit} + tree.offset, UINT32_MAX));
 }
 

@@ -101,8 +101,9 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
 
   // A real worker appends a marker entry to the shard's log and returns its index. This fake
   // returns the index of the last write.
-  void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
-    StatusOr<cluster::MarkResult> result;
+  void AppendMarker(cluster::AppendMarkerRequest request,
+                    Callback<cluster::AppendMarkerResult> done) override {
+    StatusOr<cluster::AppendMarkerResult> result;
     {
       MutexLock lock(cluster_.mutex_);
       Status status;
@@ -110,13 +111,14 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
       if (shard == nullptr) {
         result = status;
       } else {
-        result = cluster::MarkResult{LogIndex(shard->state.index)};
+        result = cluster::AppendMarkerResult{LogIndex(shard->state.index)};
       }
     }
     done(result);
   }
 
-  void TransferFiles(cluster::TransferRequest, Callback<cluster::TransferResponse> done) override {
+  void TransferFiles(cluster::FileTransferRequest,
+                     Callback<cluster::FileTransferResponse> done) override {
     done(MakeError(Reason::kUnsupported, "the fake worker has no files"));
   }
 
@@ -133,7 +135,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(std::move(result));
   }
 
-  // A replica frozen by FreezeOtherReplicas does not catch up to the log index `request.mark`, so
+  // A replica frozen by FreezeOtherReplicas does not catch up to `request.marker_index`, so
   // its hash differs from that of an up-to-date replica.
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
     StatusOr<cluster::ContentHash> result;
@@ -146,7 +148,8 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
       } else {
         const State& state =
             cluster_.ReplicaStateFor(node_, {.consistency = Consistency::kEventual}, shard);
-        result = cluster::ContentHash{state.points.size(), state.index, request.mark.value()};
+        result =
+            cluster::ContentHash{state.points.size(), state.index, request.marker_index.value()};
       }
     }
     done(result);
@@ -298,7 +301,7 @@ GatewayOptions FakeCluster::OptionsFor(const Clock& clock) {
             const uint64_t i = node.value();
             return i >= 1 && i <= workers_.size() ? workers_[i - 1].get() : nullptr;
           },
-          .poll_peers =
+          .poll_peers_for_map =
               [this] {
                 MutexLock lock(mutex_);
                 return map_;
@@ -405,8 +408,10 @@ void FakeCluster::Split(const std::string& collection, ShardId id) {
     Shard right = left;
     right.info = right_info;
     left.info = *it;
-    std::erase_if(left.state.points, [&](const auto& p) { return p.first.RingHash() > middle; });
-    std::erase_if(right.state.points, [&](const auto& p) { return p.first.RingHash() <= middle; });
+    std::erase_if(left.state.points,
+                  [&](const auto& p) { return p.first.ShardingHash() > middle; });
+    std::erase_if(right.state.points,
+                  [&](const auto& p) { return p.first.ShardingHash() <= middle; });
     infos.insert(it + 1, right_info);
     shards_.emplace(right_info.id, std::move(right));
   }
@@ -433,7 +438,7 @@ std::vector<cluster::ClusterChange> FakeCluster::Changes() {
   return changes_;
 }
 
-std::vector<PointId> FakeCluster::IdsOn(ShardId shard) {
+std::vector<PointId> FakeCluster::IdsOnShard(ShardId shard) {
   MutexLock lock(mutex_);
   std::vector<PointId> ids;
   for (const auto& [id, stored] : shards_.at(shard).state.points) ids.push_back(id);

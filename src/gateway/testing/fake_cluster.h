@@ -70,7 +70,7 @@ class FakeCluster final : public cluster::PlacementApi {
   // These return every write or read request received, including retries, in order of arrival.
   std::vector<cluster::WriteRequest> Writes();
   std::vector<std::pair<NodeId, cluster::ReadOptions>> Reads();
-  std::vector<PointId> IdsOn(ShardId shard);
+  std::vector<PointId> IdsOnShard(ShardId shard);
   // Returns the admin commands that ChangeCluster has received, except payload index changes. The
   // returned commands were only recorded, not executed.
   std::vector<cluster::ClusterChange> Changes();

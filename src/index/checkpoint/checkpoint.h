@@ -41,7 +41,7 @@ class CheckpointWriter {
   struct Counts {
     uint64_t blocks = 0;
     uint64_t live = 0;
-    uint64_t present = 0;  // Slots that hold a vector, whether live or deleted.
+    uint64_t occupied = 0;  // Slots that hold a vector, whether live or deleted.
     uint64_t indexed = 0;
   };
 

@@ -40,7 +40,7 @@ enum class BlockType : uint32_t {
   // - RaBitQ: the centroid, then a bound on the residual norm (RabitqQuantizer::radius).
   kQuantizer = 1,
   // One byte of SlotFlags per slot, then the 64-bit labels (external ids) of the slots with
-  // kSlotPresent, then their vectors.
+  // kSlotOccupied, then their vectors.
   kFloats = 2,
   // Like kFloats, with one byte per component. Used if all components are integers in 0..255.
   kBytes = 3,
@@ -76,12 +76,12 @@ struct QuantizerHeader {
 struct CheckpointFooter {
   uint64_t block_count;  // Excludes the footer.
   uint64_t live_count;
-  uint64_t present_count;
+  uint64_t occupied_count;
   uint64_t indexed_vector_count;
 };
 
 enum SlotFlags : uint8_t {
-  kSlotPresent = 1,    // The slot holds a vector.
+  kSlotOccupied = 1,   // The slot holds a vector.
   kSlotLive = 2,       // The vector was not deleted as of the checkpoint.
   kSlotIndexed = 4,    // The vector is indexed in the graph.
   kSlotDuplicate = 8,  // The vector equals its parent's, so it has no neighbor lists.

@@ -59,7 +59,7 @@ struct alignas(64) CheckpointReader::Worker {
   std::vector<std::byte> payload;
   std::vector<Slot> list;
   std::vector<float> vector;
-  uint64_t present_count = 0;
+  uint64_t occupied_count = 0;
   uint64_t out_of_range_count = 0;  // Components outside the quantizer's ranges.
   uint64_t indexed_vector_count = 0;
 };
@@ -85,11 +85,11 @@ Status CheckpointReader::Read(const std::string& path) {
   core_.slot_count.store(slot_count_, std::memory_order_release);
   Worker total;
   for (const Worker& worker : workers) {
-    total.present_count += worker.present_count;
+    total.occupied_count += worker.occupied_count;
     total.out_of_range_count += worker.out_of_range_count;
     total.indexed_vector_count += worker.indexed_vector_count;
   }
-  core_.codes.FinishRestore(total.present_count, total.out_of_range_count + has_lossy_codes_);
+  core_.codes.FinishRestore(total.occupied_count, total.out_of_range_count + has_lossy_codes_);
   const uint64_t orphan_count = MarkOrphanedDuplicatesUnindexed();
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
@@ -97,7 +97,7 @@ Status CheckpointReader::Read(const std::string& path) {
   const CheckpointFooter& footer = file.footer();
   if (live_count != file.header().live_count || footer.live_count != live_count ||
       footer.indexed_vector_count != total.indexed_vector_count ||
-      footer.present_count != total.present_count) {
+      footer.occupied_count != total.occupied_count) {
     return Corruption(
         fmt::format("checkpoint {}: vector counts do not match the header and footer", path));
   }
@@ -117,7 +117,7 @@ Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
     }
     has_vectors_ = true;
     if (block.type == BlockType::kBytes) continue;
-    if (core_.vectors.KeepAsFloats(block.first_slot, block.slot_count)) continue;
+    if (core_.vectors.EnsureFloatStorage(block.first_slot, block.slot_count)) continue;
     return MakeError(Reason::kOverloaded, fmt::format("out of memory for {} vectors", slot_count_));
   }
   return OkStatus();
@@ -201,17 +201,17 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   VECTRON_RETURN_IF_ERROR(file.ReadPayload(block, &payload));
   const uint64_t count = block.header.slot_count;
   const auto* flags = reinterpret_cast<const uint8_t*>(payload.data());
-  uint64_t present = 0;
+  uint64_t occupied = 0;
   for (uint64_t i = 0; i < count; ++i) {
     // An empty slot has no flags. A slot with a vector must be live (not deleted), indexed in the
     // graph, or both. Only an indexed slot may have kSlotDuplicate.
     const int duplicate = flags[i] & kSlotIndexed ? flags[i] & kSlotDuplicate : 0;
     const int rest = flags[i] - duplicate;
-    const bool valid = rest == 0 || rest == (kSlotPresent | kSlotLive) ||
-                       rest == (kSlotPresent | kSlotIndexed) ||
-                       rest == (kSlotPresent | kSlotLive | kSlotIndexed);
+    const bool valid = rest == 0 || rest == (kSlotOccupied | kSlotLive) ||
+                       rest == (kSlotOccupied | kSlotIndexed) ||
+                       rest == (kSlotOccupied | kSlotLive | kSlotIndexed);
     if (!valid) return file.CorruptionError(block, "invalid slot flags");
-    present += flags[i] != 0;
+    occupied += flags[i] != 0;
   }
   const bool bytes = block.header.type == BlockType::kBytes;
   const bool codes = block.header.type == BlockType::kCodes;
@@ -219,12 +219,12 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
       core_.codes.current() != nullptr ? core_.codes.current()->serialized_bytes() : 0;
   const uint64_t row_bytes =
       codes ? sizeof(uint64_t) + code_bytes : core_.options.dimension * (bytes ? 1 : sizeof(float));
-  if (payload.size() - count != present * (sizeof(uint64_t) + row_bytes)) {
+  if (payload.size() - count != occupied * (sizeof(uint64_t) + row_bytes)) {
     return file.CorruptionError(block, "block size does not match the number of used slots");
   }
-  worker->present_count += present;
+  worker->occupied_count += occupied;
   const std::byte* label_at = payload.data() + count;
-  const std::byte* row = label_at + present * sizeof(uint64_t);
+  const std::byte* row = label_at + occupied * sizeof(uint64_t);
   for (uint64_t i = 0; i < count; ++i) {
     if (flags[i] == 0) continue;
     const auto slot = static_cast<Slot>(block.header.first_slot + i);
@@ -366,11 +366,11 @@ uint64_t CheckpointReader::RestoreSlotStates() {
     const bool live = flags & kSlotLive;
     const bool lost_links = indexed && (flags & kSlotLostLinks);
     const bool needs_indexing = live && (!indexed || lost_links);
-    core_.graph.RestoreState(slot,
-                             static_cast<uint8_t>(Graph::kUsed | (indexed ? Graph::kIndexed : 0) |
-                                                  (live ? 0 : Graph::kDead) |
-                                                  (flags & kSlotDuplicate ? Graph::kDuplicate : 0) |
-                                                  (needs_indexing ? 0 : Graph::kDequeued)));
+    core_.graph.RestoreState(
+        slot, static_cast<uint8_t>(Graph::kOccupied | (indexed ? Graph::kIndexed : 0) |
+                                   (live ? 0 : Graph::kDead) |
+                                   (flags & kSlotDuplicate ? Graph::kDuplicate : 0) |
+                                   (needs_indexing ? 0 : Graph::kDequeued)));
     if (live) {
       core_.live.Set(slot);
       ++live_count;

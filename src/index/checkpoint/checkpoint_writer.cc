@@ -77,7 +77,7 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
     VECTRON_RETURN_IF_ERROR(
         WriteSlots(first, std::min(slots_per_block, live_slots_.slot_count - first), &file));
   }
-  const CheckpointFooter footer{counts_.blocks, counts_.live, counts_.present, counts_.indexed};
+  const CheckpointFooter footer{counts_.blocks, counts_.live, counts_.occupied, counts_.indexed};
   VECTRON_RETURN_IF_ERROR(
       file.WriteBlock(BlockType::kFooter, live_slots_.slot_count, 0, &footer, sizeof(footer)));
   return file.Sync();
@@ -162,11 +162,11 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
     if (!live && !(indexed && (state & Graph::kDead))) continue;
     const bool duplicate = indexed && (state & Graph::kDuplicate);
     flags_[i] =
-        static_cast<uint8_t>(kSlotPresent | (live ? kSlotLive : 0) | (indexed ? kSlotIndexed : 0) |
+        static_cast<uint8_t>(kSlotOccupied | (live ? kSlotLive : 0) | (indexed ? kSlotIndexed : 0) |
                              (duplicate ? kSlotDuplicate : 0));
     labels_.push_back(core_.labels[slot]);
     CollectRow(slot);
-    ++counts_.present;
+    ++counts_.occupied;
     counts_.live += live;
     counts_.indexed += indexed;
   }

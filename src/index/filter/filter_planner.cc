@@ -36,7 +36,8 @@ constexpr uint64_t kClusteredCountMin = 1600;
 // Returns the selectivity that a traversal of the matches encounters.
 double EffectiveSelectivity(const FilterStats& stats) {
   const double selectivity = Selectivity(stats);
-  return CanSearchClustered(stats) ? std::max(selectivity, stats.local_selectivity) : selectivity;
+  return HasEnoughMatchesForClusteredSearch(stats) ? std::max(selectivity, stats.local_selectivity)
+                                                   : selectivity;
 }
 
 }  // namespace
@@ -76,7 +77,7 @@ double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs)
   const double degree = stats.degree;
   switch (plan) {
     case FilterPlan::kScan: {
-      const double row = costs.ScanRow(matches * static_cast<double>(stats.row_bytes));
+      const double row = costs.ScanCostPerRow(matches * static_cast<double>(stats.row_bytes));
       return (stats.has_bitmap_filter ? 0 : node_count * costs.filter_check) +
              matches * (kScanMatchCost + row);
     }
@@ -92,7 +93,7 @@ double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs)
   return std::min(ef / Selectivity(stats), node_count) * kInlineExpandFactor * costs.expand;
 }
 
-bool CanSearchClustered(const FilterStats& stats) {
+bool HasEnoughMatchesForClusteredSearch(const FilterStats& stats) {
   return stats.matches >= kClusteredCountMin && Selectivity(stats) >= kClusteredSelectivityMin;
 }
 

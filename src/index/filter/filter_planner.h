@@ -28,7 +28,7 @@ bool HasFewMatches(const FilterStats& stats);
 
 // Assuming that the matches are clustered, returns true if there are enough of them for a graph
 // search to find the nearest ones.
-bool CanSearchClustered(const FilterStats& stats);
+bool HasEnoughMatchesForClusteredSearch(const FilterStats& stats);
 
 // Returns the cheapest plan that is expected to find the matches. Only the ratios of the costs
 // matter; see docs/adr/0012.

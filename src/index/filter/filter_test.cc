@@ -219,13 +219,13 @@ TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
 
 TEST(FilterPlanner, InterpolatesScanCostByWorkingSetSize) {
   const PlanCosts costs{.scan_row = {4, 8}, .uncached_scan_row = 20};
-  EXPECT_EQ(costs.ScanRow(1), 4);
-  EXPECT_EQ(costs.ScanRow(512 << 10), 4);
-  EXPECT_NEAR(costs.ScanRow(1 << 20), 6, 1e-9);
-  EXPECT_EQ(costs.ScanRow(2 << 20), 8);
-  EXPECT_NEAR(costs.ScanRow(4 << 20), 14, 1e-9);
-  EXPECT_EQ(costs.ScanRow(8 << 20), 20);
-  EXPECT_EQ(costs.ScanRow(1e12), 20);
+  EXPECT_EQ(costs.ScanCostPerRow(1), 4);
+  EXPECT_EQ(costs.ScanCostPerRow(512 << 10), 4);
+  EXPECT_NEAR(costs.ScanCostPerRow(1 << 20), 6, 1e-9);
+  EXPECT_EQ(costs.ScanCostPerRow(2 << 20), 8);
+  EXPECT_NEAR(costs.ScanCostPerRow(4 << 20), 14, 1e-9);
+  EXPECT_EQ(costs.ScanCostPerRow(8 << 20), 20);
+  EXPECT_EQ(costs.ScanCostPerRow(1e12), 20);
 }
 
 // A clock that counts calls to Now() and advances by `step` on each.

@@ -8,7 +8,7 @@ namespace vectron::index {
 namespace {
 
 // The pass rate is the fraction of recent candidates that passed the filter. InlineFilter first
-// checks it after InlineFilterBounds::nodes_min node expansions, and then at this interval.
+// checks it after InlineFilterParams::nodes_min node expansions, and then at this interval.
 constexpr size_t kPassRateCheckInterval = 24;
 constexpr size_t kPassRateDivisor = 5;  // The minimum pass rate is 1/5.
 // A match is a node that passes the filter. If fewer than this many matches lie within two hops of
@@ -57,13 +57,13 @@ void FilteredGraphSearch::Gather(Slot slot, size_t* count) {
 }
 
 TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Candidate start,
-                                                  const InlineFilterBounds& bounds,
+                                                  const InlineFilterParams& params,
                                                   CandidatePool* found) {
   CandidatePool& pool = scratch_.pool;
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
-  pool.Reset(bounds.pool_capacity);
-  const Beam& beam = bounds.beam;
+  pool.Reset(params.pool_capacity);
+  const Beam& beam = params.beam;
   found->Reset(beam.width_max());
   visited.Insert(start.slot);
   pool.Insert(start.distance, start.slot);
@@ -71,7 +71,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Ca
 
   size_t tested = 0;
   size_t passed = 0;
-  size_t next_check = bounds.nodes_min;
+  size_t next_check = params.nodes_min;
   bool matches_exhausted = false;  // Set when no more matches are expected.
   Slot node = kNoSlot;
   for (uint32_t expanded = 0; pool.ExpandNext(&node); ++expanded) {
@@ -80,18 +80,18 @@ TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Ca
     const float bound = beam.Prune(found);
     if (candidate_distance > bound) break;
     if (matches_exhausted && expanded >= beam.width) {
-      if ((*found)[bounds.matches_min - 1].distance < candidate_distance) break;
+      if ((*found)[params.matches_min - 1].distance < candidate_distance) break;
       return TraversalResult::kNeedsFallback;
     }
     if (expanded == next_check) {
       matches_exhausted = found->size() < beam.width && passed * kPassRateDivisor < tested;
-      if (matches_exhausted && found->size() < bounds.matches_min)
+      if (matches_exhausted && found->size() < params.matches_min)
         return TraversalResult::kNeedsFallback;
       tested = passed = 0;
       next_check += kPassRateCheckInterval;
     }
     size_t count = 0;
-    graph_.ForEachMarkedLink(node, 0, [&](Slot neighbor) {
+    graph_.ForEachRawLink(node, 0, [&](Slot neighbor) {
       if (neighbor < slot_limit_ && visited.Insert(neighbor)) Gather(neighbor, &count);
     });
     for (Slot duplicate = graph_.NextDuplicate(node);
@@ -254,7 +254,7 @@ size_t FilteredGraphSearch::GatherTwoHops(Slot node) {
   const uint32_t degree = graph_.degree_max(0);
   size_t count = 0;
   size_t intermediate_count = 0;
-  graph_.ForEachMarkedLink(node, 0, [&](Slot neighbor) {
+  graph_.ForEachRawLink(node, 0, [&](Slot neighbor) {
     if (neighbor >= slot_limit_ || visited.Contains(neighbor)) return;
     if (filter_.Passes(neighbor)) {
       visited.Insert(neighbor);

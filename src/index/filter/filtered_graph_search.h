@@ -30,7 +30,7 @@ class FilteredGraphSearch {
         slot_limit_(slot_limit),
         scratch_(*scratch) {}
 
-  struct InlineFilterBounds {
+  struct InlineFilterParams {
     Beam beam;             // How many matching nodes to keep (HNSW's ef).
     size_t nodes_min;      // Nodes to expand before first checking the filter's pass rate.
     size_t pool_capacity;  // How many candidates to keep, whether they match or not.
@@ -39,11 +39,11 @@ class FilteredGraphSearch {
   // Searches the graph from `start`, through matching and non-matching nodes, and collects the
   // matches in `found`. Stops when no unexpanded candidate is near enough to enter `found`. If few
   // candidates pass the filter, the outcome depends on the number of matches found so far:
-  // - Fewer than `bounds.matches_min`: returns kNeedsFallback.
+  // - Fewer than `params.matches_min`: returns kNeedsFallback.
   // - Otherwise: expands as many nodes as an unfiltered search would, and succeeds only if the
   //   nearest `matches_min` matches are nearer than every unexpanded candidate.
   TraversalResult InlineFilter(const PreparedQuery& query, Candidate start,
-                               const InlineFilterBounds& bounds, CandidatePool* found);
+                               const InlineFilterParams& params, CandidatePool* found);
 
   // Traverses only matching nodes. Expanding a node visits its matching neighbors and the matching
   // neighbors of its non-matching neighbors (ACORN-1: Patel et al., "ACORN: Performant and

@@ -43,7 +43,7 @@ double MedianCost(const Clock& clock, size_t repeats, Run&& run) {
 
 // Returns live slots spread over the whole index, in ascending order and at irregular intervals.
 // Their rows total about `bytes`.
-std::vector<Slot> SpreadSlots(const CostSample& sample, uint64_t bytes, Random* random) {
+std::vector<Slot> SpreadSlots(const CostMeasurementInput& sample, uint64_t bytes, Random* random) {
   std::vector<Slot> slots;
   const uint64_t count = std::max<uint64_t>(bytes / sample.scorer.row_bytes(), 1);
   const uint64_t step = std::max<uint64_t>(sample.slot_count / count, 1);
@@ -55,7 +55,7 @@ std::vector<Slot> SpreadSlots(const CostSample& sample, uint64_t bytes, Random* 
 }
 
 // Returns random live nodes of the graph.
-std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
+std::vector<Slot> RandomNodes(const CostMeasurementInput& sample, size_t count) {
   constexpr size_t kTriesFactor = 8;
   std::vector<Slot> nodes;
   Random random(sample.slot_count);
@@ -68,7 +68,7 @@ std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
 
 // Returns the nanoseconds per row of a brute-force scan of `slots`. Like a real scan, it prefetches
 // the next batch of rows while computing distances for the current one, and keeps the best results.
-double ScanOnce(const CostSample& sample, const PreparedQuery& query,
+double ScanOnce(const CostMeasurementInput& sample, const PreparedQuery& query,
                 const std::vector<Slot>& slots, CandidatePool* best) {
   constexpr size_t kBest = 64;
   best->Reset(kBest);
@@ -101,8 +101,8 @@ double ScanOnce(const CostSample& sample, const PreparedQuery& query,
 // For each working set size, measures the cost of rows that are in the CPU cache, by
 // scanning the same rows twice and timing the second scan. Then measures the uncached cost on a
 // different sample of rows.
-void MeasureScans(const CostSample& sample, const PreparedQuery& query, CandidatePool* best,
-                  PlanCosts* costs) {
+void MeasureScans(const CostMeasurementInput& sample, const PreparedQuery& query,
+                  CandidatePool* best, PlanCosts* costs) {
   Random random(sample.slot_count);
   for (size_t i = 0; i < PlanCosts::kWorkingSetBytes.size(); ++i) {
     const auto slots = SpreadSlots(sample, PlanCosts::kWorkingSetBytes[i], &random);
@@ -114,7 +114,7 @@ void MeasureScans(const CostSample& sample, const PreparedQuery& query, Candidat
       std::max(ScanOnce(sample, query, others, best), costs->scan_row.back());
 }
 
-double MeasureExpansion(const CostSample& sample, const std::vector<Slot>& nodes,
+double MeasureExpansion(const CostMeasurementInput& sample, const std::vector<Slot>& nodes,
                         GraphSearchScratch* scratch) {
   const GraphSearcher graph_searcher(sample.graph, sample.scorer, sample.slot_count);
   PreparedQuery query;
@@ -129,7 +129,7 @@ double MeasureExpansion(const CostSample& sample, const std::vector<Slot>& nodes
 // Returns the nanoseconds to check one node against a filter. Like a two-hop filtered search, it
 // checks the neighbors of each node's neighbors. The bitmap of live slots stands in for the filter.
 // For realistic cache behavior, `nodes` should be close together, like those that a search visits.
-double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nodes,
+double MeasureFilterCheck(const CostMeasurementInput& sample, const std::vector<Slot>& nodes,
                           GraphSearchScratch* scratch) {
   scratch->visited.Reset(sample.slot_count);
   const uint32_t degree = sample.graph.degree_max(0);
@@ -159,7 +159,7 @@ double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nod
 
 }  // namespace
 
-double PlanCosts::ScanRow(double working_set_bytes) const {
+double PlanCosts::ScanCostPerRow(double working_set_bytes) const {
   double low_bytes = static_cast<double>(kWorkingSetBytes[0]);
   double low = scan_row[0];
   for (size_t i = 1; i <= kWorkingSetBytes.size(); ++i) {
@@ -188,7 +188,8 @@ PlanCosts DefaultCosts(size_t row_bytes, uint32_t degree) {
   return costs;
 }
 
-std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScratch* scratch) {
+std::optional<PlanCosts> MeasureCosts(const CostMeasurementInput& sample,
+                                      GraphSearchScratch* scratch) {
   PlanCosts costs = DefaultCosts(sample.scorer.row_bytes(), sample.graph.degree_max(0));
   const std::vector<Slot> nodes = RandomNodes(sample, kSampleSearches);
   if (nodes.empty()) return costs;
@@ -215,7 +216,7 @@ bool PlanCostCache::IsUpToDate(uint64_t node_count, uint64_t row_bytes) const {
          row_bytes == row_bytes_.load(std::memory_order_relaxed);
 }
 
-PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t node_count,
+PlanCosts PlanCostCache::For(const CostMeasurementInput& sample, uint64_t node_count,
                              GraphSearchScratch* scratch) const {
   const uint64_t row_bytes = sample.scorer.row_bytes();
   if (node_count < kNodeCountMin) return DefaultCosts(row_bytes, sample.graph.degree_max(0));

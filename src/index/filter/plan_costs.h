@@ -30,14 +30,14 @@ struct PlanCosts {
   double filter_check = 0;
 
   // Returns the cost of one row for a working set of `working_set_bytes`, by interpolation.
-  double ScanRow(double working_set_bytes) const;
+  double ScanCostPerRow(double working_set_bytes) const;
 };
 
 // Returns costs for the given row size and degree, based on measurements from a reference machine.
 PlanCosts DefaultCosts(size_t row_bytes, uint32_t degree);
 
 // The index state on which costs are measured.
-struct CostSample {
+struct CostMeasurementInput {
   const Graph& graph;
   const Scorer& scorer;
   const SlotBitmap& live;
@@ -50,7 +50,8 @@ struct CostSample {
 // which keeps the index's memory from being freed. Returns the default costs if measuring is
 // impossible, for example because the clock does not advance. Returns nullopt if the current
 // request exhausts its work budget (base/budget.h).
-std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScratch* scratch);
+std::optional<PlanCosts> MeasureCosts(const CostMeasurementInput& sample,
+                                      GraphSearchScratch* scratch);
 
 // Caches the plan costs of an index. A small index uses the default costs, because every plan is
 // fast there. In a larger index, the first search that needs the costs measures them. They are
@@ -59,7 +60,8 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
 // Thread-safe.
 class PlanCostCache {
  public:
-  PlanCosts For(const CostSample& sample, uint64_t node_count, GraphSearchScratch* scratch) const;
+  PlanCosts For(const CostMeasurementInput& sample, uint64_t node_count,
+                GraphSearchScratch* scratch) const;
 
  private:
   bool IsUpToDate(uint64_t node_count, uint64_t row_bytes) const;

@@ -9,11 +9,10 @@ namespace {
 // A consolidation pass, which removes deleted nodes from the graph, starts when 1/kDeadDivisor of
 // the nodes are deleted.
 constexpr uint64_t kDeadDivisor = 10;
-// A search is called obstructed if most of the nodes it found were deleted. A pass starts early
-// once obstructed searches have wasted about as much time as the pass would take. One such search
-// wastes about 300 us and a pass takes about 100 ns per neighbor list, so one search costs roughly
-// as much as this many lists.
-constexpr uint64_t kListsPerObstructedSearch = 4096;
+// A pass starts early once searches that found mostly deleted nodes have wasted about as much time
+// as the pass would take. One such search wastes about 300 us and a pass takes about 100 ns per
+// neighbor list, so one search costs roughly as much as this many lists.
+constexpr uint64_t kListsPerMostlyDeletedSearch = 4096;
 // One call to Sweep stops when it has examined kSlotsPerStep slots or made kRepairsPerStep repairs.
 constexpr uint64_t kSlotsPerStep = 8192;
 constexpr uint64_t kRepairsPerStep = 256;
@@ -85,12 +84,13 @@ bool Consolidator::MaybeStartPass() {
       context_.indexed_vector_count.load(std::memory_order_relaxed);
   const uint64_t dead = context_.dead_count.load(std::memory_order_relaxed) - deferred_.size() -
                         never_indexed_.size();
-  const uint64_t obstructed = context_.obstructed_search_count.load(std::memory_order_relaxed);
+  const uint64_t slowed_searches =
+      context_.mostly_deleted_search_count.load(std::memory_order_relaxed);
   const bool searches_waste_too_much =
-      obstructed > 0 && obstructed * kListsPerObstructedSearch >= indexed_vector_count;
+      slowed_searches > 0 && slowed_searches * kListsPerMostlyDeletedSearch >= indexed_vector_count;
   const bool start_early = std::exchange(is_purge_requested_, false) || searches_waste_too_much;
   if (dead == 0 || (!start_early && dead * kDeadDivisor < indexed_vector_count)) return false;
-  context_.obstructed_search_count.store(0, std::memory_order_relaxed);
+  context_.mostly_deleted_search_count.store(0, std::memory_order_relaxed);
   SelectSlotsToRemove();
   if (removing_slots_.empty()) return false;
   for (const Slot slot : removing_slots_) context_.removing.Set(slot);
@@ -217,9 +217,9 @@ void Consolidator::ClearRemovedStates() {
 void Consolidator::Free(std::vector<Slot>* freed) {
   for (const Slot slot : removing_slots_) context_.removing.Clear(slot);
   context_.dead_count.fetch_sub(removing_slots_.size(), std::memory_order_relaxed);
-  // Most searches that were obstructed during this pass were obstructed by the nodes just removed,
-  // so they must not trigger another pass.
-  context_.obstructed_search_count.store(0, std::memory_order_relaxed);
+  // Most of the searches counted during this pass found the nodes that were just removed, so they
+  // must not trigger another pass.
+  context_.mostly_deleted_search_count.store(0, std::memory_order_relaxed);
   freed->insert(freed->end(), removing_slots_.begin(), removing_slots_.end());
   removing_slots_.clear();
   oldest_removing_sequence_ = kNoSnapshot;

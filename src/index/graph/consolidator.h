@@ -54,7 +54,7 @@ class Consolidator {
     // Deleted slots that are not free yet. The caller increments it before calling AddDead.
     std::atomic<uint64_t>& dead_count;
     // Number of searches that found mostly deleted nodes. Reset at the start and end of a pass.
-    std::atomic<uint64_t>& obstructed_search_count;
+    std::atomic<uint64_t>& mostly_deleted_search_count;
   };
 
   static constexpr uint64_t kNoSnapshot = ~uint64_t{0};

@@ -59,7 +59,7 @@ GraphBuilder::GraphBuilder(Graph& graph, const SlotBitmap& live, const SlotBitma
       selector_(graph, live),
       ef_construction_(ef_construction) {}
 
-void GraphBuilder::Link(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+void GraphBuilder::InsertNode(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   const int level = graph_.LevelOf(slot);
   scorer.PrepareNode(slot, &scratch->node);
   for (;;) {
@@ -70,7 +70,7 @@ void GraphBuilder::Link(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
       break;
     }
     if (!removing_.Test(entry.slot)) {
-      if (TryLink(scorer, slot, level, entry, scratch)) break;
+      if (TryInsertNode(scorer, slot, level, entry, scratch)) break;
     } else {
       // The consolidator is removing the entry point and will choose a new one shortly.
       sched_yield();
@@ -107,16 +107,16 @@ void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch
   }
 }
 
-bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
-                           LinkScratch* scratch) {
+bool GraphBuilder::TryInsertNode(const Scorer& scorer, Slot slot, int level,
+                                 Graph::EntryPoint entry, LinkScratch* scratch) {
   // The slot count must be loaded after `entry` was read, so that entry.slot < slot count.
   const GraphSearcher graph_searcher(graph_, scorer, slot_count_.load(std::memory_order_acquire));
   if (!FindNeighbors(graph_searcher, scorer, slot, level, entry, scratch)) {
     // The quantized codes are too imprecise to rank the candidates. Use full-precision vectors.
     const Scorer floats = scorer.WithFloats();
     floats.PrepareNode(slot, &scratch->node);
-    const bool inserted = TryLink(floats, slot, level, entry, scratch);
-    if (!inserted) scorer.PrepareNode(slot, &scratch->node);  // Link retries with `scorer`.
+    const bool inserted = TryInsertNode(floats, slot, level, entry, scratch);
+    if (!inserted) scorer.PrepareNode(slot, &scratch->node);  // InsertNode retries with `scorer`.
     return inserted;
   }
   const bool is_orphan = graph_.Parent(slot) == kNoSlot && graph_.root() != slot;
@@ -390,7 +390,7 @@ void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot old_head, LinkScr
   }
   graph_.SetParent(promoted, kNoSlot);
   graph_.SetLinks(promoted, 0, next != kNoSlot ? std::vector<Slot>{next} : std::vector<Slot>{});
-  Link(scorer, promoted, scratch);
+  InsertNode(scorer, promoted, scratch);
 }
 
 // If the duplicate after `slot` in its chain is being removed, links `slot` to the next surviving
@@ -425,7 +425,7 @@ bool GraphBuilder::Repair(const Scorer& scorer, Slot slot, LinkScratch* scratch)
     needs_reinsertion = level == 0 && scratch->selected.size() < kLinksMin;
   }
   // Nearly all of the node's neighbors were removed, so it probably lost most incoming links too.
-  if (needs_reinsertion) Link(scorer, slot, scratch);
+  if (needs_reinsertion) InsertNode(scorer, slot, scratch);
   return repaired;
 }
 
@@ -472,7 +472,7 @@ bool GraphBuilder::RepairLevel(const Scorer& scorer, Slot slot, int level, LinkS
     selector_.Select(scorer, graph_.degree_max(level), scratch);
   } else {
     selector_.PreferLive(&candidates);
-    selector_.Extend(scorer, graph_.degree_max(level), scratch);
+    selector_.SelectAllowingDuplicates(scorer, graph_.degree_max(level), scratch);
   }
   graph_.SetLinks(slot, level, list);
   return true;

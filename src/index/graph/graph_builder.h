@@ -21,9 +21,9 @@ namespace vectron::index {
 // A slot is a node's position in the index. The `removing` bitmap marks deleted nodes whose slots
 // are about to be freed. The builder never adds a link to such a node.
 //
-// Thread safety: any number of threads may call Link, each with its own scratch and under an epoch
-// guard. Synchronization uses per-node locks. Reparent and Repair must be called by one thread at a
-// time.
+// Thread safety: any number of threads may call InsertNode, each with its own scratch and under an
+// epoch guard. Synchronization uses per-node locks. Reparent and Repair must be called by one
+// thread at a time.
 class GraphBuilder {
  public:
   // `slot_count` is the number of slots ever used.
@@ -31,7 +31,7 @@ class GraphBuilder {
                const std::atomic<uint64_t>& slot_count, uint32_t ef_construction);
 
   // Selects neighbors for `slot` and makes it reachable. The caller then marks it as indexed.
-  void Link(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+  void InsertNode(const Scorer& scorer, Slot slot, LinkScratch* scratch);
 
   // If the parent of `slot` is being removed, assigns a new one so that `slot` stays reachable, and
   // returns true.
@@ -48,8 +48,8 @@ class GraphBuilder {
 
  private:
   void OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch);
-  bool TryLink(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
-               LinkScratch* scratch);
+  bool TryInsertNode(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
+                     LinkScratch* scratch);
   size_t FindCandidates(const GraphSearcher& graph_searcher, Slot slot, int level, size_t ef,
                         LinkScratch* scratch);
   void SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,

@@ -109,7 +109,7 @@ template <typename Visited, typename Rows>
 size_t GraphSearcher::GatherNeighbors(Slot node, int level, const Rows& rows, Visited* visited,
                                       GraphSearchScratch* scratch) const {
   size_t count = 0;
-  graph_.ForEachMarkedLink(node, level, [&](Slot neighbor) {
+  graph_.ForEachRawLink(node, level, [&](Slot neighbor) {
     const bool is_below_limit = neighbor < slot_limit_;
     if constexpr (std::is_same_v<Visited, LossyVisitedSet>) {
       // Branch-free, because whether a neighbor is new is unpredictable.
@@ -134,7 +134,7 @@ void GraphSearcher::PrefetchNextRows(const CandidatePool& pool, const Rows& rows
   Slot next = kNoSlot;
   pool.PeekNext(1, [&](Slot slot) { next = slot; });
   if (next == kNoSlot) return;
-  graph_.ForEachMarkedLink(next, 0, [&](Slot neighbor) {
+  graph_.ForEachRawLink(next, 0, [&](Slot neighbor) {
     if (neighbor < slot_limit_) rows.Prefetch(rows.Row(neighbor));
   });
 }

@@ -32,24 +32,25 @@ struct GraphSearchScratch {
 };
 
 // Defines which candidates a search keeps and expands (adaptive ef). The search keeps the `width`
-// nearest candidates, plus those almost as near as the `k`-th, up to `growth_max` times `width` in
-// total. The extra candidates help when hundreds of nodes are almost equally near the query.
-// Distances then say little about which node to expand, so a fixed ef would give poor recall.
+// nearest candidates, plus those almost as near as the `k`-th, up to `width_factor_max` times
+// `width` in total. The extra candidates help when hundreds of nodes are almost equally near the
+// query. Distances then say little about which node to expand, so a fixed ef would give poor
+// recall.
 struct Beam {
   size_t width = 0;  // ef
-  size_t growth_max = 1;
+  size_t width_factor_max = 1;
   size_t k = 1;  // At most `width`.
   // A candidate is almost as near as the k-th if
   //   distance - min_distance < distance_ratio * (k-th distance - min_distance).
-  // `min_distance` is 0 for all metrics except inner product (see Scorer::MinDistance).
+  // `min_distance` is 0 for all metrics except inner product (see Scorer::DistanceLowerBound).
   float distance_ratio = 1;
   float min_distance = 0;
 
-  size_t width_max() const { return width * growth_max; }
+  size_t width_max() const { return width * width_factor_max; }
   // Drops the candidates outside the beam from `pool`, whose capacity must be width_max(). Returns
   // the distance that a new candidate must be below.
   float Prune(CandidatePool* pool) const {
-    if (growth_max == 1 || pool->size() < width) return pool->bound();
+    if (width_factor_max == 1 || pool->size() < width) return pool->bound();
     const float near_bound =
         min_distance + distance_ratio * ((*pool)[k - 1].distance - min_distance);
     pool->PruneBeyond(width, near_bound);

@@ -54,8 +54,8 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   constexpr size_t kSampleSize = 16;
   // The fraction of the true nearest candidates that a search on quantized codes may miss. A miss
   // costs little, because the next candidate is nearly as good a neighbor.
-  const double loss_max = scorer.low_bit() ? 0.1 : 0.02;
-  if (scorer.uses_floats() || scorer.LosslessRows()) return false;
+  const double loss_max = scorer.uses_low_bit_codes() ? 0.1 : 0.02;
+  if (scorer.uses_floats() || scorer.IsLossless()) return false;
   const std::vector<Candidate>& candidates = scratch->candidates;
   const size_t count = std::min(candidates.size(), kSampleSize);
   if (count == 0) return false;
@@ -67,14 +67,14 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   for (size_t i = 0; i < count; ++i) {
     rows[i] = floats.Row(candidates[i].slot);
     floats.Prefetch(rows[i]);
-    quantized[i] = static_cast<float>(scorer.ToMetric(candidates[i].distance));
+    quantized[i] = static_cast<float>(scorer.ToHitDistance(candidates[i].distance));
     slots[i] = candidates[i].slot;
   }
   floats.PrepareNode(slot, &scratch->origin);
   floats.Distances(scratch->origin, rows.data(), count, exact.data());
   floats.AdjustForNorms(scratch->origin, slots.data(), count, exact.data());
   const QuantizationNoise noise(exact.data(), quantized.data(), count);
-  const double bound = scorer.ToMetric(scratch->graph_search.pool.bound());
+  const double bound = scorer.ToHitDistance(scratch->graph_search.pool.bound());
   bool needs_fallback = noise.ExpectedRecallLoss(exact.data(), count, bound) > loss_max;
   // Selection depends on ratios of distances, so also limit the relative error.
   const double noise_max = floats.is_squared() ? 0.25 : 0.125;
@@ -144,7 +144,8 @@ void NeighborSelector::SelectWithReplacement(const Scorer& scorer, size_t count_
   AddUnoccluded(scorer, {AlphaOf(scorer), count_max, kOverflowCandidatesMax}, scratch);
 }
 
-void NeighborSelector::Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const {
+void NeighborSelector::SelectAllowingDuplicates(const Scorer& scorer, size_t count_max,
+                                                LinkScratch* scratch) const {
   AddUnoccluded(scorer, {AlphaOf(scorer), count_max}, scratch);
 }
 

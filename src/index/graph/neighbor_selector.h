@@ -74,7 +74,7 @@ class NeighborSelector {
   // neighbor (see LinkScratch::dominated).
   void SelectWithReplacement(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
   // Like Select, but does not limit duplicates.
-  void Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
+  void SelectAllowingDuplicates(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
 
  private:
   struct Limits {

@@ -10,7 +10,7 @@
 namespace vectron::index {
 
 // Kernels::dot_packed reads rows in units of this size.
-inline constexpr size_t kPackedUnitBytes = 32;
+inline constexpr size_t kPackedRowAlignmentBytes = 32;
 
 // The result of Kernels::sum_scaled_query. The scalar quantizer decodes dimension d as
 // low[d] + step[d] * code[d], so an inner product multiplies code[d] by the factor
@@ -57,7 +57,7 @@ struct Kernels {
                             uint32_t* sums);
 
   // Inner products with rows that pack 8 / `bits` components into each byte, for `bits` of 1, 2 or
-  // 4. Each row is `bytes` long, a multiple of kPackedUnitBytes. Component p of byte j is
+  // 4. Each row is `bytes` long, a multiple of kPackedRowAlignmentBytes. Component p of byte j is
   // multiplied by query[p * bytes + j]:
   // sums[i] = sum over p and j of query[p * bytes + j] * ((rows[i][j] >> (p * bits)) % 2^bits).
   // At most 65,536 dimensions.

@@ -272,7 +272,7 @@ void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count,
   for (size_t first = 0; first < count; first += 4) {
     const FourRows four(rows, first, count);
     __m256i sum[4] = {};
-    for (size_t j = 0; j < bytes; j += kPackedUnitBytes) {
+    for (size_t j = 0; j < bytes; j += kPackedRowAlignmentBytes) {
 #pragma GCC unroll 4
       for (size_t i = 0; i < 4; ++i) {
         __m256i x = _mm256_loadu_si256(reinterpret_cast<const __m256i*>(four.row[i] + j));

@@ -15,7 +15,7 @@ uint64_t FootprintBytes(uint64_t bytes) {
   return RoundUp(bytes, bytes > kSmallArrayBytesMax ? kHugePageBytes : kPageBytes) + kPageBytes;
 }
 
-uint64_t Discard(std::byte* start, size_t bytes) {
+uint64_t ReleaseMemory(std::byte* start, size_t bytes) {
   const auto address = reinterpret_cast<uintptr_t>(start);
   const size_t before = RoundUp(address, kPageBytes) - address;
   if (before >= bytes) return 0;

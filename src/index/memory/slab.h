@@ -27,7 +27,7 @@ uint64_t FootprintBytes(uint64_t bytes);
 
 // Returns the whole pages within [start, start + bytes) to the OS. They read as zeros and use no
 // memory until written again. Returns the number of bytes released.
-uint64_t Discard(std::byte* start, size_t bytes);
+uint64_t ReleaseMemory(std::byte* start, size_t bytes);
 
 // An anonymous memory mapping, aligned to huge pages and initially zero. Pages are allocated on
 // first touch, so untouched parts cost nothing.

@@ -46,11 +46,11 @@ bool SlabArray::AddSlab() {
   return true;
 }
 
-uint64_t SlabArray::Discard(uint64_t first, uint64_t count) {
+uint64_t SlabArray::ReleaseMemory(uint64_t first, uint64_t count) {
   uint64_t bytes = 0;
   for (uint64_t i = first; i < first + count;) {
     const uint64_t contiguous = std::min(first + count - i, elements_per_slab() - (i & mask_));
-    bytes += index::Discard(At(i), contiguous * stride_);
+    bytes += index::ReleaseMemory(At(i), contiguous * stride_);
     i += contiguous;
   }
   return bytes;

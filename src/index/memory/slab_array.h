@@ -57,7 +57,7 @@ class SlabArray {
   // Releases the memory of the reserved elements [first, first + count) to the OS, and returns the
   // number of bytes released. The elements read as zeros until written again. Any thread may call
   // this while the elements are unused.
-  uint64_t Discard(uint64_t first, uint64_t count);
+  uint64_t ReleaseMemory(uint64_t first, uint64_t count);
 
   // Returns the memory used by the reserved elements, rounded up to pages. Thread-safe.
   uint64_t memory_bytes() const;

@@ -116,7 +116,8 @@ Status MultiCheckpointWriter::End() {
   return file_.Sync();
 }
 
-Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const AddDocument& add) {
+Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension,
+                           const DocumentCallback& add) {
   Reader file(path);
   VECTRON_RETURN_IF_ERROR(ReadHeader(dimension, &file));
   uint64_t next_slot = 0;

@@ -32,7 +32,9 @@ class MultiCheckpointWriter {
 
 // Calls `add` for each document in the file, and stops if `add` fails. The file is untrusted input.
 // Returns CORRUPTION, INCOMPATIBLE_FORMAT or INTERNAL on failure.
-using AddDocument = std::function<Status(Slot slot, uint64_t label, std::vector<float> values)>;
-Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const AddDocument& add);
+using DocumentCallback =
+    std::function<Status(Slot slot, uint64_t label, std::vector<float> values)>;
+Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension,
+                           const DocumentCallback& add);
 
 }  // namespace vectron::index

@@ -8,8 +8,8 @@
 #include <roaring/roaring.hh>
 
 #include "base/budget.h"
-#include "base/charged_sort.h"
 #include "base/check.h"
+#include "base/interruptible_sort.h"
 #include "index/multi/multi_checkpoint.h"
 #include "index/search/hit_order.h"
 
@@ -159,7 +159,7 @@ float MultiIndex::Distance(std::span<const float> query, std::span<const float> 
   for (size_t j = 0; j < vectors.size(); j += size) norms.push_back(norm_of(vectors.data() + j));
   float sum = 0;
   for (size_t i = 0; i < query.size(); i += size) {
-    if (!ChargeWork(norms.size() * work::Comparison(size))) break;
+    if (!ChargeWork(norms.size() * work::DistanceCost(size))) break;
     const float norm = norm_of(query.data() + i);
     float nearest = std::numeric_limits<float>::infinity();
     for (size_t j = 0; j < vectors.size(); j += size) {
@@ -196,7 +196,7 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
     return OkStatus();
   }));
   const size_t count = std::min<size_t>(options.k, hits.size());
-  if (!ChargedSort(&hits, order, count)) return CheckBudget();
+  if (!InterruptibleSort(&hits, order, count)) return CheckBudget();
   hits.resize(count);
   return hits;
 }

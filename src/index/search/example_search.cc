@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "base/budget.h"
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 #include "base/random.h"
 #include "index/search_trace.h"
 
@@ -76,7 +76,7 @@ class ScoredOrder {
   std::vector<ScoredHit> Best(std::vector<ScoredCandidate> scored) const {
     std::erase_if(scored, [this](const ScoredCandidate& hit) { return !IsAfterCursor(hit); });
     std::vector<ScoredHit> best;
-    if (!ChargedSort(&scored, *this)) return best;
+    if (!InterruptibleSort(&scored, *this)) return best;
     absl::flat_hash_set<uint64_t> labels;
     for (const ScoredCandidate& hit : scored) {
       if (best.size() == options_.k) break;
@@ -108,7 +108,7 @@ class ExampleSearch {
       SearchTrace::SetPlan("scan");
     } else {
       VECTRON_RETURN_IF_ERROR(SearchNearExamples(stats.slot_count));
-      if (query_.HasTargetAndPairs()) VECTRON_RETURN_IF_ERROR(SearchNearTarget());
+      if (query_.HasTargetAndContextPairs()) VECTRON_RETURN_IF_ERROR(SearchNearTarget());
       VECTRON_RETURN_IF_ERROR(SearchNearBest());
       SearchTrace::SetPlan("hnsw_from_examples");
     }

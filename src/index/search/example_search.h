@@ -26,7 +26,7 @@ class ExampleQuery {
   // Whether the query has both a target and context pairs (one positive and one negative example
   // each). Points are then ranked first by the number of pairs whose positive example is closer
   // than the negative one, and second by their distance to the target.
-  bool HasTargetAndPairs() const { return has_target_ && !scoring_.positives.empty(); }
+  bool HasTargetAndContextPairs() const { return has_target_ && !scoring_.positives.empty(); }
   // Returns the best possible score of a vector that is at least `distance` from the target.
   float ScoreUpperBound(Metric metric, float distance) const;
   // Returns the score of a point, given its distance to each of vectors(). As in Hit::distance,

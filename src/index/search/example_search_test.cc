@@ -76,13 +76,13 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
 
 class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kind>> {
  protected:
-  // Builds the index. `scanned_components_max` is the index size up to which searches use brute
-  // force, so 0 forces graph search.
-  void Fill(uint64_t scanned_components_max) {
+  // Builds the index. `full_scan_threshold_components` is the index size up to which searches use
+  // brute force, so 0 forces graph search.
+  void Fill(uint64_t full_scan_threshold_components) {
     IndexOptions options;
     options.dimension = kExampleDimension;
     options.metric = std::get<0>(GetParam());
-    options.scanned_components_max = scanned_components_max;
+    options.full_scan_threshold_components = full_scan_threshold_components;
     index_ = testing::CreateOrDie(options);
     vectors_ = testing::ClusteredVectors(kPointCount, kExampleDimension, 1);
     testing::PutAll(*index_, vectors_);
@@ -133,7 +133,7 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
 };
 
 TEST_P(ExampleSearchTest, ScoresEveryVectorOfASmallIndex) {
-  Fill(kScannedComponentsMax);
+  Fill(kFullScanThresholdComponents);
   Random random(2);
   for (int i = 0; i < 10; ++i) {
     EXPECT_EQ(Recall(RandomExamples(&random), {.k = 10}, [](size_t) { return true; }), 1);

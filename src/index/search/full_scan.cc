@@ -6,7 +6,7 @@
 #include <limits>
 #include <utility>
 
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 #include "index/search/slot_scan.h"
 
 namespace vectron::index {
@@ -31,9 +31,10 @@ bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
   Scorer scorer = core_.MakeScorerIf([this](const CodeSet& set) {
     return !options_.ignore_codes && !(options_.exact && set.rabitq != nullptr);
   });
-  const bool lossless = scorer.LosslessFor(true) && FitsInBytes(query.data(), query.size());
+  const bool lossless =
+      scorer.HasExactCodeDistances(true) && FitsInBytes(query.data(), query.size());
   accuracy_ = lossless ? CodeAccuracy::kLossless : CodeAccuracy::kBounded;
-  if (scorer.low_bit())
+  if (scorer.uses_low_bit_codes())
     accuracy_ = options_.rescore ? CodeAccuracy::kProbabilistic : CodeAccuracy::kEstimated;
   for (;;) {
     if (scorer.uses_floats()) accuracy_ = CodeAccuracy::kUnused;
@@ -45,15 +46,14 @@ bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
     if (accuracy_ == CodeAccuracy::kBounded) scorer = scorer.WithFloats();
     accuracy_ = CodeAccuracy::kBounded;
   }
-  if (!ChargedSort(&best_, order_)) return false;
+  if (!InterruptibleSort(&best_, order_)) return false;
   *hits = std::move(best_);
   return true;
 }
 
 bool FullScan::AccuracyStillHolds(const Scorer& scorer) const {
   return accuracy_ == CodeAccuracy::kUnused ||
-         (accuracy_ == CodeAccuracy::kLossless ? scorer.LosslessRows()
-                                               : !scorer.has_clipped_codes());
+         (accuracy_ == CodeAccuracy::kLossless ? scorer.IsLossless() : !scorer.has_clipped_codes());
 }
 
 bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
@@ -109,7 +109,7 @@ bool FullScan::MayBeInTopK(const Scorer& scorer, Candidate candidate) const {
       return scorer.ZScore(scratch_.query, candidate.slot, worst, candidate.distance) <=
              kScanZScoreMax;
     case CodeAccuracy::kEstimated:
-      return static_cast<float>(scorer.ToMetric(candidate.distance)) <= worst;
+      return static_cast<float>(scorer.ToHitDistance(candidate.distance)) <= worst;
     default:
       return candidate.distance <= code_distance_max_;
   }
@@ -128,7 +128,7 @@ bool FullScan::RescoreCandidates(const Scorer& scorer) {
     }
     if (count == 0) break;
     if (!RescoreBatch(scorer, batch.data(), count)) return false;
-    if (best_.size() == k_ && !scorer.low_bit()) {
+    if (best_.size() == k_ && !scorer.uses_low_bit_codes()) {
       code_distance_max_ = scorer.MaxCodeDistance(best_.front().distance, error_);
     }
   }
@@ -149,9 +149,9 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
     slots[passed] = batch[i].slot;
     const bool is_final =
         accuracy_ == CodeAccuracy::kUnused || accuracy_ == CodeAccuracy::kEstimated ||
-        (accuracy_ == CodeAccuracy::kLossless && batch[i].distance < Scorer::kLosslessMax);
+        (accuracy_ == CodeAccuracy::kLossless && batch[i].distance < Scorer::kExactCodeDistanceMax);
     if (is_final) {
-      MaybeAddHit(static_cast<float>(scorer.ToMetric(batch[i].distance)), batch[i].slot);
+      MaybeAddHit(static_cast<float>(scorer.ToHitDistance(batch[i].distance)), batch[i].slot);
       continue;
     }
     rows[passed++] = core_.vectors.Row(batch[i].slot);

@@ -15,7 +15,9 @@ class HitOrder {
   HitOrder(Metric metric, const SearchOptions& options, const DotProductScale& scale)
       : metric_(metric), options_(options), scale_(scale) {}
 
-  float Score(const Hit& hit) const { return ScoreOf(metric_, scale_.ToMetric(hit.distance)); }
+  float Score(const Hit& hit) const {
+    return ScoreOf(metric_, scale_.ToOriginalDistance(hit.distance));
+  }
 
   // Whether `a` comes before `b`.
   bool operator()(const Hit& a, const Hit& b) const {

@@ -9,7 +9,7 @@
 #include <set>
 
 #include "base/budget.h"
-#include "index/search/result_page.h"
+#include "index/search/offset_pagination.h"
 #include "index/search/search_cursor.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
@@ -63,7 +63,7 @@ TEST_F(Search, RangeSearchHasHighRecall) {
           in_range_count == 0 ? truth[0].distance / 2 : truth[in_range_count - 1].distance;
       SearchOptions options;
       options.k = kCount;
-      const auto hits = index_->SearchWithin(query, radius, options);
+      const auto hits = index_->RangeSearch(query, radius, options);
       ASSERT_TRUE(hits.ok());
       for (const Hit& hit : *hits) EXPECT_LE(hit.distance, radius);
       EXPECT_LE(hits->size(), in_range_count);
@@ -80,7 +80,7 @@ TEST_F(Search, RangeSearchHasHighRecall) {
 TEST_F(Search, RangeSearchRespectsLimitAndFilter) {
   const auto truth = ExactNeighbors(queries_[0]);
   const auto count = [&](float radius, const SearchOptions& options) {
-    const auto hits = index_->SearchWithin(queries_[0], radius, options);
+    const auto hits = index_->RangeSearch(queries_[0], radius, options);
     EXPECT_TRUE(hits.ok());
     return hits.ok() ? hits->size() : 0;
   };
@@ -269,18 +269,16 @@ TEST(ExactSearch, LosslessCodesMatchFloats) {
 
 TEST_F(Search, RangeSearchReportsErrors) {
   const float nan = std::numeric_limits<float>::quiet_NaN();
-  EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], nan, {}).status()),
-            Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(index_->SearchWithin({queries_[0].data(), 3}, 1, {}).status()),
+  EXPECT_EQ(ReasonOf(index_->RangeSearch(queries_[0], nan, {}).status()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(index_->RangeSearch({queries_[0].data(), 3}, 1, {}).status()),
             Reason::kInvalidArgument);
   SearchOptions none;
   none.k = 0;
-  EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, none).status()),
-            Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(index_->RangeSearch(queries_[0], 1, none).status()), Reason::kInvalidArgument);
   Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   const BudgetScope scope(&expired);
   ASSERT_FALSE(CheckBudget().ok());
-  EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, {}).status()), Reason::kDeadlineExceeded);
+  EXPECT_EQ(ReasonOf(index_->RangeSearch(queries_[0], 1, {}).status()), Reason::kDeadlineExceeded);
 }
 
 TEST(SearchLimits, EveryTraversalCountsWorkAndStopsWhenWorkBudgetIsExhausted) {

@@ -33,7 +33,7 @@ class PostingCursor {
     from_ = slot;
     if (block_count_ == 0) return;
     const uint32_t before = block_index_;
-    block_index_ = list_->Find(slot, block_index_, block_count_);
+    block_index_ = list_->FindBlock(slot, block_index_, block_count_);
     if (block_index_ != before) ResetBlock();
   }
 

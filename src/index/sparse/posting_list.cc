@@ -55,7 +55,7 @@ void BlockInfo::SetBlock(PostingBlock* new_block) {
   block.store(new_block, std::memory_order_release);
 }
 
-void BlockInfo::Widen(float weight) {
+void BlockInfo::ExtendWeightBounds(float weight) {
   if (weight < weight_min.load(std::memory_order_relaxed)) {
     weight_min.store(weight, std::memory_order_relaxed);
   }
@@ -77,7 +77,7 @@ PostingList* PostingList::Empty() {
   return &empty_list;
 }
 
-uint32_t PostingList::Find(Slot slot, uint32_t from, uint32_t end) const {
+uint32_t PostingList::FindBlock(Slot slot, uint32_t from, uint32_t end) const {
   const BlockInfo* const infos = start();
   // Use galloping search, because the target is usually close.
   uint32_t step = 1;
@@ -97,7 +97,7 @@ const Posting* PostingList::FindPosting(Slot slot) const {
   const uint32_t count = block_count();
   if (count == 0) return nullptr;
   const std::span<const Posting> postings =
-      block_info(Find(slot, 0, count)).block.load(std::memory_order_acquire)->postings();
+      block_info(FindBlock(slot, 0, count)).block.load(std::memory_order_acquire)->postings();
   const auto found = std::lower_bound(postings.begin(), postings.end(), slot, IsBefore);
   return found != postings.end() && found->slot == slot ? &*found : nullptr;
 }
@@ -113,7 +113,7 @@ void PostingWriter::Add(ListPtr* list_ptr, const Posting& posting) {
   PostingList* const list = list_ptr->load(std::memory_order_relaxed);
   const uint32_t block_count = list->block_count();
   if (block_count == 0) return AppendBlock(list_ptr, posting);
-  const uint32_t block_index = list->Find(posting.slot, 0, block_count);
+  const uint32_t block_index = list->FindBlock(posting.slot, 0, block_count);
   BlockInfo& info = list->start()[block_index];
   PostingBlock* const block = info.block.load(std::memory_order_relaxed);
   const std::span<const Posting> postings = block->postings();
@@ -123,7 +123,7 @@ void PostingWriter::Add(ListPtr* list_ptr, const Posting& posting) {
                                                        : Split(list_ptr, block_index, posting);
   }
   ++list->posting_count_;
-  info.Widen(posting.weight);
+  info.ExtendWeightBounds(posting.weight);
   if (is_append && block->Append(posting)) return;
   // Reserve extra capacity only at the end of the list, where appends are likely.
   const bool grows = is_append && block_index + 1 == block_count;
@@ -207,7 +207,7 @@ void PostingWriter::Remove(ListPtr* list_ptr, std::span<const Slot> slots) {
   list->posting_count_ -= slots.size();
   std::vector<Posting> remaining;
   for (uint32_t block_index = 0; !slots.empty();) {
-    block_index = list->Find(slots.front(), block_index, block_count);
+    block_index = list->FindBlock(slots.front(), block_index, block_count);
     BlockInfo& info = list->start()[block_index];
     PostingBlock* const block = info.block.load(std::memory_order_relaxed);
     remaining.clear();

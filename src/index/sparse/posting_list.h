@@ -57,10 +57,10 @@ class PostingBlock {
 struct BlockInfo {
   explicit BlockInfo(Slot first_slot) : first(first_slot) {}
 
-  // Only the writer thread may call these. SetBlock recomputes the weight bounds, and Widen extends
-  // them to cover `weight`.
+  // Only the writer thread may call these. SetBlock recomputes the weight bounds, and
+  // ExtendWeightBounds extends them to cover `weight`.
   void SetBlock(PostingBlock* new_block);
-  void Widen(float weight);
+  void ExtendWeightBounds(float weight);
 
   std::atomic<PostingBlock*> block{nullptr};
   std::atomic<float> weight_min{0};
@@ -80,7 +80,7 @@ class PostingList {
   uint32_t block_count() const { return block_count_.load(std::memory_order_acquire); }
   const BlockInfo& block_info(uint32_t i) const { return start()[i]; }
   // Returns the index of the last block in [from, end) that may contain `slot`.
-  uint32_t Find(Slot slot, uint32_t from, uint32_t end) const;
+  uint32_t FindBlock(Slot slot, uint32_t from, uint32_t end) const;
   // Returns the posting of `slot`, or null if there is none.
   const Posting* FindPosting(Slot slot) const;
 

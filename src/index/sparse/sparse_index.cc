@@ -36,7 +36,7 @@ class SparseIndex::SnapshotImpl final : public VectorIndex::Snapshot {
 
 SparseIndex::SparseIndex(const SparseIndexOptions& options)
     : options_(options), free_slots_([this](uint64_t first, uint64_t count) {
-        return core_.slots.Discard(first, count);
+        return core_.slots.ReleaseMemory(first, count);
       }) {}
 
 SparseIndex::~SparseIndex() {
@@ -74,7 +74,7 @@ StatusOr<Slot> SparseIndex::AllocateSlot() {
   return static_cast<Slot>(slot);
 }
 
-StatusOr<Slot> SparseIndex::Put(SparseView vector, uint64_t label) {
+StatusOr<Slot> SparseIndex::Put(SparseVectorView vector, uint64_t label) {
   VECTRON_RETURN_IF_ERROR(ValidateSparse(vector, "vector"));
   MutexLock lock(mutex_);
   ReclaimDeleted();
@@ -169,7 +169,7 @@ bool SparseIndex::ReclaimDeleted() {
   return true;
 }
 
-StatusOr<std::vector<Hit>> SparseIndex::Search(SparseView query,
+StatusOr<std::vector<Hit>> SparseIndex::Search(SparseVectorView query,
                                                const SearchOptions& options) const {
   VECTRON_RETURN_IF_ERROR(ValidateSparse(query, "query"));
   if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");

@@ -49,7 +49,7 @@ class SparseIndex {
   // Stores `vector`, which may be empty, in a free slot. `label` is an opaque value that is
   // returned in hits and saved in checkpoints. Returns INVALID_ARGUMENT for an invalid vector, or
   // OVERLOADED if out of slots.
-  StatusOr<Slot> Put(SparseView vector, uint64_t label);
+  StatusOr<Slot> Put(SparseVectorView vector, uint64_t label);
   // Returns the label of `slot`, which must be live. Apply thread only.
   uint64_t Label(Slot slot) const;
   // Deletes `slot`, which must be live. Searches that start afterwards do not return it.
@@ -62,7 +62,7 @@ class SparseIndex {
   // with the query. Hit::distance is the negated product. Ignores `ef`, `exact` and the filter
   // planning options. Returns INVALID_ARGUMENT for an invalid query. Also fails if the request has
   // exhausted its work budget, timed out or been cancelled (see base/budget.h).
-  StatusOr<std::vector<Hit>> Search(SparseView query, const SearchOptions& options) const;
+  StatusOr<std::vector<Hit>> Search(SparseVectorView query, const SearchOptions& options) const;
   // Returns a bit-exact copy of the stored vector, or POINT_NOT_FOUND if `slot` is not live.
   StatusOr<std::vector<TermWeight>> GetVector(Slot slot) const;
 

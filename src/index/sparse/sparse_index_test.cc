@@ -17,8 +17,8 @@ namespace {
 
 using testing::ExpectMatchesModel;
 using testing::RandomSparse;
+using testing::RandomSparseOptions;
 using testing::SparseModel;
-using testing::SparseShape;
 using testing::SparseVector;
 
 // An index and a brute-force reference implementation (the model) that hold the same vectors. A
@@ -42,7 +42,7 @@ struct IndexAndModel {
     slots[position] = slots.back();
     slots.pop_back();
   }
-  void Fill(size_t count, const SparseShape& shape, Random* random) {
+  void Fill(size_t count, const RandomSparseOptions& shape, Random* random) {
     // Labels are unique and ordered differently from slots.
     for (size_t i = 0; i < count; ++i) {
       Put(RandomSparse(shape, random), next_label = (next_label + 7919) % 1'000'003);
@@ -57,7 +57,7 @@ struct IndexAndModel {
 
 struct Case {
   std::string name;
-  SparseShape shape;
+  RandomSparseOptions shape;
 };
 
 class SparseSearch : public ::testing::TestWithParam<Case> {};
@@ -164,7 +164,7 @@ TEST(SparseIndexTest, ScoresAreIndependentOfSummationOrder) {
   }
   const auto hits = fixture.index.Search(query, options);
   for (const Hit& hit : *hits) {
-    EXPECT_EQ(SparseProduct(query, fixture.model.entries().at(hit.slot).vector), -hit.distance);
+    EXPECT_EQ(SparseDotProduct(query, fixture.model.entries().at(hit.slot).vector), -hit.distance);
   }
 }
 

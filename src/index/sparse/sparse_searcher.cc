@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/budget.h"
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 #include "index/search_trace.h"
 
 // Block-max MaxScore. A slot is a vector's number in the index, like a document id, and a window is
@@ -35,7 +35,7 @@ SparseSearcher::SparseSearcher(const SparseCore& core, uint64_t version,
   }
 }
 
-StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseView query) {
+StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseVectorView query) {
   SearchTrace::SetPlan("inverted_index");
   query_ = query;
   terms_.reserve(query.size());
@@ -48,7 +48,7 @@ StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseView query) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(terms_.size() * work::kLookup));
     first = SearchWindow(first);
   }
-  if (!ChargedSort(&best_, order_)) return CheckBudget();
+  if (!InterruptibleSort(&best_, order_)) return CheckBudget();
   return std::move(best_);
 }
 
@@ -203,8 +203,9 @@ void SparseSearcher::UpdateThreshold() {
 
 void SparseSearcher::MaybeAddHit(const Candidate& candidate) {
   if (!core_.IsVisible(candidate.slot, version_)) return;
-  float score = SparseScore(candidate.sum - error_);
-  if (score != SparseScore(candidate.sum + error_)) score = SparseScore(SumInOrder(candidate.slot));
+  float score = ClampToFloat(candidate.sum - error_);
+  if (score != ClampToFloat(candidate.sum + error_))
+    score = ClampToFloat(SumInOrder(candidate.slot));
   const Hit hit{candidate.slot, -score, core_.State(candidate.slot).label};
   if (!order_.IsAfterCursor(hit)) return;
   const bool is_full = best_.size() == options_.k;

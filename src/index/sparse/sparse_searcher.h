@@ -28,7 +28,7 @@ class SparseSearcher {
   // Searches the index as of `version`. The caller must hold a SparseCore::View of that version.
   SparseSearcher(const SparseCore& core, uint64_t version, const SearchOptions& options);
 
-  StatusOr<std::vector<Hit>> Run(SparseView query);
+  StatusOr<std::vector<Hit>> Run(SparseVectorView query);
 
  private:
   static constexpr uint64_t kWindowSlots = 4096;
@@ -81,7 +81,7 @@ class SparseSearcher {
   const SearchOptions& options_;
   const HitOrder order_;
 
-  SparseView query_;
+  SparseVectorView query_;
   std::vector<Term> terms_;
   // Bound on how much a score in the current window can vary with the order of summation.
   double error_ = 0;

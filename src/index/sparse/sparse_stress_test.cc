@@ -99,6 +99,7 @@ TEST(SparseStress, ReplacedVectorIsNeverMissed) {
     checkpoints.fetch_add(1);
   });
   for (uint64_t version = 1; version < 20'000 || searches < 20 || checkpoints < 3; ++version) {
+    if (::testing::Test::HasFailure()) break;  // A failed thread no longer increments its counter.
     const uint64_t point = random.Below(kPoints);
     vectors[point] = MakeVersionedVector(point, version, &random);
     labels[point] = LabelFor(point, version);

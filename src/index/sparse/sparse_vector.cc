@@ -29,7 +29,7 @@ void ForEachEncodedByte(std::span<const uint32_t> terms, Emit&& emit) {
 
 }  // namespace
 
-Status ValidateSparse(SparseView vector, const char* what) {
+Status ValidateSparse(SparseVectorView vector, const char* what) {
   for (size_t i = 0; i < vector.size(); ++i) {
     if (!std::isfinite(vector[i].weight)) {
       return InvalidArgument(fmt::format(
@@ -43,12 +43,12 @@ Status ValidateSparse(SparseView vector, const char* what) {
   return OkStatus();
 }
 
-float SparseScore(double sum) {
+float ClampToFloat(double sum) {
   constexpr double kLargest = std::numeric_limits<float>::max();
   return static_cast<float>(std::clamp(sum, -kLargest, kLargest));
 }
 
-std::optional<float> SparseProduct(SparseView a, SparseView b) {
+std::optional<float> SparseDotProduct(SparseVectorView a, SparseVectorView b) {
   double sum = 0;
   bool shares_term = false;
   auto other = b.begin();
@@ -59,7 +59,7 @@ std::optional<float> SparseProduct(SparseView a, SparseView b) {
     sum += double{entry.weight} * double{other->weight};
     shares_term = true;
   }
-  return shares_term ? std::optional(SparseScore(sum)) : std::nullopt;
+  return shares_term ? std::optional(ClampToFloat(sum)) : std::nullopt;
 }
 
 size_t EncodedTermsBytes(std::span<const uint32_t> terms) {

@@ -20,17 +20,17 @@ struct TermWeight {
 };
 
 // A sparse vector. Its terms are strictly ascending and its weights are finite.
-using SparseView = std::span<const TermWeight>;
+using SparseVectorView = std::span<const TermWeight>;
 
-// Returns INVALID_ARGUMENT if `vector` is not a valid SparseView. The error message refers to the
-// vector as `what`.
-Status ValidateSparse(SparseView vector, const char* what);
+// Returns INVALID_ARGUMENT if `vector` is not a valid SparseVectorView. The error message refers to
+// the vector as `what`.
+Status ValidateSparse(SparseVectorView vector, const char* what);
 
 // Converts a sum of products to a score, clamped to the finite range of floats.
-float SparseScore(double sum);
+float ClampToFloat(double sum);
 // Returns the inner product, or nullopt if the vectors share no term. The products are summed in
 // double precision and in term order, so the result is reproducible.
-std::optional<float> SparseProduct(SparseView a, SparseView b);
+std::optional<float> SparseDotProduct(SparseVectorView a, SparseVectorView b);
 
 // Ascending terms are delta-encoded as LEB128 varints. EncodedTermsBytes returns the encoded size.
 size_t EncodedTermsBytes(std::span<const uint32_t> terms);

@@ -64,7 +64,7 @@ StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max) {
 }
 
 std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options) {
-  options.scanned_components_max = 0;  // Disables the brute-force search of small indexes.
+  options.full_scan_threshold_components = 0;  // Disables the brute-force search of small indexes.
   return CreateOrDie(options);
 }
 

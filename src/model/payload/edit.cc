@@ -64,21 +64,21 @@ class EditRangeFinder {
   }
 
   Status ScanObject(size_t step_index) {
-    VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
+    VECTRON_RETURN_IF_ERROR(scanner_.Consume('{', "an object"));
     scanner_.SkipSpace();
     const bool is_empty = scanner_.Peek() == '}';
     bool is_found = false;
     while (scanner_.Peek() != '}') {
       std::string_view raw;
-      VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&raw));
+      VECTRON_RETURN_IF_ERROR(scanner_.ConsumeString(&raw));
       scanner_.SkipSpace();
-      VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
+      VECTRON_RETURN_IF_ERROR(scanner_.Consume(':', "':'"));
       const bool matches = UnescapeJsonString(raw) == steps_[step_index].key;
       is_found = is_found || matches;
       VECTRON_RETURN_IF_ERROR(matches ? ScanValue(step_index + 1)
                                       : scanner_.SkipValue(step_index + 1));
       scanner_.SkipSpace();
-      if (!scanner_.TryTake(',')) break;
+      if (!scanner_.TryConsume(',')) break;
       scanner_.SkipSpace();
     }
     if (!is_found) {
@@ -88,11 +88,11 @@ class EditRangeFinder {
                          .is_missing_key = true,
                          .follows_member = !is_empty};
     }
-    return scanner_.Take('}', "'}'");
+    return scanner_.Consume('}', "'}'");
   }
 
   Status ScanArray(size_t step_index) {
-    VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
+    VECTRON_RETURN_IF_ERROR(scanner_.Consume('[', "an array"));
     scanner_.SkipSpace();
     range_.reset();  // Discard the match from an earlier duplicate key.
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
@@ -100,10 +100,10 @@ class EditRangeFinder {
       VECTRON_RETURN_IF_ERROR(matches ? ScanValue(step_index + 1)
                                       : scanner_.SkipValue(step_index + 1));
       scanner_.SkipSpace();
-      if (!scanner_.TryTake(',')) break;
+      if (!scanner_.TryConsume(',')) break;
       scanner_.SkipSpace();
     }
-    return scanner_.Take(']', "']'");
+    return scanner_.Consume(']', "']'");
   }
 
   JsonScanner scanner_;
@@ -175,7 +175,7 @@ class PayloadMerger {
   // Appends `array`, with the patch applied at `steps` in each element.
   Status AppendArray(std::string_view array, std::span<const Step> steps, std::string* out) {
     JsonScanner scanner(array, kDepthMax);
-    VECTRON_RETURN_IF_ERROR(scanner.Take('[', "an array"));
+    VECTRON_RETURN_IF_ERROR(scanner.Consume('[', "an array"));
     out->push_back('[');
     scanner.SkipSpace();
     while (scanner.Peek() != ']') {
@@ -183,7 +183,7 @@ class PayloadMerger {
       VECTRON_RETURN_IF_ERROR(scanner.SkipValue(0));
       VECTRON_RETURN_IF_ERROR(Append(array.substr(begin, scanner.offset() - begin), steps, out));
       scanner.SkipSpace();
-      if (!scanner.TryTake(',')) break;
+      if (!scanner.TryConsume(',')) break;
       out->push_back(',');
       scanner.SkipSpace();
     }
@@ -288,14 +288,14 @@ class PayloadPruner {
   }
 
   Status CopyObject(const TrieNodes& nodes) {
-    VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
+    VECTRON_RETURN_IF_ERROR(scanner_.Consume('{', "an object"));
     out_.push_back('{');
     scanner_.SkipSpace();
     while (scanner_.Peek() != '}') {
       std::string_view raw;
-      VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&raw));
+      VECTRON_RETURN_IF_ERROR(scanner_.ConsumeString(&raw));
       scanner_.SkipSpace();
-      VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
+      VECTRON_RETURN_IF_ERROR(scanner_.Consume(':', "':'"));
       scanner_.SkipSpace();
       const std::string key = UnescapeJsonString(raw);
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(nodes.size() * (work::kLookup + key.size())));
@@ -307,15 +307,15 @@ class PayloadPruner {
       }
       VECTRON_RETURN_IF_ERROR(CopyOrSkipChild(children, is_listed, raw.data()));
       scanner_.SkipSpace();
-      if (!scanner_.TryTake(',')) break;
+      if (!scanner_.TryConsume(',')) break;
       scanner_.SkipSpace();
     }
     out_.push_back('}');
-    return scanner_.Take('}', "'}'");
+    return scanner_.Consume('}', "'}'");
   }
 
   Status CopyArray(const TrieNodes& nodes) {
-    VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
+    VECTRON_RETURN_IF_ERROR(scanner_.Consume('[', "an array"));
     out_.push_back('[');
     scanner_.SkipSpace();
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
@@ -334,11 +334,11 @@ class PayloadPruner {
       }
       VECTRON_RETURN_IF_ERROR(CopyOrSkipChild(children, is_listed, nullptr));
       scanner_.SkipSpace();
-      if (!scanner_.TryTake(',')) break;
+      if (!scanner_.TryConsume(',')) break;
       scanner_.SkipSpace();
     }
     out_.push_back(']');
-    return scanner_.Take(']', "']'");
+    return scanner_.Consume(']', "']'");
   }
 
   // Adds `next` to `children` if it has children. Returns whether a path ends at `next`.

@@ -23,11 +23,12 @@ namespace {
 // checked the nesting depth, so the recursion is bounded.
 class FilterCompiler {
  public:
-  explicit FilterCompiler(const FilterSource& source) : source_(source) {}
+  explicit FilterCompiler(const FilterCompileOptions& compile_options)
+      : compile_options_(compile_options) {}
 
   StatusOr<Filter> Compile(const FilterRef& input) {
     const Location root{nullptr, "filter"};
-    value_count_ = input.shape().value_count;
+    value_count_ = input.size_stats().value_count;
     VECTRON_RETURN_IF_ERROR(SetOptions(input.message().options()));
     Filter filter;
     VECTRON_RETURN_IF_ERROR(CompileClauses(input.message(), root, &filter));
@@ -48,7 +49,7 @@ class FilterCompiler {
   std::string Format(const Location& at) const {
     std::string text = at.parent == nullptr ? "" : Format(*at.parent) + ".";
     text.append(at.name);
-    const auto& singles = source_.single_conditions;
+    const auto& singles = compile_options_.single_condition_paths;
     const bool has_list_index =
         at.index >= 0 && std::count(singles.begin(), singles.end(), text) == 0;
     return has_list_index ? fmt::format("{}[{}]", text, at.index) : text;
@@ -183,7 +184,7 @@ class FilterCompiler {
     // A condition in JSON has at most five predicates: one match, one range and three geo shapes.
     if (in.predicates_size() > 5) return InvalidAt(at, "too many predicates");
     out->path = *std::move(path);
-    out->version = source_.version;
+    out->version = compile_options_.version;
     if (in.has_is_empty()) out->is_empty = in.is_empty();
     if (in.has_is_null()) out->is_null = in.is_null();
     for (const model::Predicate& predicate : in.predicates()) {
@@ -236,7 +237,7 @@ class FilterCompiler {
     }
     if (!uuid_fields_.empty() && uuid_fields_.contains(outer_path_ + path.ToString())) {
       out->compares_uuids = true;
-      for (std::string& text : out->strings) text = CanonicalUuidValue(text).value_or(text);
+      for (std::string& text : out->strings) text = CanonicalPayloadUuid(text).value_or(text);
     }
     std::sort(out->strings.begin(), out->strings.end());
     std::sort(out->integers.begin(), out->integers.end());
@@ -290,14 +291,14 @@ class FilterCompiler {
         return InvalidAt(at, "a phrase needs a text index with phrase_matching");
       }
     }
-    if (source_.version == FilterVersion::kV2) match->version = TextVersion::kV2;
-    source_.version == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
+    if (compile_options_.version == FilterVersion::kV2) match->version = TextVersion::kV2;
+    compile_options_.version == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
     if (std::max(match->tokens.size(), match->phrase.size()) > kFilterTokensMax) {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
                                                            Format(at), kFilterTokensMax));
     }
     // FilterVersion::kV1 stores a phrase in `tokens`, so return before the tokens are sorted.
-    if (source_.version == FilterVersion::kV1) return OkStatus();
+    if (compile_options_.version == FilterVersion::kV1) return OkStatus();
     value_count_ += std::max(match->tokens.size(), match->phrase.size());
     if (value_count_ > kFilterValuesMax) {
       return MakeError(
@@ -330,7 +331,7 @@ class FilterCompiler {
                       ValuePredicate* out) const {
     const auto time_of = [&](const Bound& bound, const Location& where) -> StatusOr<int64_t> {
       if (!bound.has_datetime()) return InvalidAt(at, "expected numbers or dates, not both");
-      const std::optional<int64_t> time = source_.version == FilterVersion::kV1
+      const std::optional<int64_t> time = compile_options_.version == FilterVersion::kV1
                                               ? filter_v1::ParseTimeUs(bound.datetime())
                                               : ParseTimeUs(bound.datetime());
       if (time.has_value()) return *time;
@@ -367,7 +368,7 @@ class FilterCompiler {
   Status CompileCircle(const model::GeoCircle& in, const Location& at, GeoCircle* out) const {
     VECTRON_RETURN_IF_ERROR(CompilePoint(in.center(), {&at, "center"}, &out->center));
     out->radius_m = in.radius_m();
-    if (in.radius_m() < 0 && source_.version >= FilterVersion::kV3) {
+    if (in.radius_m() < 0 && compile_options_.version >= FilterVersion::kV3) {
       return InvalidAt(at, fmt::format("the radius is {}, it must be at least 0", in.radius_m()));
     }
     if (in.has_center() && in.has_radius_m() && std::isfinite(in.radius_m())) return OkStatus();
@@ -395,7 +396,7 @@ class FilterCompiler {
     return CompileRing(in.exterior(), {&at, "exterior"}, &out->exterior);
   }
 
-  const FilterSource& source_;
+  const FilterCompileOptions& compile_options_;
   size_t value_count_ = 0;  // Running total of list values and text tokens.
   StringSet uuid_fields_;
   StringMap<std::shared_ptr<const TextAnalyzer>> analyzers_;  // Keyed by field path.
@@ -427,33 +428,34 @@ StatusOr<PayloadPath> ParseNestedPath(std::string_view text) {
   return path;
 }
 
-Status CheckFilterShape(const FilterRef::Shape& shape) {
+Status CheckFilterLimits(const FilterRef::SizeStats& size_stats) {
   const auto exceeded = [](std::string_view what, size_t limit) {
     return MakeError(Reason::kLimitExceeded, fmt::format(fmt::runtime(what), limit));
   };
-  if (shape.depth > kFilterDepthMax) {
+  if (size_stats.depth > kFilterDepthMax) {
     return exceeded("filters are nested more than {} deep", kFilterDepthMax);
   }
-  if (shape.condition_count > kFilterConditionsMax) {
+  if (size_stats.condition_count > kFilterConditionsMax) {
     return exceeded("a filter has more than {} conditions", kFilterConditionsMax);
   }
-  if (shape.value_count > kFilterValuesMax) {
+  if (size_stats.value_count > kFilterValuesMax) {
     return exceeded("a filter lists more than {} values; use a stored id set for larger lists",
                     kFilterValuesMax);
   }
   return OkStatus();
 }
 
-StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source) {
+StatusOr<Filter> CompileFilter(const FilterRef& filter,
+                               const FilterCompileOptions& compile_options) {
   if (filter.empty()) return Filter();
-  const FilterRef::Shape shape = filter.shape();
-  VECTRON_RETURN_IF_ERROR(CheckFilterShape(shape));
-  if (!source.work_already_charged) {
+  const FilterRef::SizeStats size_stats = filter.size_stats();
+  VECTRON_RETURN_IF_ERROR(CheckFilterLimits(size_stats));
+  if (!compile_options.work_already_charged) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(filter.ByteSize() * work::kParsedByte +
-                                             shape.condition_count * work::kRecord +
-                                             shape.value_count * work::kLookup));
+                                             size_stats.condition_count * work::kRecord +
+                                             size_stats.value_count * work::kLookup));
   }
-  return FilterCompiler(source).Compile(filter);
+  return FilterCompiler(compile_options).Compile(filter);
 }
 
 }  // namespace vectron

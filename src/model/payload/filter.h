@@ -146,7 +146,7 @@ struct Slice {
   uint64_t total = 1;
   uint64_t index = 0;  // Zero-based.
 
-  bool Has(const PointId& id) const { return id.RingHash() % total == index; }
+  bool Has(const PointId& id) const { return id.ShardingHash() % total == index; }
 };
 
 struct Condition;
@@ -179,15 +179,15 @@ inline constexpr size_t kFilterValuesMax = 1'000'000;  // Over all lists and tex
 inline constexpr size_t kFilterTokensMax = 4'096;      // Per text condition.
 
 // Returns LIMIT_EXCEEDED if a filter is too deep or too large. Takes constant time.
-Status CheckFilterShape(const FilterRef::Shape& shape);
+Status CheckFilterLimits(const FilterRef::SizeStats& size_stats);
 
 // Extra input to CompileFilter for a message that was converted from JSON.
-struct FilterSource {
+struct FilterCompileOptions {
   FilterVersion version = FilterVersion::kCurrent;
   bool work_already_charged = false;  // Whether parsing already counted toward the work budget.
   // The JSON paths of the clauses (such as "must") that held a single condition instead of an
   // array. Error messages omit the array index "[0]" after these paths.
-  std::vector<std::string> single_conditions = {};
+  std::vector<std::string> single_condition_paths = {};
 };
 
 // Validates an untrusted filter and prepares it for evaluation. Fails with LIMIT_EXCEEDED, or with
@@ -195,15 +195,16 @@ struct FilterSource {
 // work budget, a limit on its CPU use (base/budget.h). A replicated write fails if it exceeds that
 // budget, and all replicas must reach the same result. Changing how much work is counted therefore
 // requires a new format version for the shards' Raft commands.
-StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source = {});
+StatusOr<Filter> CompileFilter(const FilterRef& filter,
+                               const FilterCompileOptions& compile_options = {});
 
 // Parses the path of a nested condition. "a" means "a[]".
 StatusOr<PayloadPath> ParseNestedPath(std::string_view text);
 
 // Provides access to the stored id sets that filters reference.
-class IdSets {
+class IdSetLookup {
  public:
-  virtual ~IdSets() = default;
+  virtual ~IdSetLookup() = default;
   // Returns whether `id` is in `set`, or IdSetNotFound if the set does not exist.
   virtual StatusOr<bool> Has(const std::string& set, const PointId& id) const = 0;
 };
@@ -243,7 +244,7 @@ struct FilterInput {
   const PointId* id = nullptr;  // If null, conditions on the id do not match.
   std::string_view payload;     // Empty if there is none.
   std::vector<std::string_view> vector_names;
-  const IdSets* id_sets = nullptr;  // If null, filters that reference an id set fail.
+  const IdSetLookup* id_sets = nullptr;  // If null, filters that reference an id set fail.
 };
 // Returns whether `input` matches `filter`. Fails with CORRUPTION if the payload is not valid
 // JSON. Also fails if an `id_sets` lookup fails or the current request's work budget is exceeded.

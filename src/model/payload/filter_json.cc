@@ -30,7 +30,7 @@ class FilterJsonReader {
   enum class Origin : uint8_t { kClient, kLog };
 
   FilterJsonReader(Origin origin, FilterVersion version)
-      : origin_(origin), source_{.version = version, .work_already_charged = true} {}
+      : origin_(origin), compile_options_{.version = version, .work_already_charged = true} {}
 
   StatusOr<FilterRef> Read(std::string_view json, FilterSyntax syntax) {
     if (json.empty()) return FilterRef();
@@ -48,7 +48,7 @@ class FilterJsonReader {
     return FilterRef::Of(std::move(filter));
   }
 
-  const FilterSource& source() const { return source_; }
+  const FilterCompileOptions& compile_options() const { return compile_options_; }
 
  private:
   using Value = simdjson::dom::element;
@@ -104,8 +104,8 @@ class FilterJsonReader {
     size_t i = 0;
     for (const Value element : array) {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
-      ++shape_.value_count;
-      VECTRON_RETURN_IF_ERROR(CheckFilterShape(shape_));
+      ++size_stats_.value_count;
+      VECTRON_RETURN_IF_ERROR(CheckFilterLimits(size_stats_));
       const Status status = read(element);
       if (!status.ok()) return Annotate(status, fmt::format("{}[{}]", where, i));
       ++i;
@@ -152,7 +152,7 @@ class FilterJsonReader {
   }
 
   Status ReadFilter(Value value, const std::string& where, size_t depth, model::Filter* out) {
-    VECTRON_RETURN_IF_ERROR(Annotate(CheckFilterShape({.depth = depth}), where));
+    VECTRON_RETURN_IF_ERROR(Annotate(CheckFilterLimits({.depth = depth}), where));
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
       if (key == "must") return ReadConditions(member, at, depth, out->mutable_must());
       if (key == "must_not") return ReadConditions(member, at, depth, out->mutable_must_not());
@@ -185,12 +185,12 @@ class FilterJsonReader {
                         google::protobuf::RepeatedPtrField<model::Condition>* out) {
     const auto read = [&](Value element, const std::string& at) -> Status {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
-      ++shape_.condition_count;
-      VECTRON_RETURN_IF_ERROR(CheckFilterShape(shape_));
+      ++size_stats_.condition_count;
+      VECTRON_RETURN_IF_ERROR(CheckFilterLimits(size_stats_));
       return ReadCondition(element, at, depth + 1, out->Add());
     };
     if (value.is_array()) return ReadElements(value, where, read);
-    source_.single_conditions.push_back(where);
+    compile_options_.single_condition_paths.push_back(where);
     return read(value, where);
   }
 
@@ -403,8 +403,8 @@ class FilterJsonReader {
   }
 
   const Origin origin_;
-  FilterSource source_;
-  FilterRef::Shape shape_;  // Counts the conditions and values read so far.
+  FilterCompileOptions compile_options_;
+  FilterRef::SizeStats size_stats_;  // Counts the conditions and values read so far.
 };
 
 }  // namespace
@@ -412,14 +412,14 @@ class FilterJsonReader {
 StatusOr<FilterRef> ParseFilterJson(std::string_view json, FilterSyntax syntax) {
   FilterJsonReader reader(FilterJsonReader::Origin::kClient, FilterVersion::kCurrent);
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, reader.Read(json, syntax));
-  VECTRON_ASSIGN_OR_RETURN(const Filter compiled, CompileFilter(filter, reader.source()));
+  VECTRON_ASSIGN_OR_RETURN(const Filter compiled, CompileFilter(filter, reader.compile_options()));
   return compiled.empty() ? FilterRef() : filter;
 }
 
 StatusOr<Filter> CompileJsonFromLogEntry(std::string_view json, FilterVersion version) {
   FilterJsonReader reader(FilterJsonReader::Origin::kLog, version);
   VECTRON_ASSIGN_OR_RETURN(const FilterRef filter, reader.Read(json, FilterSyntax::kFilter));
-  return CompileFilter(filter, reader.source());
+  return CompileFilter(filter, reader.compile_options());
 }
 
 }  // namespace vectron

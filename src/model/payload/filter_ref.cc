@@ -13,36 +13,37 @@ namespace {
 constexpr size_t kConditionMemoryBytes = 384;
 constexpr size_t kObjectMemoryBytes = 64;  // A string, a geo point or a step of a path.
 
-void MeasureList(size_t number_count, size_t string_count, FilterRef::Shape* shape) {
-  if (number_count + string_count > 1) shape->value_count += number_count + string_count;
-  shape->memory_bytes += number_count * sizeof(uint64_t) + string_count * kObjectMemoryBytes;
+void MeasureList(size_t number_count, size_t string_count, FilterRef::SizeStats* size_stats) {
+  if (number_count + string_count > 1) size_stats->value_count += number_count + string_count;
+  size_stats->memory_bytes += number_count * sizeof(uint64_t) + string_count * kObjectMemoryBytes;
 }
 
-void MeasurePredicate(const model::Predicate& predicate, FilterRef::Shape* shape) {
+void MeasurePredicate(const model::Predicate& predicate, FilterRef::SizeStats* size_stats) {
   const model::ValueList& list = predicate.has_any_of() ? predicate.any_of() : predicate.none_of();
-  MeasureList(list.integers_size() + list.unsigned_integers_size(), list.strings_size(), shape);
+  MeasureList(list.integers_size() + list.unsigned_integers_size(), list.strings_size(),
+              size_stats);
   size_t object_count = 1 + predicate.geo_polygon().exterior().points_size();
   for (const auto& ring : predicate.geo_polygon().interiors()) {
     object_count += 1 + ring.points_size();
   }
-  shape->memory_bytes += object_count * kObjectMemoryBytes;
+  size_stats->memory_bytes += object_count * kObjectMemoryBytes;
 }
 
-void MeasureFilter(const model::Filter& filter, size_t depth, FilterRef::Shape* shape) {
-  shape->depth = std::max(shape->depth, depth);
+void MeasureFilter(const model::Filter& filter, size_t depth, FilterRef::SizeStats* size_stats) {
+  size_stats->depth = std::max(size_stats->depth, depth);
   for (const auto* clause :
        {&filter.must(), &filter.must_not(), &filter.should(), &filter.min_should()}) {
     for (const model::Condition& condition : *clause) {
-      ++shape->condition_count;
+      ++size_stats->condition_count;
       const std::string& path =
           condition.has_field() ? condition.field().path() : condition.nested_path();
       const size_t step_count =
           std::count_if(path.begin(), path.end(), [](char c) { return c == '.' || c == '['; });
-      shape->memory_bytes += kConditionMemoryBytes + step_count * kObjectMemoryBytes;
-      MeasureList(condition.has_id().numbers_size(), condition.has_id().texts_size(), shape);
+      size_stats->memory_bytes += kConditionMemoryBytes + step_count * kObjectMemoryBytes;
+      MeasureList(condition.has_id().numbers_size(), condition.has_id().texts_size(), size_stats);
       for (const auto& predicate : condition.field().predicates())
-        MeasurePredicate(predicate, shape);
-      if (condition.has_filter()) MeasureFilter(condition.filter(), depth + 1, shape);
+        MeasurePredicate(predicate, size_stats);
+      if (condition.has_filter()) MeasureFilter(condition.filter(), depth + 1, size_stats);
     }
   }
 }
@@ -82,7 +83,7 @@ FilterRef CombineFilters(BooleanOp op, const std::vector<FilterRef>& filters) {
     // Nesting a filter that is already at the depth limit would exceed the limit, so append its
     // conditions to the clauses of `combined` instead. Appending keeps the order of evaluation,
     // which matters because auth::TenantScope needs its tenant condition to be evaluated first.
-    if (is_all && filter.shape().depth == kFilterDepthMax &&
+    if (is_all && filter.size_stats().depth == kFilterDepthMax &&
         CanMergeClauses(combined, filter.message())) {
       combined.MergeFrom(filter.message());
     } else {
@@ -120,16 +121,16 @@ FilterRef ValueListFilter(model::ValueList* (model::Predicate::*list_of)(), cons
 struct FilterRef::Body {
   model::Filter message;
   size_t byte_size = 0;
-  Shape shape;
+  SizeStats size_stats;
 };
 
 FilterRef FilterRef::Of(model::Filter message) {
   FilterRef filter;
   const size_t byte_size = message.ByteSizeLong();
   if (byte_size == 0) return filter;
-  Shape shape{.memory_bytes = byte_size};
-  MeasureFilter(message, 0, &shape);
-  filter.body_ = std::make_shared<const Body>(Body{std::move(message), byte_size, shape});
+  SizeStats size_stats{.memory_bytes = byte_size};
+  MeasureFilter(message, 0, &size_stats);
+  filter.body_ = std::make_shared<const Body>(Body{std::move(message), byte_size, size_stats});
   return filter;
 }
 
@@ -139,7 +140,9 @@ const model::Filter& FilterRef::message() const {
 
 size_t FilterRef::ByteSize() const { return empty() ? 0 : body_->byte_size; }
 
-FilterRef::Shape FilterRef::shape() const { return empty() ? Shape() : body_->shape; }
+FilterRef::SizeStats FilterRef::size_stats() const {
+  return empty() ? SizeStats() : body_->size_stats;
+}
 
 bool FilterRef::operator==(const FilterRef& other) const {
   // The message has no maps, so equal messages have equal serializations.
@@ -165,31 +168,31 @@ FilterRef MatchAll() {
                          [](model::Condition* condition) { condition->mutable_filter(); });
 }
 
-FilterRef WithIds(const std::vector<PointId>& ids) {
+FilterRef HasIdFilter(const std::vector<PointId>& ids) {
   return IdListFilter(&model::Filter::add_must, ids);
 }
 
-FilterRef WithoutIds(const std::vector<PointId>& ids) {
+FilterRef ExcludeIdsFilter(const std::vector<PointId>& ids) {
   return IdListFilter(&model::Filter::add_must_not, ids);
 }
 
-FilterRef WithVector(const std::string& name) {
+FilterRef HasVectorFilter(const std::string& name) {
   return SingleCondition(&model::Filter::add_must,
                          [&](model::Condition* condition) { condition->set_has_vector(name); });
 }
 
-FilterRef WithField(const std::string& path) {
+FilterRef NonEmptyFieldFilter(const std::string& path) {
   return SingleCondition(&model::Filter::add_must_not, [&](model::Condition* condition) {
     condition->mutable_field()->set_path(path);
     condition->mutable_field()->set_is_empty(true);
   });
 }
 
-FilterRef WithValueIn(const std::string& path, const std::vector<FilterValue>& values) {
+FilterRef ValueInFilter(const std::string& path, const std::vector<FilterValue>& values) {
   return ValueListFilter(&model::Predicate::mutable_any_of, path, values);
 }
 
-FilterRef WithValueNotIn(const std::string& path, const std::vector<FilterValue>& values) {
+FilterRef ValueNotInFilter(const std::string& path, const std::vector<FilterValue>& values) {
   return ValueListFilter(&model::Predicate::mutable_none_of, path, values);
 }
 

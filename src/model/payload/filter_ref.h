@@ -21,7 +21,7 @@ class FilterRef {
  public:
   // Size statistics of a filter. They are computed once, so that limits and budgets can be checked
   // without reading the message.
-  struct Shape {
+  struct SizeStats {
     size_t depth = 0;  // Maximum nesting depth. The outermost filter has depth 0.
     size_t condition_count = 0;
     // Total number of values and ids in all lists that have more than one element.
@@ -38,7 +38,7 @@ class FilterRef {
   const model::Filter& message() const;
   // The size of the serialized message.
   size_t ByteSize() const;
-  Shape shape() const;
+  SizeStats size_stats() const;
 
   // Compares the messages, not what they match.
   bool operator==(const FilterRef& other) const;
@@ -50,7 +50,7 @@ class FilterRef {
 
 // AllOf combines filters with AND, and AnyOf with OR. Both drop duplicate operands. If only one
 // operand remains, it is returned unchanged. Otherwise the result has one more level of nesting.
-// Call AddIndexOptions (filter_analysis.h) only on the combined filter, not on the operands.
+// Call AddIndexOptions (filter_index_options.h) only on the combined filter, not on the operands.
 FilterRef AllOf(FilterRef a, FilterRef b);
 FilterRef AllOf(const std::vector<FilterRef>& filters);
 // Returns an empty filter if there are no operands.
@@ -59,17 +59,17 @@ FilterRef AnyOf(const std::vector<FilterRef>& filters);
 // Returns a non-empty filter that matches every point. Use it where an empty filter would mean that
 // no filter was given.
 FilterRef MatchAll();
-FilterRef WithIds(const std::vector<PointId>& ids);
-FilterRef WithoutIds(const std::vector<PointId>& ids);
-FilterRef WithVector(const std::string& name);
+FilterRef HasIdFilter(const std::vector<PointId>& ids);
+FilterRef ExcludeIdsFilter(const std::vector<PointId>& ids);
+FilterRef HasVectorFilter(const std::string& name);
 // Matches points whose field at `path` exists and is neither null nor an empty array.
-FilterRef WithField(const std::string& path);
+FilterRef NonEmptyFieldFilter(const std::string& path);
 
 using FilterValue = std::variant<std::string, int64_t, bool, uint64_t>;
 // Matches points that have one of `values` at `path`. A boolean must be the only element of
 // `values`.
-FilterRef WithValueIn(const std::string& path, const std::vector<FilterValue>& values);
+FilterRef ValueInFilter(const std::string& path, const std::vector<FilterValue>& values);
 // Matches points that have a value at `path` that is not in `values`. Booleans are not allowed.
-FilterRef WithValueNotIn(const std::string& path, const std::vector<FilterValue>& values);
+FilterRef ValueNotInFilter(const std::string& path, const std::vector<FilterValue>& values);
 
 }  // namespace vectron

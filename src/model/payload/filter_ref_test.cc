@@ -12,17 +12,17 @@ namespace vectron {
 namespace {
 
 TEST(FilterRefTest, CombinesFilters) {
-  const FilterRef with_ids = WithIds({PointId(1), PointId("a\"b")});
+  const FilterRef with_ids = HasIdFilter({PointId(1), PointId("a\"b")});
   EXPECT_TRUE(AllOf(FilterRef(), FilterRef()).empty());
   EXPECT_EQ(AllOf(FilterRef(), with_ids), with_ids);
   EXPECT_EQ(AllOf(with_ids, JsonFilter(R"({"must":{"has_id":[1,"a\"b"]}})")), with_ids);
   EXPECT_TRUE(AnyOf({with_ids, FilterRef()}).empty());
-  EXPECT_EQ(AllOf(with_ids, WithoutIds({PointId(2)})),
+  EXPECT_EQ(AllOf(with_ids, ExcludeIdsFilter({PointId(2)})),
             JsonFilter(R"({"must":[{"must":{"has_id":[1,"a\"b"]}},{"must_not":{"has_id":[2]}}]})"));
-  EXPECT_EQ(AnyOf({WithVector("v"), WithField("a")}),
+  EXPECT_EQ(AnyOf({HasVectorFilter("v"), NonEmptyFieldFilter("a")}),
             JsonFilter(R"({"should":[{"must":{"has_vector":"v"}},)"
                        R"({"must_not":{"is_empty":{"key":"a"}}}]})"));
-  EXPECT_EQ(WithValueNotIn("a", {std::string("x"), int64_t{-1}, UINT64_MAX}),
+  EXPECT_EQ(ValueNotInFilter("a", {std::string("x"), int64_t{-1}, UINT64_MAX}),
             JsonFilter(R"({"must":{"key":"a","match":{"except":["x",-1,18446744073709551615]}}})"));
 }
 
@@ -63,9 +63,9 @@ TEST(FilterRefTest, AllOfMergesTheClausesOfOperandsThatAreTooDeepToNest) {
     for (size_t i = 0; i < kFilterDepthMax; ++i) json = "{\"" + clause + "\":[" + json + "]}";
     return JsonFilter(json);
   };
-  const FilterRef tenant = WithField("t");
+  const FilterRef tenant = NonEmptyFieldFilter("t");
   const FilterRef all = AllOf(tenant, AllOf({deepest("should", "a"), deepest("must", "b"),
-                                             deepest("must_not", "c"), WithField("d")}));
+                                             deepest("must_not", "c"), NonEmptyFieldFilter("d")}));
   EXPECT_EQ(FilterRef::Of(all.message().must(0).filter()), tenant);
   const StatusOr<Filter> filter = CompileFilter(all);
   ASSERT_TRUE(filter.ok()) << filter.status();
@@ -84,9 +84,9 @@ TEST(FilterRefTest, AllOfMergesTheClausesOfOperandsThatAreTooDeepToNest) {
 
 TEST(FilterRefTest, LimitsApplyToCombinedFilters) {
   FilterRef deep = MatchAll();
-  for (size_t i = 1; i < kFilterDepthMax; ++i) deep = AllOf(deep, WithVector("v"));
+  for (size_t i = 1; i < kFilterDepthMax; ++i) deep = AllOf(deep, HasVectorFilter("v"));
   EXPECT_TRUE(CompileFilter(deep).ok());
-  EXPECT_EQ(ReasonOf(CompileFilter(AnyOf({deep, WithVector("v")})).status()),
+  EXPECT_EQ(ReasonOf(CompileFilter(AnyOf({deep, HasVectorFilter("v")})).status()),
             Reason::kLimitExceeded);
   model::Filter wide;
   for (size_t i = 0; i <= kFilterConditionsMax; ++i) wide.add_should()->set_has_vector("v");

@@ -26,7 +26,7 @@ bool MatchesText(const MatchText& match, std::string_view text) {
     return std::any_of(query_tokens.begin(), query_tokens.end(), is_in_text);
   }
   if (query_tokens.empty()) return false;
-  std::vector<std::string> tokens = match.analyzer->Tokens(text, Role::kStored, TextVersion::kV1);
+  std::vector<std::string> tokens = match.analyzer->Tokens(text, Role::kDocument, TextVersion::kV1);
   if (match.kind == Kind::kPhrase) {
     return std::search(tokens.begin(), tokens.end(), query_tokens.begin(), query_tokens.end()) !=
            tokens.end();
@@ -62,7 +62,7 @@ std::optional<int64_t> ParseTimeUs(std::string_view text) {
 
 void Tokenize(MatchText* match) {
   if (match->analyzer != nullptr) {
-    const Role role = match->kind == Kind::kPhrase ? Role::kStored : Role::kQuery;
+    const Role role = match->kind == Kind::kPhrase ? Role::kDocument : Role::kQuery;
     match->tokens = match->analyzer->Tokens(match->text, role, TextVersion::kV1);
   } else if (match->kind == Kind::kAny) {
     match->tokens = TextAnalyzer({.tokenizer = Tokenizer::kWhitespace, .lowercase = false})

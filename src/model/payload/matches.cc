@@ -69,7 +69,7 @@ class Matcher {
       const auto in_bounds = [&](uint64_t count) { return condition.count->Contains(count); };
       if (values.empty()) return in_bounds(0);
       return std::any_of(values.begin(), values.end(),
-                         [&](PayloadValue value) { return in_bounds(CountOf(value)); });
+                         [&](PayloadValue value) { return in_bounds(ValueCountOf(value)); });
     }
     if (condition.is_empty.has_value()) {
       return *condition.is_empty == std::all_of(values.begin(), values.end(), IsEmptyValue);
@@ -98,10 +98,11 @@ class Matcher {
 StatusOr<bool> Matches(const Filter& filter, const FilterInput& input) {
   thread_local PayloadParser parser;
   VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(input.payload));
-  return MatchesParsed(filter, input, payload);
+  return MatchesParsedPayload(filter, input, payload);
 }
 
-StatusOr<bool> MatchesParsed(const Filter& filter, const FilterInput& input, PayloadValue payload) {
+StatusOr<bool> MatchesParsedPayload(const Filter& filter, const FilterInput& input,
+                                    PayloadValue payload) {
   Status failure;
   const bool matches = Matcher(input, payload, &failure).Evaluate(filter);
   VECTRON_RETURN_IF_ERROR(failure);

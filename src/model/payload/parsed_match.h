@@ -8,6 +8,7 @@ namespace vectron {
 
 // Returns whether a point matches `filter`. Unlike Matches() in filter.h, this uses the already
 // parsed `payload` instead of parsing the JSON in `input`.
-StatusOr<bool> MatchesParsed(const Filter& filter, const FilterInput& input, PayloadValue payload);
+StatusOr<bool> MatchesParsedPayload(const Filter& filter, const FilterInput& input,
+                                    PayloadValue payload);
 
 }  // namespace vectron

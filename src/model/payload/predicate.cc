@@ -85,7 +85,7 @@ bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values)
       found[at - query_tokens.begin()] = true;
       ++found_count;
     };
-    predicate.analyzer->ForEachToken(text, TextAnalyzer::Role::kStored, mark, predicate.version);
+    predicate.analyzer->ForEachToken(text, TextAnalyzer::Role::kDocument, mark, predicate.version);
     if (found_count >= required_count) return true;
   }
   return false;
@@ -195,7 +195,8 @@ void FlattenArrays(std::vector<PayloadValue>* values) {
 }
 
 bool MatchValues::HasString(std::string_view text) const {
-  const std::optional<std::string> uuid = compares_uuids ? CanonicalUuidValue(text) : std::nullopt;
+  const std::optional<std::string> uuid =
+      compares_uuids ? CanonicalPayloadUuid(text) : std::nullopt;
   if (uuid.has_value()) text = *uuid;
   return std::binary_search(strings.begin(), strings.end(), text);
 }
@@ -285,7 +286,7 @@ bool Contains(const GeoPolygon& polygon, const GeoPoint& point) {
                       [&](const auto& ring) { return IsInside(ring, point); });
 }
 
-uint64_t CountOf(PayloadValue value) {
+uint64_t ValueCountOf(PayloadValue value) {
   simdjson::dom::array array;
   if (value.get(array) != simdjson::SUCCESS) return value.is_null() ? 0 : 1;
   uint64_t count = 0;

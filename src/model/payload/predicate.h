@@ -68,7 +68,7 @@ bool Contains(const GeoCircle& circle, const GeoPoint& point);
 bool Contains(const GeoPolygon& polygon, const GeoPoint& point);
 
 // Returns the length of an array, 0 for null, and 1 for any other value.
-uint64_t CountOf(PayloadValue value);
+uint64_t ValueCountOf(PayloadValue value);
 // Returns whether `value` is null or an empty array.
 bool IsEmptyValue(PayloadValue value);
 // Returns whether `value` is null or an array that contains null.

@@ -31,7 +31,7 @@ std::optional<std::string> CanonicalUuid(std::string_view text) {
   return canonical;
 }
 
-std::optional<std::string> CanonicalUuidValue(std::string_view text) {
+std::optional<std::string> CanonicalPayloadUuid(std::string_view text) {
   // Unlike CanonicalUuid, accept the "urn:uuid:" prefix in uppercase too.
   constexpr size_t kUrnBytes = 45;  // The prefix plus a hyphenated UUID.
   if (text.size() != kUrnBytes) return CanonicalUuid(text);

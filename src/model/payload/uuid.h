@@ -15,6 +15,6 @@ std::optional<std::string> CanonicalUuid(std::string_view text);
 // Like CanonicalUuid, but also accepts the prefix in uppercase ("URN:UUID:"). Used for payload
 // values only. Point ids with the uppercase prefix are stored unchanged, as plain strings, so
 // lookups would miss existing points if such ids were canonicalized.
-std::optional<std::string> CanonicalUuidValue(std::string_view text);
+std::optional<std::string> CanonicalPayloadUuid(std::string_view text);
 
 }  // namespace vectron

@@ -160,7 +160,7 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   absl::btree_map<uint32_t, uint32_t> counts;
   size_t document_length = 0;
   const auto analyzer = TextAnalyzer::For(options.text);
-  const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kStored;
+  const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kDocument;
   const auto count_token = [&](std::string_view token) { ++counts[SparseIndexOfToken(token)]; };
   // Memory per distinct term: its entry in `counts` plus its entry in the embedding.
   constexpr size_t kTermBytes = 24;

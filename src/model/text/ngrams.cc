@@ -39,7 +39,7 @@ bool ForEachNgram(std::string_view text, size_t n, VisitNgram visit) {
   const size_t length = CountCharacters(text);
   for (size_t end = n; end <= length; ++end) {
     visit(FirstCharacters(text, n));
-    TakeCharacter(&text);
+    ConsumeCodePoint(&text);
   }
   return length >= n;
 }
@@ -57,7 +57,7 @@ std::string_view JoinSegments(TextSegments segments) {
   return {segments.front().begin(), segments.back().end()};
 }
 
-void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit) {
+void ForEachDocumentNgram(TextSegments segments, size_t n, VisitNgram visit) {
   size_t i = 0;  // the segment in which the n-gram starts
   ForEachNgram(JoinSegments(segments), n, [&](std::string_view ngram) {
     while (ngram.begin() >= segments[i].end()) ++i;

@@ -24,10 +24,10 @@ using VisitNgram = absl::FunctionRef<void(std::string_view)>;
 // The text that the segments cover.
 std::string_view JoinSegments(TextSegments segments);
 
-// Visits the n-grams to index for a stored text: those that overlap a fragment or lie inside an
+// Visits the n-grams to index for a document: those that overlap a fragment or lie inside an
 // ideographic word of more than `n` characters. An n-gram that spans two segments, neither of which
 // is a fragment, is skipped because it is unlikely to be a word.
-void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
+void ForEachDocumentNgram(TextSegments segments, size_t n, VisitNgram visit);
 
 // Visits the possible parts of compound words. The segmenter returns a compound as one segment, so
 // its parts would otherwise not be searchable. For each segment of 3 to 24 characters:
@@ -38,7 +38,7 @@ void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
 void ForEachCompoundPart(TextSegments segments, VisitNgram visit);
 
 // Visits the n-grams to look up for a query: those within each run of consecutive fragments.
-// ForEachStoredNgram visits all of these n-grams too. A Chinese or Japanese stop word ends a run.
+// ForEachDocumentNgram visits all of these n-grams too. A Chinese or Japanese stop word ends a run.
 // As a result, a query that consists of a word and a grammatical particle also matches texts that
 // contain the word without the particle.
 void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit);

@@ -25,7 +25,7 @@ void Split(std::string_view text, IsPart&& is_part, Visit&& visit) {
   const char* begin = nullptr;  // Start of the current run.
   while (!text.empty()) {
     const char* const at = text.data();
-    if (is_part(TakeCharacter(&text))) {
+    if (is_part(ConsumeCodePoint(&text))) {
       if (begin == nullptr) begin = at;
     } else if (begin != nullptr) {
       visit(std::string_view(begin, static_cast<size_t>(at - begin)));
@@ -37,7 +37,7 @@ void Split(std::string_view text, IsPart&& is_part, Visit&& visit) {
 
 bool HasSpacelessScript(std::string_view word) {
   while (!word.empty()) {
-    if (IsScriptWithoutSpaces(TakeCharacter(&word))) return true;
+    if (IsScriptWithoutSpaces(ConsumeCodePoint(&word))) return true;
   }
   return false;
 }
@@ -135,7 +135,7 @@ class TextAnalyzer::Tokenization {
     if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {
       return EmitWord(word);
     }
-    if (role_ == Role::kStored) EmitWord(word);
+    if (role_ == Role::kDocument) EmitWord(word);
     WordBreaker::ForCurrentThread().ForEachWord(word, [this](std::string_view part) {
       // Hangul parts bypass min_token_len, which could otherwise drop every token of the phrase.
       if (role_ == Role::kPhrase && CountHangul(part) > 0) return visit_(part);
@@ -164,15 +164,15 @@ class TextAnalyzer::Tokenization {
     if (role_ == Role::kPhrase) {
       for (std::string_view rest : segments) {
         if (is_stopword(rest)) continue;
-        for (; !rest.empty(); TakeCharacter(&rest)) visit_(FirstCharacters(rest, 1));
+        for (; !rest.empty(); ConsumeCodePoint(&rest)) visit_(FirstCharacters(rest, 1));
       }
       return;
     }
     const size_t n = std::clamp<size_t>(analyzer_.len_min_, 2, kNgramLenMax);
-    if (role_ == Role::kStored) {
+    if (role_ == Role::kDocument) {
       std::for_each(segments.begin(), segments.end(), emit);
       if (version_ >= TextVersion::kV3) ForEachCompoundPart(segments, emit);
-      return ForEachStoredNgram(segments, n, emit);
+      return ForEachDocumentNgram(segments, n, emit);
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
     // Treat a query of exactly n characters as one word, even if ICU split it into several.

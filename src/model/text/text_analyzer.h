@@ -30,8 +30,8 @@ class TextAnalyzer {
  public:
   // What the tokens are for. Matters only to the kPrefix and kMultilingual tokenizers.
   enum class Role : uint8_t {
-    kStored,  // every token by which the text can be found, including prefixes and n-grams
-    kQuery,   // the tokens that a query requires
+    kDocument,  // every token by which the text can be found, including prefixes and n-grams
+    kQuery,     // the tokens that a query requires
     // The sequence that phrase matching compares. Scripts without spaces yield single characters,
     // because their word boundaries depend on context.
     kPhrase,

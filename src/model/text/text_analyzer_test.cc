@@ -16,7 +16,7 @@ using ::testing::IsEmpty;
 using enum TextAnalyzer::Role;
 
 std::vector<std::string> StoredTokens(const TextAnalysis& analysis, std::string_view text) {
-  return TextAnalyzer(analysis).Tokens(text, kStored);
+  return TextAnalyzer(analysis).Tokens(text, kDocument);
 }
 std::vector<std::string> QueryTokens(const TextAnalysis& analysis, std::string_view text) {
   return TextAnalyzer(analysis).Tokens(text, kQuery);
@@ -133,7 +133,7 @@ TEST(TextAnalyzerTest, SplitsKoreanWordsOnlyWhereTheScriptChanges) {
               ElementsAre("학교에서", "api를", "api", "를"));
   EXPECT_THAT(QueryTokens(analysis, "학교에서 API를"), ElementsAre("학교에서", "api를"));
   const TextAnalyzer min_length_two({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 2});
-  EXPECT_THAT(min_length_two.Tokens("3월", kStored), ElementsAre("3월"));
+  EXPECT_THAT(min_length_two.Tokens("3월", kDocument), ElementsAre("3월"));
   EXPECT_THAT(min_length_two.Tokens("3월", kPhrase), ElementsAre("월"));
 }
 

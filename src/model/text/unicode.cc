@@ -61,7 +61,7 @@ bool AppendWithoutAccents(UChar32 character, std::string* out) {
 
 }  // namespace
 
-int32_t TakeCharacter(std::string_view* text) {
+int32_t ConsumeCodePoint(std::string_view* text) {
   const auto* const bytes = reinterpret_cast<const uint8_t*>(text->data());
   const auto size = static_cast<int64_t>(text->size());
   int64_t i = 0;
@@ -114,7 +114,7 @@ bool IsScriptWithoutSpaces(int32_t character) {
 
 bool IsIdeographic(std::string_view text) {
   while (!text.empty()) {
-    if (!u_hasBinaryProperty(TakeCharacter(&text), UCHAR_IDEOGRAPHIC)) return false;
+    if (!u_hasBinaryProperty(ConsumeCodePoint(&text), UCHAR_IDEOGRAPHIC)) return false;
   }
   return true;
 }
@@ -122,7 +122,7 @@ bool IsIdeographic(std::string_view text) {
 size_t CountHangul(std::string_view text) {
   size_t count = 0;
   while (!text.empty()) {
-    const UChar32 character = TakeCharacter(&text);
+    const UChar32 character = ConsumeCodePoint(&text);
     if (character >= 0xAC00 && character <= 0xD7A3) ++count;
   }
   return count;
@@ -138,7 +138,7 @@ std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer) {
   icu::UnicodeString parts;
   while (!text.empty()) {
     const std::string_view before = text;
-    const UChar32 character = TakeCharacter(&text);
+    const UChar32 character = ConsumeCodePoint(&text);
     const bool is_variant = (character >= 0xFB00 && character <= 0xFB06) ||
                             (character >= 0xFF01 && character <= 0xFFDC);
     if (is_variant && normalizer->getDecomposition(character, parts)) {
@@ -180,7 +180,7 @@ void FoldToAscii(std::string* text) {
   folded.reserve(text->size());
   for (std::string_view rest = *text; !rest.empty();) {
     const std::string_view before = rest;
-    const UChar32 character = TakeCharacter(&rest);
+    const UChar32 character = ConsumeCodePoint(&rest);
     const std::string_view bytes = before.substr(0, before.size() - rest.size());
     // Drop combining accents (U+0300 to U+036F).
     if (character >= 0x300 && character < 0x370) continue;

@@ -11,7 +11,7 @@ namespace vectron {
 
 // Removes and returns the first code point of `text`, which must not be empty. Returns a negative
 // value for invalid UTF-8.
-int32_t TakeCharacter(std::string_view* text);
+int32_t ConsumeCodePoint(std::string_view* text);
 size_t CountCharacters(std::string_view text);
 // Returns the first `count` characters, or all of `text` if it is shorter.
 std::string_view FirstCharacters(std::string_view text, size_t count);

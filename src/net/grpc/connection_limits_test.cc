@@ -165,12 +165,13 @@ TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerAddressBeforeAnyMessage) {
   SendAll(fd, peer.TakeOutput());
   std::vector<ServerCall*> calls;
   ASSERT_TRUE(Eventually([&] { return !(calls = service.TakeCalls()).empty(); }));
-  EXPECT_EQ(calls[0]->head().api_key, "secret");
-  EXPECT_EQ(calls[0]->head().authorization, "Bearer token");
+  EXPECT_EQ(calls[0]->metadata().api_key, "secret");
+  EXPECT_EQ(calls[0]->metadata().authorization, "Bearer token");
   sockaddr_in local{};
   socklen_t length = sizeof(local);
   getsockname(fd.get(), reinterpret_cast<sockaddr*>(&local), &length);
-  EXPECT_EQ(calls[0]->head().peer_address, "127.0.0.1:" + std::to_string(ntohs(local.sin_port)));
+  EXPECT_EQ(calls[0]->metadata().peer_address,
+            "127.0.0.1:" + std::to_string(ntohs(local.sin_port)));
   calls[0]->Finish(grpc::Status::OK);
   fd = OwnedFd();
 }

@@ -13,7 +13,7 @@
 namespace vectron::net {
 
 // Request header that carries the cluster id of the calling node.
-inline constexpr std::string_view kClusterHeader = "vectron-cluster";
+inline constexpr std::string_view kClusterIdHeader = "vectron-cluster";
 
 // The id of a Vectron-specific HTTP/2 setting, which other servers ignore. A client includes it in
 // its first SETTINGS frame if its requests are cheap and must not queue behind those of other

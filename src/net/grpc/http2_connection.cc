@@ -30,8 +30,9 @@ Http2Connection::Http2Connection(const Http2ConnectionOptions& options, EventLoo
       options_(options),
       peer_address_(this->stream().PeerAddress()),
       opened_at_(SystemClock().Now()),
-      session_(options.session, &options.call_state->received_bytes,
-               [this](int32_t id, CallHead head) { return Accept(id, std::move(head)); }),
+      session_(
+          options.session, &options.call_state->received_bytes,
+          [this](int32_t id, CallMetadata metadata) { return Accept(id, std::move(metadata)); }),
       last_received_at_(opened_at_),
       idle_since_(opened_at_) {}
 
@@ -55,13 +56,13 @@ void Http2Connection::Refuse(const Status& cause) {
 // Limits a connection's live calls to twice its stream limit. RST_STREAM frees a stream at once,
 // but the call's handler may still be working. Without this limit, one client could open and reset
 // streams until it exhausts the server-wide call limit (Rapid Reset, CVE-2023-44487).
-Http2Stream* Http2Connection::Accept(int32_t id, CallHead head) {
+Http2Stream* Http2Connection::Accept(int32_t id, CallMetadata metadata) {
   if (live_call_count_.load(std::memory_order_relaxed) / 2 >= options_.session.streams_max) {
     return nullptr;
   }
-  head.peer_address = peer_address_;
+  metadata.peer_address = peer_address_;
   Http2Stream* const accepted =
-      ServerCall::Make(SharedFromThis(this), id, std::move(head),
+      ServerCall::Make(SharedFromThis(this), id, std::move(metadata),
                        options_.session.message_bytes_max, options_.call_state);
   if (accepted != nullptr) live_call_count_.fetch_add(1, std::memory_order_relaxed);
   return accepted;

@@ -75,7 +75,7 @@ class Http2Connection final : public Http2Transport {
 
   // Makes every call fail with `cause`, without reaching a service.
   void Refuse(const Status& cause);
-  Http2Stream* Accept(int32_t id, CallHead head);
+  Http2Stream* Accept(int32_t id, CallMetadata metadata);
   void Receive(std::string_view bytes);
   void DispatchEvents();
   // Pings an idle client. Returns false if it did not respond in time.

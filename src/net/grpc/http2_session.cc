@@ -187,7 +187,7 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
     headers_.path = value;
   } else if (name == ":method") {
     headers_.http_method = value;
-  } else if (name == kClusterHeader) {
+  } else if (name == kClusterIdHeader) {
     headers_.cluster_id = value;
   } else if (name == "api-key") {
     headers_.api_key = value;

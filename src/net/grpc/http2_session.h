@@ -24,7 +24,7 @@ namespace vectron::net {
 class ServerCall;
 
 // The parsed request headers of a call.
-struct CallHead {
+struct CallMetadata {
   std::string method;  // "/package.Service/Method"
   // The client's timeout, or nullopt if it has none.
   std::optional<Duration> timeout;
@@ -118,7 +118,7 @@ class Http2Session {
   };
   // Creates the call for a new request and returns its stream. Returns null if there are too many
   // calls, in which case the client may retry elsewhere.
-  using Accept = std::function<Http2Stream*(int32_t id, CallHead head)>;
+  using Accept = std::function<Http2Stream*(int32_t id, CallMetadata metadata)>;
 
   // `received_bytes` is shared by all sessions and is not owned.
   Http2Session(const Options& options, std::atomic<size_t>* received_bytes, Accept accept);

@@ -26,11 +26,11 @@ constexpr char kEcho[] = "/test.Echo/Echo";
 // A fake ServerCall. Casting a Call* to ServerCall* is safe because Http2Session only passes that
 // pointer back in events and never dereferences it.
 struct Call {
-  Call(int32_t id, CallHead call_head)
-      : head(std::move(call_head)),
+  Call(int32_t id, CallMetadata call_metadata)
+      : metadata(std::move(call_metadata)),
         stream(reinterpret_cast<ServerCall*>(this), id, kMessageBytesMax) {}
 
-  const CallHead head;
+  const CallMetadata metadata;
   Http2Stream stream;
   std::string message;  // The last message read.
   std::vector<Kind> events;
@@ -85,8 +85,8 @@ class Http2SessionTest : public ::testing::Test {
   Http2Session session_{
       {.message_bytes_max = kMessageBytesMax, .streams_max = 8, .received_bytes_max = 8 << 20},
       &received_bytes_,
-      [this](int32_t id, CallHead head) {
-        calls_.push_back(std::make_unique<Call>(id, std::move(head)));
+      [this](int32_t id, CallMetadata metadata) {
+        calls_.push_back(std::make_unique<Call>(id, std::move(metadata)));
         return &calls_.back()->stream;
       }};
   Http2Peer peer_;
@@ -98,8 +98,8 @@ TEST_F(Http2SessionTest, ServesACall) {
   const int32_t id = peer_.Request(headers, WithGrpcPrefix("hello"));
   Exchange();
   Call& call = AcceptedCall();
-  EXPECT_EQ(call.head.method, kEcho);
-  EXPECT_EQ(call.head.timeout, std::chrono::milliseconds(1500));
+  EXPECT_EQ(call.metadata.method, kEcho);
+  EXPECT_EQ(call.metadata.timeout, std::chrono::milliseconds(1500));
   EXPECT_EQ(Read(&call), "hello");
   session_.WriteAndFinish(&call.stream, "response");
   Exchange();
@@ -444,7 +444,7 @@ TEST_F(Http2SessionTest, ValidatesTimeoutHeader) {
   EXPECT_EQ(peer_.response(expired_stream).headers.at("grpc-status"), "4");
   EXPECT_FALSE(peer_.response(very_long).ended);
   ASSERT_EQ(calls_.size(), 1u);
-  EXPECT_EQ(AcceptedCall().head.timeout, std::nullopt);
+  EXPECT_EQ(AcceptedCall().metadata.timeout, std::nullopt);
 }
 
 TEST_F(Http2SessionTest, TruncatesLongStatus) {
@@ -504,8 +504,8 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
     std::atomic<size_t> received_bytes{0};
     std::unique_ptr<Call> call;
     Http2Session session({.message_bytes_max = 100, .streams_max = 1, .received_bytes_max = 1'000},
-                         &received_bytes, [&](int32_t stream, CallHead head) {
-                           call = std::make_unique<Call>(stream, std::move(head));
+                         &received_bytes, [&](int32_t stream, CallMetadata metadata) {
+                           call = std::make_unique<Call>(stream, std::move(metadata));
                            return &call->stream;
                          });
     Http2Peer peer(window);

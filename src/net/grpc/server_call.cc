@@ -26,20 +26,21 @@ bool IsUnauthenticatedMethod(const std::string& method) {
 }  // namespace
 
 Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32_t id,
-                              CallHead head, size_t message_bytes_max, SharedState* shared) {
+                              CallMetadata metadata, size_t message_bytes_max,
+                              SharedState* shared) {
   if (!shared->in_flight.TryEnter(shared->calls_max)) return nullptr;
-  if (IsUnauthenticatedMethod(head.method)) {
+  if (IsUnauthenticatedMethod(metadata.method)) {
     message_bytes_max = std::min(message_bytes_max, kUnauthenticatedMessageBytesMax);
   }
   auto* call =
-      new ServerCall(std::move(connection), id, std::move(head), message_bytes_max, shared);
+      new ServerCall(std::move(connection), id, std::move(metadata), message_bytes_max, shared);
   return &call->stream_;
 }
 
-ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
-                       size_t message_bytes_max, SharedState* shared)
+ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id,
+                       CallMetadata metadata, size_t message_bytes_max, SharedState* shared)
     : shared_(*shared),
-      head_(std::move(head)),
+      metadata_(std::move(metadata)),
       message_bytes_max_(message_bytes_max),
       connection_(std::move(connection)),
       stream_(this, id, message_bytes_max) {}

@@ -52,9 +52,9 @@ class InFlightCalls {
 };
 
 // Tracks the total size of the responses that clients have not read yet. Thread-safe.
-class UnreadResponses {
+class UnreadResponseLimiter {
  public:
-  explicit UnreadResponses(size_t bytes_max) : bytes_max_(bytes_max) {}
+  explicit UnreadResponseLimiter(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   // Adds `bytes`, or returns false if that would exceed the limit. A response of any size is
   // accepted if no other is unread. Small responses are always accepted. They include the responses
@@ -113,34 +113,34 @@ class ServerCall {
 
     const size_t calls_max;
     InFlightCalls in_flight;  // Counts each call from acceptance to destruction.
-    UnreadResponses unread_responses;
+    UnreadResponseLimiter unread_responses;
     // Request bytes that were received but not yet delivered to handlers.
     std::atomic<size_t> received_bytes{0};
   };
 
   // Creates a call and returns its stream. Returns null if too many calls are in flight.
-  static Http2Stream* Make(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
-                           size_t message_bytes_max, SharedState* shared);
+  static Http2Stream* Make(std::shared_ptr<Http2Connection> connection, int32_t id,
+                           CallMetadata metadata, size_t message_bytes_max, SharedState* shared);
 
   ServerCall(const ServerCall&) = delete;
   ServerCall& operator=(const ServerCall&) = delete;
 
   // The request headers and the client's address. Available from OnStart, before any message is
   // read.
-  const CallHead& head() const { return head_; }
-  const std::string& method() const { return head_.method; }
-  const std::string& cluster_id() const { return head_.cluster_id; }
+  const CallMetadata& metadata() const { return metadata_; }
+  const std::string& method() const { return metadata_.method; }
+  const std::string& cluster_id() const { return metadata_.cluster_id; }
   // Converts the client's timeout to a deadline on `clock`, or kNoDeadline if there is none. The
   // timeout counts from now, so call this when the request arrives.
   Deadline DeadlineFromNow(const Clock& clock) const {
-    return head_.timeout.has_value() ? clock.Now() + *head_.timeout : kNoDeadline;
+    return metadata_.timeout.has_value() ? clock.Now() + *metadata_.timeout : kNoDeadline;
   }
 
   void Read(std::string* message);
   void Write(std::string message);
   void Finish(const grpc::Status& status);
   // Sends `message` and finishes the call with OK. If clients have left too much response data
-  // unread (see UnreadResponses), finishes the call with OVERLOADED instead.
+  // unread (see UnreadResponseLimiter), finishes the call with OVERLOADED instead.
   void WriteAndFinish(std::string message);
 
   // Used by CallDispatcher -------------------------------------------------
@@ -162,7 +162,7 @@ class ServerCall {
   void OnAborted();
 
  private:
-  ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
+  ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallMetadata metadata,
              size_t message_bytes_max, SharedState* shared);
   ~ServerCall();
 
@@ -172,7 +172,7 @@ class ServerCall {
   void FailRead(Status error);
 
   SharedState& shared_;
-  const CallHead head_;
+  const CallMetadata metadata_;
   const size_t message_bytes_max_;
   const std::shared_ptr<Http2Connection> connection_;
   Http2Stream stream_;  // Accessed only by the connection's loop thread.

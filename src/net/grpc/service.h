@@ -49,7 +49,7 @@ class UnaryCall final : public CallHandler {
   using Parse = std::function<Status(UnaryCall*, std::string_view bytes, Request*)>;
 
   // Runs before the request is read. An error finishes the call.
-  using Admit = std::function<Status(UnaryCall*, const CallHead&)>;
+  using Admit = std::function<Status(UnaryCall*, const CallMetadata&)>;
 
   // The functions must outlive the call. `parse` and `admit` may be empty.
   UnaryCall(const Serve* serve, const Parse* parse, const Admit* admit)
@@ -92,7 +92,7 @@ class UnaryCall final : public CallHandler {
 
   void OnStart(ServerCall* call) override {
     call_ = call;
-    const Status admitted = admit_ ? admit_(this, call->head()) : OkStatus();
+    const Status admitted = admit_ ? admit_(this, call->metadata()) : OkStatus();
     admitted.ok() ? call_->Read(&bytes_) : call_->Finish(ToGrpcStatus(admitted));
   }
 
@@ -172,7 +172,7 @@ class StreamCall : public CallHandler {
     call_->Write(std::move(bytes));
   }
   void Finish(const grpc::Status& status) { call_->Finish(status); }
-  const CallHead& head() const { return call_->head(); }
+  const CallMetadata& metadata() const { return call_->metadata(); }
   Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
   // Whether the message arrived compressed. Valid in Parse.
   bool was_compressed() const { return call_->IsReadMessageCompressed(); }

@@ -72,7 +72,7 @@ Status SimulatedCluster::RunAdminCommand(const cluster::ClusterChange& change) {
 }
 
 void SimulatedCluster::Create(const CollectionConfig& config) {
-  auto placements = PlanCollection(config, View(), options_.scheduler);
+  auto placements = PlanCollectionPlacement(config, View(), options_.scheduler);
   VECTRON_CHECK_OK(placements);
   Apply(CreateCollection{config, *std::move(placements)});
 }
@@ -167,9 +167,9 @@ void SimulatedCluster::ApplyUnsafeRecovery(const cluster::ShardInfo& shard) {
   const GroupId id = GroupOf(shard.id);
   GroupState& group = groups_[id];
   for (const cluster::ShardReplica& replacement : shard.replicas) {
-    if (!group.voters.contains(replacement.successor_of)) continue;
+    if (!group.voters.contains(replacement.recovered_from)) continue;
     auto& replicas = nodes_.at(replacement.node).replicas;
-    if (replicas.erase({id, replacement.successor_of}) == 0) continue;
+    if (replicas.erase({id, replacement.recovered_from}) == 0) continue;
     replicas.insert({id, replacement.replica});
     group = {.voters = {{replacement.replica, replacement.node}},
              .copied = {},

@@ -27,7 +27,7 @@ class SimulatedCluster {
   struct Options {
     uint64_t seed = 1;
     SchedulerOptions scheduler;
-    ViewOptions view;
+    ClusterViewOptions view;
     // Percentage of scheduler commands and heartbeats that are lost. The same percentage of
     // commands is delivered again one step later.
     int loss_percent = 0;

@@ -80,7 +80,7 @@ Status ClusterJoiner::Save(const Identity& identity) {
   VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
   if (environment_.hello != nullptr) {
     environment_.hello->Set(
-        HelloOf(identity, options_.peers, options_.self.roles, options_.self.versions));
+        MakeProcessHello(identity, options_.peers, options_.self.roles, options_.self.versions));
   }
   return OkStatus();
 }
@@ -136,10 +136,11 @@ Status ClusterJoiner::CheckVersions(const Identity& identity) const {
     if (!hello.has_value()) continue;
     if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
     const VersionRange& local_versions = options_.self.versions;
-    VECTRON_RETURN_IF_ERROR(CheckOverlap(
+    VECTRON_RETURN_IF_ERROR(CheckVersionRangesOverlap(
         fmt::format("the node at {} (vectron {})", address, hello->version), hello->versions,
         fmt::format("this node (vectron {})", Version()), local_versions));
-    VECTRON_RETURN_IF_ERROR(CheckSupports("this node", local_versions, hello->cluster_version));
+    VECTRON_RETURN_IF_ERROR(
+        CheckClusterVersionSupported("this node", local_versions, hello->cluster_version));
   }
   return OkStatus();
 }
@@ -175,7 +176,7 @@ std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
   addresses.insert(options_.join.begin(), options_.join.end());
   // A peer that moved may have taken over the previous address of another peer.
   for (const Peer& peer : identity.last_seen_nodes) addresses.insert(peer.address);
-  SendHellos({addresses.begin(), addresses.end()}, {.is_member = true});
+  SendHellos({addresses.begin(), addresses.end()}, {.must_be_member = true});
   std::vector<Peer> peers;
   MutexLock lock(responses_->mutex);
   for (const std::string& address : addresses) {
@@ -191,7 +192,7 @@ std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
 }
 
 Status ClusterJoiner::Bootstrap(Identity* identity) {
-  SendHellos(options_.peers, {.advertises_address = true});
+  SendHellos(options_.peers, {.must_advertise_address = true});
   std::map<std::string, std::optional<BootstrapState>> others;
   {
     MutexLock lock(responses_->mutex);
@@ -226,7 +227,7 @@ Status ClusterJoiner::FinishBootstrap(Identity* identity) {
 }
 
 Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* identity) {
-  SendHellos(addresses, {.advertises_address = options_.join.empty(), .is_member = true});
+  SendHellos(addresses, {.must_advertise_address = options_.join.empty(), .must_be_member = true});
   std::optional<StatusOr<cluster::RegisterResponse>> registered;
   {
     MutexLock lock(responses_->mutex);
@@ -254,7 +255,7 @@ Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* 
 }
 
 Status ClusterJoiner::ConnectStatelessGateway(Identity* identity) {
-  SendHellos(options_.join, {.is_member = true});
+  SendHellos(options_.join, {.must_be_member = true});
   VECTRON_RETURN_IF_ERROR(FindCluster(options_.join));
   identity->cluster_id = cluster_id_;
   return OkStatus();
@@ -283,9 +284,9 @@ Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
     // Allow calls only to nodes of this cluster before adding the placement driver's addresses. If
     // the cluster was started from copies of another cluster's data directories, some of those
     // addresses may still belong to the original cluster.
-    environment_.channels->SetCluster(cluster_id_);
+    environment_.channels->SetClusterId(cluster_id_);
     for (const cluster::ProcessHello& member : members) {
-      environment_.placement->AddAddresses(member.placement_addresses);
+      environment_.placement->AddSeedAddresses(member.placement_addresses);
     }
     return OkStatus();
   }
@@ -320,8 +321,9 @@ void ClusterJoiner::Register(StoreId store) {
                                    });
 }
 
-cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
-                              const cluster::Roles& roles, const VersionRange& versions) {
+cluster::ProcessHello MakeProcessHello(const Identity& identity,
+                                       const std::vector<std::string>& peers,
+                                       const cluster::Roles& roles, const VersionRange& versions) {
   cluster::ProcessHello hello;
   hello.instance = ProcessInstanceId();
   hello.versions = versions;

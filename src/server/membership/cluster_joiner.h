@@ -89,7 +89,8 @@ class ClusterJoiner {
 };
 
 // Builds the hello message of a node with this identity. `peers` is ClusterJoiner::Options::peers.
-cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
-                              const cluster::Roles& roles, const VersionRange& versions);
+cluster::ProcessHello MakeProcessHello(const Identity& identity,
+                                       const std::vector<std::string>& peers,
+                                       const cluster::Roles& roles, const VersionRange& versions);
 
 }  // namespace vectron::server

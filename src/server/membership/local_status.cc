@@ -23,7 +23,7 @@ std::string AddressOf(NodeId node, const cluster::ClusterMap* map) {
 
 }  // namespace
 
-void LocalStatus::OnMap(cluster::ClusterMapPtr map) {
+void LocalStatus::OnClusterMapChange(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   map_ = std::move(map);
 }

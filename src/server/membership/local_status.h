@@ -22,7 +22,7 @@ class LocalStatus {
   LocalStatus(NodeId self, const Clock* clock, const consensus::Host* host)
       : self_(self), clock_(*clock), host_(host) {}
 
-  void OnMap(cluster::ClusterMapPtr map);
+  void OnClusterMapChange(cluster::ClusterMapPtr map);
   cluster::ClusterMapPtr Map() const;  // null until the first map arrives
 
   // If the placement driver has no quorum, returns a message that lists its unreachable members and

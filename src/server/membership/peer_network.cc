@@ -26,10 +26,10 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   const bool is_stateless = identity.store == StoreId();
   if (!is_stateless) network->saved_ips_ = LoadAddresses(config.data_dir);
   for (const auto& [host, ip] : network->saved_ips_) {
-    network->identity_->resolver().RecordIp(host, ip, net::Resolver::Source::kObserved);
+    network->identity_service_->resolver().RecordIp(host, ip, net::Resolver::Source::kObserved);
   }
   cluster::PeerChannels::Options channels;
-  channels.identity = network->identity_;
+  channels.identity = network->identity_service_;
   channels.channel.connection.keepalive_interval = kPeerKeepaliveInterval;
   channels.channel.connection.keepalive_timeout = kPeerKeepaliveTimeout;
   VECTRON_ASSIGN_OR_RETURN(network->channels_, cluster::PeerChannels::Start(channels));
@@ -38,12 +38,12 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   placement.addresses.insert(placement.addresses.end(), config.peers.begin(), config.peers.end());
   network->placement_ = std::make_unique<cluster::PlacementClient>(
       placement, network->channels_.get(), &network->directory_);
-  network->maps_ = std::make_unique<cluster::MapExchange>(
+  network->map_exchange_ = std::make_unique<cluster::MapExchange>(
       network->channels_.get(), &network->directory_, network->placement_.get(), config.join);
   network->workers_ =
       std::make_unique<cluster::WorkerStubs>(network->channels_.get(), &network->directory_);
   if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
-  network->identity_->SetSelf(
+  network->identity_service_->SetSelf(
       {identity.cluster_id, identity.store, network->internal_address(), config.versions()});
   return network;
 }
@@ -54,10 +54,10 @@ Status PeerNetwork::Listen(const Identity& identity) {
   options.tls = tls_;
   relay_ = std::make_unique<cluster::RelayService>(channels_.get(), &directory_);
   options.relay = relay_.get();
-  options.maps = maps_.get();
-  options.identity = identity_.get();
+  options.map_exchange = map_exchange_.get();
+  options.identity = identity_service_.get();
   auto server = cluster::PeerServer::Start(
-      options, HelloOf(identity, config_.peers, config_.roles, config_.versions()));
+      options, MakeProcessHello(identity, config_.peers, config_.roles, config_.versions()));
   if (!server.ok() && config_.internal_listen_required) return server.status();
   if (!server.ok()) {
     VECTRON_LOG_INFO(
@@ -70,9 +70,9 @@ Status PeerNetwork::Listen(const Identity& identity) {
 }
 
 Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* metrics) {
-  channels_->SetCluster(identity.cluster_id);
+  channels_->SetClusterId(identity.cluster_id);
   cluster::RaftTransportOptions options;
-  options.identity = identity_;
+  options.identity = identity_service_;
   options.self = {
       identity.cluster_id, {identity.node, identity.store}, internal_address(), config_.versions()};
   // Fill the directory of peer addresses from the saved list, for use until the placement driver
@@ -80,7 +80,7 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   directory_.Update(NodesOf(identity.known_nodes()));
   // The saved list may have an old address for this node. Replace it, because another node may be
   // at that address now and must not be mistaken for this one.
-  directory_.Relocate(identity.node, identity.store, internal_address());
+  directory_.OverrideAddress(identity.node, identity.store, internal_address());
   VECTRON_ASSIGN_OR_RETURN(transport_,
                            cluster::RaftTransport::Start(options, {&directory_, metrics}));
   if (server_ != nullptr) server_->raft().Attach(transport_.get());
@@ -88,7 +88,7 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
 }
 
 Status PeerNetwork::PersistAddresses() {
-  net::Resolver::HostIps current = identity_->resolver().ObservedIps();
+  net::Resolver::HostIps current = identity_service_->resolver().ObservedIps();
   if (current == saved_ips_) return OkStatus();
   VECTRON_RETURN_IF_ERROR(SaveAddresses(config_.data_dir, current));
   saved_ips_ = std::move(current);
@@ -96,7 +96,7 @@ Status PeerNetwork::PersistAddresses() {
 }
 
 void PeerNetwork::OverrideAddress(const Peer& peer) {
-  if (!directory_.Relocate(peer.node, peer.store, peer.address)) return;
+  if (!directory_.OverrideAddress(peer.node, peer.store, peer.address)) return;
   VECTRON_LOG_INFO("node {} moved to {}", peer.node.value(), peer.address);
 }
 

@@ -51,7 +51,7 @@ class PeerNetwork {
   cluster::PeerServer* server() { return server_.get(); }  // null if there is no listener
   cluster::PeerChannels* channels() { return channels_.get(); }
   cluster::PlacementClient* placement() { return placement_.get(); }
-  cluster::MapExchange* maps() { return maps_.get(); }
+  cluster::MapExchange* map_exchange() { return map_exchange_.get(); }
   cluster::RaftTransport* transport() { return transport_.get(); }
   cluster::WorkerStubs* workers() { return workers_.get(); }
 
@@ -68,13 +68,13 @@ class PeerNetwork {
 
   const ServeConfig config_;
   const std::shared_ptr<net::TlsContext> tls_;
-  const std::shared_ptr<cluster::IdentityService> identity_ =
+  const std::shared_ptr<cluster::IdentityService> identity_service_ =
       std::make_shared<cluster::IdentityService>(std::make_shared<net::Resolver>(), tls_);
   net::Resolver::HostIps saved_ips_;
   cluster::PeerDirectory directory_;
   std::unique_ptr<cluster::PeerChannels> channels_;
   std::unique_ptr<cluster::PlacementClient> placement_;
-  std::unique_ptr<cluster::MapExchange> maps_;
+  std::unique_ptr<cluster::MapExchange> map_exchange_;
   std::unique_ptr<cluster::WorkerStubs> workers_;
   std::unique_ptr<cluster::RelayService> relay_;
   std::unique_ptr<cluster::PeerServer> server_;

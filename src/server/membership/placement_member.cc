@@ -48,7 +48,7 @@ void PlacementMember::Stop() {
   StopMember();
 }
 
-void PlacementMember::OnMap(cluster::ClusterMapPtr map) {
+void PlacementMember::OnClusterMapChange(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   pending_map_ = std::move(map);
   changed_.NotifyAll();
@@ -67,14 +67,14 @@ Status PlacementMember::StartMember(ReplicaId replica,
   options.cluster_id = OriginalClusterId(identity_.cluster_id);
   options.initial_members = std::move(initial_members);
   VECTRON_ASSIGN_OR_RETURN(member_, placement::Placement::Start(options, environment_.placement));
-  environment_.client->SetLocal(identity_.node, member_.get());
+  environment_.client->SetLocalMember(identity_.node, member_.get());
   if (environment_.server != nullptr) environment_.server->placement().Attach(member_.get());
   return OkStatus();
 }
 
 void PlacementMember::StopMember() {
   if (member_ == nullptr) return;
-  environment_.client->SetLocal(identity_.node, nullptr);
+  environment_.client->SetLocalMember(identity_.node, nullptr);
   if (environment_.server != nullptr) environment_.server->placement().Attach(nullptr);
   member_->Stop();
   member_.reset();
@@ -142,7 +142,7 @@ void PlacementMember::RecordNodes(const cluster::ClusterMap& map) {
     identity_.cluster_version = map.cluster_version;
     is_identity_saved_ = false;
   }
-  cluster::ProcessHello hello = HelloOf(identity_, {}, {}, options_.versions);
+  cluster::ProcessHello hello = MakeProcessHello(identity_, {}, {}, options_.versions);
   for (const cluster::NodeInfo& info : map.nodes) {
     if (info.state == cluster::NodeState::kRemoved || info.addresses.internal.empty()) continue;
     last_seen_nodes.push_back({info.node, info.store, info.addresses.internal});

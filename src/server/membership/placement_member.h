@@ -48,7 +48,7 @@ class PlacementMember {
   void Stop();
 
   // Call with each new cluster map.
-  void OnMap(cluster::ClusterMapPtr map);
+  void OnClusterMapChange(cluster::ClusterMapPtr map);
   // The cluster map has a tombstone for each replica that was removed from its group. Returns the
   // tombstones of the placement group replicas whose data this node has already deleted.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;

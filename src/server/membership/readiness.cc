@@ -76,7 +76,7 @@ bool NeedsRepair(const Group& group, const cluster::ClusterStatus& status, NodeI
     is_eligible |= node.info.node == self;
     eligible_count += node.alive ? 1 : 0;
   }
-  const size_t target = placement::AchievableSize(group.replica_count, eligible_count);
+  const size_t target = placement::AchievableReplicaCount(group.replica_count, eligible_count);
   return is_eligible && (VotersOf(group, self).count < target || HasReplacedVoter(group, status));
 }
 

@@ -43,7 +43,7 @@ bool Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t version
   thread_local std::vector<PayloadValue> values;
   CollectValues(payload, path, &values);
   for (const PayloadValue value : values) {
-    counts_[CountOf(value)].add(version);
+    counts_[ValueCountOf(value)].add(version);
     if (HasNull(value)) nulls_.add(version);
   }
   FlattenArrays(&values);
@@ -91,7 +91,7 @@ bool Column::AddString(std::string_view text, uint32_t version, GrowthGuard* gua
   }
   it->second.add(version);
   if (const std::optional<int64_t> time = ParseTimeUs(text)) times_.Insert(*time, version);
-  if (const auto uuid = CanonicalUuidValue(text); uuid.has_value() && *uuid != text) {
+  if (const auto uuid = CanonicalPayloadUuid(text); uuid.has_value() && *uuid != text) {
     uuid_variants_[*uuid].add(version);
   }
   return true;
@@ -110,7 +110,7 @@ const TextPostings* Column::PostingsFor(const MatchText& match) const {
   return it == text_postings_.end() ? nullptr : &*it;
 }
 
-bool Column::CanFind(const FieldCondition& condition) const {
+bool Column::CanEvaluate(const FieldCondition& condition) const {
   return std::all_of(condition.predicates.begin(), condition.predicates.end(),
                      [&](const ValuePredicate& value_predicate) {
                        const auto* const match = std::get_if<MatchText>(&value_predicate);

@@ -42,7 +42,7 @@ class Column {
                          GrowthGuard* guard);
   // Returns true if the column has the text postings that the condition needs. This is a
   // precondition of Find.
-  bool CanFind(const FieldCondition& condition) const;
+  bool CanEvaluate(const FieldCondition& condition) const;
   // Returns the versions that match the condition. `all` is the set of versions to consider. The
   // result may also contain versions that are not in `all`, which the caller must ignore.
   // Returns a partial result if the current request's work budget (base/budget.h) runs out.

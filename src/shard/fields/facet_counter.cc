@@ -53,7 +53,7 @@ Status FacetCounter::Add(const Value& value, uint64_t count) {
 Status FacetCounter::CountStrings(const Column& column, const Column::VersionSet& selected) {
   for (const auto& [text, versions] : column.strings()) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
-    const auto uuid = merges_uuids_ ? CanonicalUuidValue(text) : std::nullopt;
+    const auto uuid = merges_uuids_ ? CanonicalPayloadUuid(text) : std::nullopt;
     if (uuid.has_value() && column.uuid_variants().contains(*uuid)) continue;  // counted below
     VECTRON_RETURN_IF_ERROR(Add(text, versions.and_cardinality(selected)));
   }
@@ -97,7 +97,7 @@ Status FacetCounter::Count(const Column& column, const Column::VersionSet& selec
   return OkStatus();
 }
 
-std::vector<FacetCounter::ValueCount> FacetCounter::Take() {
+std::vector<FacetCounter::ValueCount> FacetCounter::TakeTopCounts() {
   std::sort(top_counts_.begin(), top_counts_.end(), IsMoreFrequent);
   return std::move(top_counts_);
 }

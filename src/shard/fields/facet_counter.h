@@ -13,7 +13,8 @@
 namespace vectron::shard {
 
 // Computes the facet counts of one payload field: for each string, integer or boolean value, the
-// number of points that have it. Keeps the most frequent values. Call Count once, then Take.
+// number of points that have it. Keeps the most frequent values. Call Count once, then
+// TakeTopCounts.
 //
 // Not thread-safe. The column must not be modified during Count.
 class FacetCounter {
@@ -30,7 +31,7 @@ class FacetCounter {
   // request's work budget (base/budget.h) runs out.
   Status Count(const Column& column, const Column::VersionSet& selected);
   // Returns the values most frequent first, with ties broken by value.
-  std::vector<ValueCount> Take();
+  std::vector<ValueCount> TakeTopCounts();
 
  private:
   static bool IsMoreFrequent(const ValueCount& a, const ValueCount& b);

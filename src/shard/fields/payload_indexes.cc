@@ -6,7 +6,7 @@
 #include <mutex>
 #include <utility>
 
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 #include "base/logging.h"
 #include "base/random.h"
 #include "model/payload/order.h"
@@ -125,7 +125,7 @@ Status PayloadIndexes::ForEachPayload(const storage::Snapshot* snapshot, Visit&&
   return it->status();
 }
 
-uint32_t PayloadIndexes::LatestOf(const PointId& id) const {
+uint32_t PayloadIndexes::LatestVersionOf(const PointId& id) const {
   const uint32_t number =
       latest_versions_.Find(IdTable::HashOf(id), [&](uint32_t other) { return ids_[other] == id; });
   return number == index::kNoSlot ? 0 : number;
@@ -134,7 +134,7 @@ uint32_t PayloadIndexes::LatestOf(const PointId& id) const {
 uint32_t PayloadIndexes::NewVersion(const PointId& id) {
   const auto number = static_cast<uint32_t>(ids_.size());
   ids_.push_back(id);
-  const uint32_t previous = previous_version_.emplace_back(LatestOf(id));
+  const uint32_t previous = previous_version_.emplace_back(LatestVersionOf(id));
   if (previous == 0) {
     latest_versions_.Insert(IdTable::HashOf(id), number);
   } else {
@@ -146,7 +146,7 @@ uint32_t PayloadIndexes::NewVersion(const PointId& id) {
 }
 
 uint32_t PayloadIndexes::VersionAt(const PointId& id, const ReadView& view) const {
-  uint32_t number = LatestOf(id);
+  uint32_t number = LatestVersionOf(id);
   while (number >= view.end) number = previous_version_[number];
   return number;
 }
@@ -169,7 +169,7 @@ Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
                           std::vector<index::Slot>(ids_.size(), index::kNoSlot));
   versions_with_vector_.resize(version_by_slot_.size());
   index.ForEachLive([this](size_t field_number, index::Slot slot, const PointId& id) {
-    const uint32_t number = LatestOf(id);
+    const uint32_t number = LatestVersionOf(id);
     if (number == 0) return;
     version_by_slot_[field_number][slot].store(number, std::memory_order_release);
     slot_by_version_[field_number][number] = slot;
@@ -204,8 +204,8 @@ bool PayloadIndexes::CanHaveColumn(const std::string& path, const Columns& build
   return count < kColumnsMax || declared_.contains(path);
 }
 
-bool PayloadIndexes::Covers(const Filter& filter, const PayloadPath* path,
-                            const ReadView& view) const {
+bool PayloadIndexes::HasRequiredColumns(const Filter& filter, const PayloadPath* path,
+                                        const ReadView& view) const {
   const std::shared_lock lock(mutex_);
   const auto is_ineligible = [&](const PayloadPath& at) {
     return !CanHaveColumn(at.ToString(), {});
@@ -215,7 +215,7 @@ bool PayloadIndexes::Covers(const Filter& filter, const PayloadPath* path,
   ForEachField(filter, [&](const FieldCondition& field) {
     const Column* const column = column_at(field.path);
     has_all =
-        has_all && ((column != nullptr && column->CanFind(field)) || is_ineligible(field.path));
+        has_all && ((column != nullptr && column->CanEvaluate(field)) || is_ineligible(field.path));
   });
   return has_all;
 }
@@ -227,7 +227,7 @@ PayloadIndexes::PendingColumns PayloadIndexes::BeginBuild(const Filter& filter,
   const auto require = [&](const FieldCondition& field) {
     const std::string name = field.path.ToString();
     const auto present = columns_.find(name);
-    if (present != columns_.end() && present->second.column.CanFind(field)) return;
+    if (present != columns_.end() && present->second.column.CanEvaluate(field)) return;
     if (!pending.columns_.contains(name) && !CanHaveColumn(name, pending.columns_)) return;
     const auto [it, is_new] = pending.columns_.try_emplace(
         name, PathColumn{field.path, {}, 0, {memory_, declared_.contains(name)}});
@@ -332,7 +332,7 @@ void PayloadIndexes::Remove(const PointId& id) {
   NewVersion(id);
 }
 
-void PayloadIndexes::OnSlot(size_t field_number, index::Slot slot) {
+void PayloadIndexes::OnSlotAssigned(size_t field_number, index::Slot slot) {
   version_by_slot_[field_number][slot].store(last_put_version_, std::memory_order_release);
   // Grow the array to cover slot + 1, which the next vector may use. An out-of-memory failure can
   // be ignored, because allocating that vector would fail too.
@@ -370,7 +370,7 @@ PayloadIndexes::ReadViewPtr PayloadIndexes::NewViewWithIdSets(
   return view;
 }
 
-void PayloadIndexes::EndWrites(LogIndex applied) {
+void PayloadIndexes::EndWriteBatch(LogIndex applied) {
   ReadViewPtr old_view;  // destroyed after the lock is released
   {
     MutexLock lock(view_mutex_);
@@ -381,7 +381,7 @@ void PayloadIndexes::EndWrites(LogIndex applied) {
   PublishView(applied);
 }
 
-PayloadIndexes::ReadViewPtr PayloadIndexes::Latest() const {
+PayloadIndexes::ReadViewPtr PayloadIndexes::PublishedView() const {
   MutexLock lock(view_mutex_);
   is_view_requested_ = true;
   return latest_view_;
@@ -417,7 +417,7 @@ std::vector<PointId> PayloadIndexes::OverwrittenPoints(const VersionSet& selecte
   for (const uint32_t number : selected - visible_) {
     if (overwritten_ids.size() == count_max) break;
     const PointId& id = ids_[number];
-    if (visible_.contains(LatestOf(id))) overwritten_ids.push_back(id);
+    if (visible_.contains(LatestVersionOf(id))) overwritten_ids.push_back(id);
   }
   return overwritten_ids;
 }
@@ -440,7 +440,7 @@ std::vector<PointId> PayloadIndexes::PointsOf(const VersionSet& selected,
     first.push_back(id);
     std::push_heap(first.begin(), first.end(), is_before);
   }
-  if (!ChargedSort(&first, is_before)) return {};
+  if (!InterruptibleSort(&first, is_before)) return {};
   std::vector<PointId> ids;
   ids.reserve(first.size());
   for (const PointId* id : first) ids.push_back(*id);
@@ -528,7 +528,7 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
   const std::shared_lock lock(mutex_);
   if (const auto* field = std::get_if<FieldCondition>(&condition.body)) {
     const Column* const column = ColumnAt(field->path.ToString(), view);
-    if (column == nullptr || !column->CanFind(*field)) return std::nullopt;
+    if (column == nullptr || !column->CanEvaluate(*field)) return std::nullopt;
     return column->Find(*field, view.visible);
   }
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) {
@@ -611,11 +611,11 @@ StatusOr<AggregationResult> PayloadIndexes::Aggregate(const FieldAggregation& ag
   VECTRON_RETURN_IF_ERROR(WithColumn(aggregation.path, selected, view, count_all));
   AggregationResult result;
   result.point_count = selected.cardinality();
-  result.counts = counter.Take();
+  result.counts = counter.TakeTopCounts();
   return result;
 }
 
-StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
+StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::SortPoints(
     const OrderBy& order, const VersionSet& selected, const ReadView& view,
     size_t count_max) const {
   std::vector<OrderedPoint> ordered;
@@ -634,7 +634,7 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
           new_entries.begin() + static_cast<ptrdiff_t>(std::min(new_entries.size(), count_max));
       VECTRON_RETURN_IF_ERROR(memory.Add(std::min(new_entries.size(), count_max) *
                                          (sizeof(Entry) + sizeof(OrderedPoint))));
-      if (!ChargedSort(&new_entries, is_before, count_max)) return CheckBudget();
+      if (!InterruptibleSort(&new_entries, is_before, count_max)) return CheckBudget();
       const std::vector<Entry> previous_entries = std::exchange(entries, {});
       std::set_union(previous_entries.begin(), previous_entries.end(), new_entries.begin(), end,
                      std::back_inserter(entries), is_before);
@@ -660,7 +660,7 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
-    const uint64_t random = Random(seed + ids_[number].RingHash()).Next();
+    const uint64_t random = Random(seed + ids_[number].ShardingHash()).Next();
     const std::pair<int64_t, uint32_t> entry(static_cast<int64_t>(random >> 1), number);
     if (first.size() == count_max) {
       if (entry >= first.front()) continue;
@@ -670,7 +670,7 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
     first.push_back(entry);
     std::push_heap(first.begin(), first.end());
   }
-  if (!ChargedSort(&first, std::less<>())) return CheckBudget();
+  if (!InterruptibleSort(&first, std::less<>())) return CheckBudget();
   std::vector<OrderedPoint> ordered;
   ordered.reserve(first.size());
   for (const auto& [random, number] : first) ordered.push_back({random, ids_[number]});

@@ -74,23 +74,23 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Assigns a version number to every stored point. Call once, before any other method.
   Status AssignInitialVersions(const PointIndex& index);
   // Adds a new version of the point. The caller must then add the point's vectors to PointIndex
-  // with this object as the observer, so that OnSlot learns each vector's slot (its position in the
-  // vector index).
+  // with this object as the observer, so that OnSlotAssigned learns each vector's slot (its
+  // position in the vector index).
   void Put(const PointId& id, std::string_view payload);
   void Remove(const PointId& id);
   // Records that the point most recently passed to Put occupies `slot` in the index of vector field
   // `field_number`.
-  void OnSlot(size_t field_number, index::Slot slot) override;
+  void OnSlotAssigned(size_t field_number, index::Slot slot) override;
   // Returns true if obsolete versions dominate and the indexes should be rebuilt.
   bool IsStale() const;
-  // Creates a view of the current state and publishes it as Latest().
+  // Creates a view of the current state and publishes it, so that PublishedView() returns it.
   ReadViewPtr PublishView(LogIndex applied);
   // Creates a view for a single read, without publishing it. See ReadView::id_sets.
   ReadViewPtr NewViewWithIdSets(StringMap<std::shared_ptr<const VersionSet>> id_sets,
                                 LogIndex applied) const;
-  // Call after each batch of writes. Discards the published view. If Latest() was called since the
-  // previous batch, also publishes a new view.
-  void EndWrites(LogIndex applied);
+  // Call after each batch of writes. Discards the published view. If PublishedView() was called
+  // since the previous batch, also publishes a new view.
+  void EndWriteBatch(LogIndex applied);
   // Installs columns that have caught up with the current state. They then serve filters and are
   // updated by every write.
   void FinishBuild(PendingColumns pending);
@@ -100,16 +100,17 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Returns the previous version of the same point, or 0 if there is none.
   uint32_t VersionBefore(uint32_t version) const { return previous_version_[version]; }
   // Returns the point's latest version, even if that is a delete, or 0 if the id is unknown.
-  uint32_t LatestOf(const PointId& id) const;
+  uint32_t LatestVersionOf(const PointId& id) const;
 
   // --- any thread ---
 
   // Returns the published view, which reflects the last completed write batch. Returns null if no
   // view is published; the caller can then create one with the writer method PublishView.
-  ReadViewPtr Latest() const;
+  ReadViewPtr PublishedView() const;
   // Returns true if a read at `view` needs no further column to be built. The read evaluates
   // `filter` and, unless `path` is null, sorts or aggregates by the field `path`.
-  bool Covers(const Filter& filter, const PayloadPath* path, const ReadView& view) const;
+  bool HasRequiredColumns(const Filter& filter, const PayloadPath* path,
+                          const ReadView& view) const;
   // Replaces the set of declared fields, which are those for which the user has created a payload
   // index. The new set is passed as a filter with a condition on each field. The number of columns
   // is limited, but declared fields do not count toward the limit. Drops the columns of fields that
@@ -129,8 +130,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   StatusOr<VersionSet> Select(const Filter& filter, const ReadView& view) const;
   // `selected` is a result of Select. Returns true if the point version that occupies `slot` is in
   // `selected` or is newer than the view.
-  bool Passes(const VersionSet& selected, const ReadView& view, size_t field_number,
-              index::Slot slot) const {
+  bool IsSlotSelectedOrNewer(const VersionSet& selected, const ReadView& view, size_t field_number,
+                             index::Slot slot) const {
     const uint32_t number = version_by_slot_[field_number][slot].load(std::memory_order_acquire);
     return number == 0 || number >= view.end || selected.contains(number);
   }
@@ -139,7 +140,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
     return selected.contains(version_by_slot_[field_number][slot].load(std::memory_order_acquire));
   }
   // Returns a bitmap of the slots (not version numbers) of the selected versions. Returns nullopt
-  // if so many are selected that it is faster to call Passes for each slot that a search visits.
+  // if so many are selected that it is faster to call IsSlotSelectedOrNewer for each slot that a
+  // search visits.
   std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t field_number) const;
   // Returns up to `count_max` points whose selected version has since been overwritten.
   std::vector<PointId> OverwrittenPoints(const VersionSet& selected, size_t count_max) const;
@@ -158,9 +160,9 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   };
   // Returns the first `count_max` points ordered by the numbers and datetimes at a path, with ties
   // broken by id.
-  StatusOr<std::vector<OrderedPoint>> InOrder(const OrderBy& order, const VersionSet& selected,
-                                              const ReadView& view, size_t count_max) const;
-  // Like InOrder, but orders by a pseudorandom function of `seed` and the id.
+  StatusOr<std::vector<OrderedPoint>> SortPoints(const OrderBy& order, const VersionSet& selected,
+                                                 const ReadView& view, size_t count_max) const;
+  // Like SortPoints, but orders by a pseudorandom function of `seed` and the id.
   StatusOr<std::vector<OrderedPoint>> Sample(uint64_t seed, const VersionSet& selected,
                                              size_t count_max) const;
 
@@ -243,7 +245,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
 
   mutable Mutex view_mutex_;
   ReadViewPtr latest_view_ ABSL_GUARDED_BY(view_mutex_);
-  // True if Latest() was called since the last EndWrites.
+  // True if PublishedView() was called since the last EndWriteBatch.
   mutable bool is_view_requested_ ABSL_GUARDED_BY(view_mutex_) = false;
 };
 

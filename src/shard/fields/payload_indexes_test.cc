@@ -9,7 +9,7 @@
 #include <set>
 
 #include "base/budget.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 #include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
@@ -315,7 +315,8 @@ TEST_F(FilteredShardTest, ReadOverWorkBudgetLeavesNoPartialColumn) {
 }
 
 TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {
-  EXPECT_EQ(ReasonOf(shard_->Count(WithField("a..b")).status()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(shard_->Count(NonEmptyFieldFilter("a..b")).status()),
+            Reason::kInvalidArgument);
   const FilterRef filter = JsonFilter(R"({"must":[{"key":"a","is_null":true}]})");
   Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   const BudgetScope scope(&expired);

@@ -11,7 +11,7 @@ bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
   constexpr size_t kBytesPerToken = 128;
   const uint32_t string_number = string_count_++;
   bool fits = ChargeWork(string.size() * work::kTokenizedByte);
-  analyzer_->ForEachToken(string, TextAnalyzer::Role::kStored, [&](std::string_view token) {
+  analyzer_->ForEachToken(string, TextAnalyzer::Role::kDocument, [&](std::string_view token) {
     if (!fits) return;
     if (const auto it = postings_.find(token); it != postings_.end()) {
       fits = guard->Admit(sizeof(string_number));

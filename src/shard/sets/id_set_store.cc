@@ -240,8 +240,8 @@ Status IdSetReader::ForEachId(const IdSetInfo& set, const std::optional<PointId>
   const std::string prefix = GenerationKey(set.generation);
   storage::IterateOptions options;
   options.read = {.snapshot = snapshot_, .fill_cache = false};
-  options.lower = from.has_value() ? IdKey(set.generation, *from) : prefix;
-  options.upper = GenerationKey(set.generation + 1);
+  options.lower_bound = from.has_value() ? IdKey(set.generation, *from) : prefix;
+  options.upper_bound = GenerationKey(set.generation + 1);
   const auto it = database_.NewIterator(kFamily, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key().substr(prefix.size())));
@@ -255,8 +255,8 @@ Status IdSetReader::ForEachSet(
     const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit) const {
   storage::IterateOptions options;
   options.read.snapshot = snapshot_;
-  options.lower = std::string(1, kNameTag);
-  options.upper = std::string(1, kEndTag);
+  options.lower_bound = std::string(1, kNameTag);
+  options.upper_bound = std::string(1, kEndTag);
   const auto it = database_.NewIterator(kFamily, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(const IdSetInfo info, DecodeInfo(it->value(), database_.dir()));
@@ -265,9 +265,11 @@ Status IdSetReader::ForEachSet(
   return it->status();
 }
 
-Status IdSetReader::AddHash(const std::function<Status()>& check_cancelled, StateHash* hash) const {
+Status IdSetReader::AddToStateHash(const std::function<Status()>& check_cancelled,
+                                   StateHash* hash) const {
   const auto it = database_.NewIterator(
-      kFamily, {.read = {.snapshot = snapshot_, .fill_cache = false}, .lower = {}, .upper = {}});
+      kFamily,
+      {.read = {.snapshot = snapshot_, .fill_cache = false}, .lower_bound = {}, .upper_bound = {}});
   size_t count = 0;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     if (++count % kIdsPerRead == 0) VECTRON_RETURN_IF_ERROR(check_cancelled());

@@ -42,7 +42,7 @@ struct IdSetInfo {
 
 // Reads id sets as of `snapshot`, or from the current state if it is null. Must not outlive the
 // database or the snapshot.
-class IdSetReader final : public IdSets {
+class IdSetReader final : public IdSetLookup {
  public:
   explicit IdSetReader(const storage::Database* database,
                        const storage::Snapshot* snapshot = nullptr)
@@ -60,7 +60,7 @@ class IdSetReader final : public IdSets {
   Status ForEachSet(
       const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit) const;
   // Adds the contribution of all sets to `hash`.
-  Status AddHash(const std::function<Status()>& check_cancelled, StateHash* hash) const;
+  Status AddToStateHash(const std::function<Status()>& check_cancelled, StateHash* hash) const;
 
  private:
   const storage::Database& database_;

@@ -17,7 +17,7 @@
 namespace vectron::shard {
 namespace {
 
-struct ModelIdSets final : IdSets {
+struct ModelIdSets final : IdSetLookup {
   explicit ModelIdSets(const Model::IdSets& model_sets) : sets(model_sets) {}
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     const auto found = sets.find(set);
@@ -112,7 +112,7 @@ struct ModelWriter {
   }
   StatusOr<uint64_t> operator()(const SetPayload& op) const {
     return ChangePayloads(op.ids, [&](const std::string& old) {
-      return *MergeIntoPayload(old, op.at, op.payload, NullMember::kRemoves, 1 << 20);
+      return *MergeIntoPayload(old, op.at, op.payload, NullMember::kRemovesKey, 1 << 20);
     });
   }
   StatusOr<uint64_t> operator()(const OverwritePayload& op) const {

@@ -33,11 +33,11 @@ class FakePlacement : public cluster::PlacementApi {
         map->collections.emplace(name, std::move(info));
       }
       for (const cluster::Tombstone& replica : ReplicasOf(*map)) removed.erase(replica);
-      // A replica gets no tombstone if a successor takes over its data in an unsafe recovery.
+      // A replica gets no tombstone if a new replica takes over its data in an unsafe recovery.
       for (const auto& [name, info] : map->collections) {
         for (const cluster::ShardInfo& shard : info.shards) {
-          for (const cluster::ShardReplica& successor : shard.replicas) {
-            removed.erase({GroupOf(shard.id), successor.successor_of, successor.node});
+          for (const cluster::ShardReplica& replica : shard.replicas) {
+            removed.erase({GroupOf(shard.id), replica.recovered_from, replica.node});
           }
         }
       }

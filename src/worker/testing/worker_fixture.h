@@ -48,7 +48,7 @@ inline WorkerOptions TestOptions() {
   options.index_thread_count = 1;
   options.block_cache_bytes = 8 << 20;
   options.write_buffer_bytes = 8 << 20;
-  options.poll = std::chrono::milliseconds(2);
+  options.poll_interval = std::chrono::milliseconds(2);
   return options;
 }
 

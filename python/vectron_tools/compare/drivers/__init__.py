@@ -137,7 +137,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def encode_search(self, vector):
-        """Returns the request for the ids of the K nearest neighbours of a (d,) vector."""
+        """Returns the request for the ids of the K nearest neighbors of a (d,) vector."""
 
     @abc.abstractmethod
     def search(self, request, timeout_s):

@@ -69,13 +69,13 @@ class ConnectionExchange final : public HttpExchange {
     Send(std::move(response));
   }
 
-  StatusOr<std::string> ReadBody() override {
+  StatusOr<std::string> ReadBodyChunk() override {
     return Await<std::string>([number = request_number_](HttpConnection* connection, auto promise) {
       connection->ReadChunk(number, std::move(promise));
     });
   }
 
-  Status WriteBody(std::string chunk) override {
+  Status WriteBodyChunk(std::string chunk) override {
     if (chunk.empty()) return OkStatus();
     auto write = [number = request_number_, chunk = std::move(chunk)](HttpConnection* connection,
                                                                       auto promise) mutable {
@@ -205,7 +205,7 @@ void HttpConnection::OnRead(const Status& status, size_t bytes) {
     case State::kHandling:
       // Any bytes just read belong to a pipelined request and stay in the buffer.
       if (const auto exchange = exchange_.lock(); exchange && input_ended_)
-        exchange->MarkClientGone();
+        exchange->MarkClientDisconnected();
       return;
     case State::kLingering:
       lingered_bytes_ += bytes;
@@ -595,7 +595,7 @@ void HttpConnection::Drain() {
 void HttpConnection::Close() {
   if (state_ == State::kClosed) return;
   state_ = State::kClosed;
-  if (const auto exchange = exchange_.lock()) exchange->MarkClientGone();
+  if (const auto exchange = exchange_.lock()) exchange->MarkClientDisconnected();
   ReleaseBodyBytes();
   ReleaseResponseBytes();
   incoming_chunk_.reset();

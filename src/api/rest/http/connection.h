@@ -52,8 +52,8 @@ class HttpConnection final : public net::Connection {
   // Sends the response to the request whose sequence number is `request`. Ignored unless that
   // request is being handled.
   void SendResponse(uint64_t request, HttpResponse response);
-  // These two methods implement HttpExchange::ReadBody and WriteBody. On failure, they destroy the
-  // promise without setting a value.
+  // These two methods implement HttpExchange::ReadBodyChunk and WriteBodyChunk. On failure, they
+  // destroy the promise without setting a value.
   void ReadChunk(uint64_t request, std::promise<std::string> chunk);
   void WriteChunk(uint64_t request, std::string chunk, std::promise<bool> accepted);
   // Closes the connection if the response to `request` is streamed and the handler has not provided
@@ -117,7 +117,8 @@ class HttpConnection final : public net::Connection {
   // Starts or resumes reading the body, after sending 100 Continue if the client waits for it.
   void BeginBody();
   void ParseBody();
-  // Passes the received part of a streamed request body to the waiting HttpExchange::ReadBody call.
+  // Passes the received part of a streamed request body to the waiting HttpExchange::ReadBodyChunk
+  // call.
   void DeliverChunk();
   void HandleRequest();
   void OnParseError(ErrorCode error);
@@ -167,7 +168,7 @@ class HttpConnection final : public net::Connection {
   bool skipped_empty_line_ = false;
   bool is_head_request_ = false;
   bool streams_body_ = false;
-  std::optional<std::promise<std::string>> incoming_chunk_;  // Set while ReadBody is waiting.
+  std::optional<std::promise<std::string>> incoming_chunk_;  // Set while ReadBodyChunk is waiting.
   std::string origin_;  // Origin header of the current request.
   std::string peer_address_;
   std::shared_ptr<auth::Session> session_;  // Set while the request body is being read.

@@ -56,8 +56,8 @@ struct HttpServerOptions {
   CorsPolicy cors;
 
   // Returns true if the server should call the handler without reading the request body first. The
-  // handler then reads the body with HttpExchange::ReadBody, and body_bytes_max does not apply.
-  // Must not block.
+  // handler then reads the body with HttpExchange::ReadBodyChunk, and body_bytes_max does not
+  // apply. Must not block.
   std::function<bool(std::string_view method, std::string_view target)> streams_body =
       [](std::string_view, std::string_view) { return false; };
 

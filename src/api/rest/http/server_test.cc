@@ -99,11 +99,11 @@ TEST_F(HttpServerTest, StreamsBodiesInChunks) {
     const HttpExchangePtr exchange = WaitForDeferred();
     std::vector<std::string> chunks;
     do {
-      chunks.push_back(exchange->ReadBody().value_or(""));
+      chunks.push_back(exchange->ReadBodyChunk().value_or(""));
       EXPECT_LT(chunks.back().size(), 2u << 20);
     } while (!chunks.back().empty());
     exchange->Respond({.streamed_bytes = body.size()});
-    for (const std::string& chunk : chunks) EXPECT_TRUE(exchange->WriteBody(chunk).ok());
+    for (const std::string& chunk : chunks) EXPECT_TRUE(exchange->WriteBodyChunk(chunk).ok());
   });
   EXPECT_TRUE(client->Do("POST", "/defer", body).body == body);
   handler.Join();
@@ -122,7 +122,7 @@ TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
   auto client = Connect();
   client->Send(head + "part");
   client->ShutdownWrite();
-  EXPECT_EQ(ReasonOf(WaitForDeferred()->ReadBody().status()), Reason::kCancelled);
+  EXPECT_EQ(ReasonOf(WaitForDeferred()->ReadBodyChunk().status()), Reason::kCancelled);
   EXPECT_EQ(client->Read().status, 400);
 
   // The unread body must not be parsed as the next request.
@@ -136,7 +136,7 @@ TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
   client->Send(MakeRequest("GET", "/defer", ""));
   HttpExchangePtr exchange = WaitForDeferred();
   exchange->Respond({.streamed_bytes = 10});
-  EXPECT_TRUE(exchange->WriteBody("half.").ok());
+  EXPECT_TRUE(exchange->WriteBodyChunk("half.").ok());
   exchange.reset();
   EXPECT_EQ(client->Read().status, 0);
 }
@@ -519,17 +519,17 @@ TEST_F(HttpServerTest, DetectsClientDisconnect) {
   auto open_client = Connect();
   open_client->Send(MakeRequest("GET", "/defer", ""));
   const HttpExchangePtr waiting = WaitForDeferred();
-  EXPECT_FALSE(*abandoned->client_gone());
+  EXPECT_FALSE(*abandoned->client_disconnected());
   closing_client.reset();
   const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
-  while (!*abandoned->client_gone() && SystemClock().Now() < until) {
+  while (!*abandoned->client_disconnected() && SystemClock().Now() < until) {
     SleepUntil(SystemClock().Now() + milliseconds(1));
   }
-  EXPECT_TRUE(*abandoned->client_gone());
+  EXPECT_TRUE(*abandoned->client_disconnected());
   // A pipelined request is not mistaken for a disconnect.
   open_client->Send(MakeRequest("GET", "/next", ""));
   SleepUntil(SystemClock().Now() + milliseconds(50));
-  EXPECT_FALSE(*waiting->client_gone());
+  EXPECT_FALSE(*waiting->client_disconnected());
   waiting->Respond({.body = "first"});
   EXPECT_EQ(open_client->Read().body, "first");
   EXPECT_EQ(open_client->Read().body, "GET /next ");

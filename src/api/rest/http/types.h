@@ -50,7 +50,7 @@ struct HttpResponse {
   std::string body;
   // Headers to send in addition to those that the server sets.
   std::vector<std::pair<std::string, std::string>> headers;
-  // Number of bytes that follow `body`. The handler sends them with HttpExchange::WriteBody.
+  // Number of bytes that follow `body`. The handler sends them with HttpExchange::WriteBodyChunk.
   uint64_t streamed_bytes = 0;
 };
 
@@ -67,8 +67,8 @@ class HttpExchange {
 
   // Returns a flag that is set when the client disconnects. The pointer is valid for the lifetime
   // of the exchange. The flag is not updated while the connection's thread is busy.
-  const std::atomic<bool>* client_gone() const { return &client_gone_; }
-  void MarkClientGone() { client_gone_.store(true, std::memory_order_relaxed); }
+  const std::atomic<bool>* client_disconnected() const { return &client_disconnected_; }
+  void MarkClientDisconnected() { client_disconnected_.store(true, std::memory_order_relaxed); }
 
   // Runs `task` on the connection's thread, immediately if the caller is on that thread. A callback
   // that runs on another thread can use this to avoid building the response there. The task is
@@ -78,23 +78,23 @@ class HttpExchange {
   // Sends the response. Does nothing if a response was already sent or the client has disconnected.
   virtual void Respond(HttpResponse response) = 0;
 
-  // ReadBody and WriteBody stream a body in chunks. They block, so never call them on a server
-  // thread. They return CANCELLED once the connection has failed or timed out.
+  // ReadBodyChunk and WriteBodyChunk stream a body in chunks. They block, so never call them on a
+  // server thread. They return CANCELLED once the connection has failed or timed out.
   //
   // Returns the next chunk, of about 1 MiB, of a body that the server has left unread (see
   // HttpServerOptions::streams_body). The chunk is empty only at the end.
-  virtual StatusOr<std::string> ReadBody() = 0;
+  virtual StatusOr<std::string> ReadBodyChunk() = 0;
   // Sends the next chunk of the response's `streamed_bytes`. If the body is incomplete when the
   // exchange is destroyed, the connection is closed, so the client sees a truncated response. Fails
   // for a HEAD request.
-  virtual Status WriteBody(std::string chunk) = 0;
+  virtual Status WriteBodyChunk(std::string chunk) = 0;
 
  protected:
   explicit HttpExchange(HttpRequest request) : request_(std::move(request)) {}
 
  private:
   HttpRequest request_;
-  std::atomic<bool> client_gone_{false};
+  std::atomic<bool> client_disconnected_{false};
 };
 
 using HttpExchangePtr = std::shared_ptr<HttpExchange>;

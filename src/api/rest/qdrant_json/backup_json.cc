@@ -59,7 +59,7 @@ void WriteBackupStrings(std::string_view key, const std::vector<std::string>& va
 }
 
 Status ReadBackupString(JsonReader* json, std::string* value) {
-  return json->TryNull() ? OkStatus() : json->ReadString(value);
+  return json->TryReadNull() ? OkStatus() : json->ReadString(value);
 }
 
 }  // namespace
@@ -67,47 +67,51 @@ Status ReadBackupString(JsonReader* json, std::string* value) {
 StatusOr<backup::CreateOptions> ParseCreateBackup(std::string_view body) {
   backup::CreateOptions options;
   if (body.empty()) return options;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "name") return ReadBackupString(json, &options.backup.name);
-    if (key == "label") return ReadBackupString(json, &options.label);
-    if (key == "keep") return ReadUint32(json, 0, kBackupFieldValueMax, &options.keep_count);
-    if (key != "collections") return json->UnknownField(key);
-    if (json->TryNull()) return OkStatus();
-    return json->ReadArray([&]() -> Status {
-      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(std::string)));
-      return json->ReadString(&options.collections.emplace_back());
-    });
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "name") return ReadBackupString(json, &options.backup.name);
+        if (key == "label") return ReadBackupString(json, &options.label);
+        if (key == "keep") return ReadUint32(json, 0, kBackupFieldValueMax, &options.keep_count);
+        if (key != "collections") return json->UnknownField(key);
+        if (json->TryReadNull()) return OkStatus();
+        return json->ReadArray([&]() -> Status {
+          VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(std::string)));
+          return json->ReadString(&options.collections.emplace_back());
+        });
+      }));
   return options;
 }
 
 StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body) {
   backup::RestoreOptions options;
   if (body.empty()) return options;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "collection") return ReadBackupString(json, &options.collection);
-    if (key == "new_name") return ReadBackupString(json, &options.new_name);
-    if (key == "shard_number")
-      return ReadUint32(json, 1, kBackupFieldValueMax, &options.shard_count);
-    if (key == "replication_factor") {
-      return ReadUint32(json, 1, kBackupFieldValueMax, &options.replication_factor);
-    }
-    if (key == "replace") return json->TryNull() ? OkStatus() : json->ReadBool(&options.replace);
-    return json->UnknownField(key);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "collection") return ReadBackupString(json, &options.collection);
+        if (key == "new_name") return ReadBackupString(json, &options.new_name);
+        if (key == "shard_number")
+          return ReadUint32(json, 1, kBackupFieldValueMax, &options.shard_count);
+        if (key == "replication_factor") {
+          return ReadUint32(json, 1, kBackupFieldValueMax, &options.replication_factor);
+        }
+        if (key == "replace")
+          return json->TryReadNull() ? OkStatus() : json->ReadBool(&options.replace);
+        return json->UnknownField(key);
+      }));
   return options;
 }
 
 StatusOr<RecoverSnapshotRequest> ParseRecoverSnapshot(std::string_view body) {
   RecoverSnapshotRequest recover;
   std::string priority = "snapshot";
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "location") return json->ReadString(&recover.location);
-    if (key == "checksum") return ReadBackupString(json, &recover.checksum);
-    if (key == "priority") return ReadBackupString(json, &priority);
-    if (key == "api_key") return SkipIgnoredValue(json);  // Unused: URLs are never fetched.
-    return json->UnknownField(key);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "location") return json->ReadString(&recover.location);
+        if (key == "checksum") return ReadBackupString(json, &recover.checksum);
+        if (key == "priority") return ReadBackupString(json, &priority);
+        if (key == "api_key") return SkipIgnoredValue(json);  // Unused: URLs are never fetched.
+        return json->UnknownField(key);
+      }));
   if (recover.location.empty()) return InvalidArgument("'location' is missing");
   VECTRON_RETURN_IF_ERROR(CheckSnapshotPriority(priority));
   return recover;

@@ -46,7 +46,7 @@ Status ReadDistance(JsonReader* json, Metric* metric) {
 constexpr std::string_view kDatatypeNames[] = {"float32", "float16", "uint8"};
 
 Status ReadDatatype(JsonReader* json, Datatype* datatype) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
   // "turbo4" is a lossy Qdrant storage format. Vectron stores the vectors as float32, and keeps the
@@ -62,7 +62,7 @@ Status ReadDatatype(JsonReader* json, Datatype* datatype) {
 
 // Reads a "multivector_config": {"comparator":"max_sim"}.
 Status ReadComparator(JsonReader* json, VectorConfig* config) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key != "comparator") return json->UnknownField(key);
     std::string comparator;
@@ -93,7 +93,7 @@ class VectorSettingsParser {
     if (key == "datatype") return ReadDatatype(json, &vector_->config.datatype);
     if (key == "multivector_config") return ReadComparator(json, &vector_->config);
     if (key == "on_disk") {
-      return json->TryNull() ? OkStatus() : json->ReadBool(&vector_->config.on_disk);
+      return json->TryReadNull() ? OkStatus() : json->ReadBool(&vector_->config.on_disk);
     }
     if (key == "memory") return SkipIgnoredValue(json);
     return json->UnknownField(key);
@@ -121,7 +121,7 @@ bool IsUnnamedVectorSetting(JsonReader* json, std::string_view name) {
 
 // Reads "vectors": {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   // Prevent reallocation, because the parser below keeps a pointer into `vectors`.
   vectors->reserve(kVectorFieldsMax);
   std::optional<VectorSettingsParser> unnamed;
@@ -144,12 +144,12 @@ Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
 
 // Reads "sparse_vectors": {NAME:{"modifier":"idf"}, ...}.
 Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view name) -> Status {
     if (vectors->size() >= kVectorFieldsMax) {
       return json->Error(fmt::format("more than {} vector fields", kVectorFieldsMax));
     }
-    if (name.empty()) return json->Invalid("Sparse vector name cannot be empty");
+    if (name.empty()) return json->ValidationError("Sparse vector name cannot be empty");
     VectorConfig& config = vectors->emplace_back();
     config.name = name;
     config.metric = Metric::kDot;
@@ -170,7 +170,7 @@ Status ReadNewSparseVectorField(JsonReader* json, VectorConfig* config) {
     Datatype ignored = Datatype::kFloat32;
     if (key == "datatype") return ReadDatatype(json, &ignored);
     if (key != "modifier") return json->UnknownField(key);
-    if (json->TryNull()) return OkStatus();
+    if (json->TryReadNull()) return OkStatus();
     std::string modifier;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&modifier));
     config->idf_weighting = modifier == "idf";
@@ -179,7 +179,7 @@ Status ReadNewSparseVectorField(JsonReader* json, VectorConfig* config) {
 }
 
 Status ReadShardingMethod(JsonReader* json) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   std::string method;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&method));
   return method == "auto" ? OkStatus() : json->Unsupported("the only sharding method is auto");
@@ -362,7 +362,7 @@ void WriteParams(const CollectionConfig& config, size_t shard_count, const Tunin
 
 // Writes the members that Qdrant clients require. Settings that Vectron does not have get the
 // lowest value that clients accept.
-void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHints& hints,
+void WriteConfigMembers(const gateway::CollectionInfoWithStats& report, const TuningHints& hints,
                         JsonWriter* json) {
   const CollectionConfig& config = report.info.config;
   const VectorConfig common = CollectionLevelSettings(config);
@@ -410,7 +410,7 @@ void HideStaleQuantizationHints(const CollectionConfig& config, TuningHints* hin
   }
 }
 
-void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
+void WriteConfig(const gateway::CollectionInfoWithStats& report, JsonWriter* json) {
   TuningHints hints(report.info.attributes.tuning_hints);
   for (const VectorConfig& vector : report.info.config.vectors) {
     if (vector.on_disk) hints.Hide("vectors/" + vector.name + "/on_disk");
@@ -428,7 +428,7 @@ void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body) {
   CreateRequest request;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) {
+  VECTRON_RETURN_IF_ERROR(ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) {
     return ReadMember(json, key, &request);
   }));
   VECTRON_ASSIGN_OR_RETURN(const std::string hints, ReadTuningHints(body));
@@ -461,23 +461,24 @@ StatusOr<VectorConfig> ParseCreateVectorField(std::string name, std::string_view
   VectorSettings vector;
   vector.config.name = std::move(name);
   int kind_count = 0;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (!IsOneOf(key, {"dense", "sparse"})) return json->UnknownField(key);
-    ++kind_count;
-    if (key == "sparse") return ReadNewSparseVectorField(json, &vector.config);
-    vector.config.hnsw = common.hnsw;
-    vector.config.quantization = common.quantization;
-    VectorSettingsParser fields(&vector);
-    VECTRON_RETURN_IF_ERROR(
-        json->ReadObject([&](std::string_view field) { return fields.Read(json, field); }));
-    return fields.Finish(json);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (!IsOneOf(key, {"dense", "sparse"})) return json->UnknownField(key);
+        ++kind_count;
+        if (key == "sparse") return ReadNewSparseVectorField(json, &vector.config);
+        vector.config.hnsw = common.hnsw;
+        vector.config.quantization = common.quantization;
+        VectorSettingsParser fields(&vector);
+        VECTRON_RETURN_IF_ERROR(
+            json->ReadObject([&](std::string_view field) { return fields.Read(json, field); }));
+        return fields.Finish(json);
+      }));
   if (kind_count != 1) return InvalidArgument("expected exactly one of 'dense' and 'sparse'");
   ApplyIndexSettings(vector.index, &vector.config);
   return std::move(vector.config);
 }
 
-std::string WriteCollectionInfo(const gateway::CollectionReport& report,
+std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
                                 const IndexedPointCounts& counts) {
   std::string out;
   JsonWriter json(&out);

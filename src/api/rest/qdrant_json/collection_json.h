@@ -29,7 +29,7 @@ using IndexedPointCounts = std::map<std::string, uint64_t, std::less<>>;
 
 // Returns the JSON result of GET /collections/{name}. An indexed payload field that is not in
 // `counts` is reported as having 0 points.
-std::string WriteCollectionInfo(const gateway::CollectionReport& report,
+std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
                                 const IndexedPointCounts& counts);
 
 }  // namespace vectron::api::rest

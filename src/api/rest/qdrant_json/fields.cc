@@ -136,7 +136,7 @@ Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths) {
 
 Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
   using Mode = PayloadSelector::Mode;
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   *selector = {};
   if (json->Peek() == JsonReader::Kind::kBool) {
     bool all = false;
@@ -164,7 +164,7 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
 }
 
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   *selector = {};
   if (json->Peek() == JsonReader::Kind::kBool) return json->ReadBool(&selector->enabled);
   if (json->Peek() != JsonReader::Kind::kArray) {
@@ -226,14 +226,14 @@ Status ReadFilter(JsonReader* json, FilterRef* filter) {
     return ReasonOf(parsed.status()) != Reason::kInvalidArgument ||
                    DetailsOf(parsed.status()).empty()
                ? parsed.status()
-               : json->Invalid(std::string(parsed.status().message()));
+               : json->ValidationError(std::string(parsed.status().message()));
   }
   *filter = *std::move(parsed);
   return OkStatus();
 }
 
 Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->Unsupported(fmt::format("{} not supported", message_prefix));
 }
 
@@ -243,11 +243,11 @@ Status SkipIgnoredValue(JsonReader* json) {
 }
 
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   uint64_t wide = 0;
   VECTRON_RETURN_IF_ERROR(json->ReadUint(&wide));
   if (wide < low || wide > high) {
-    return json->Invalid(
+    return json->ValidationError(
         high == UINT32_MAX && wide < low
             ? fmt::format("value {} invalid, must be {} or larger", wide, low)
             : fmt::format("value {} invalid, must be from {} to {}", wide, low, high));
@@ -256,8 +256,8 @@ Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value
   return OkStatus();
 }
 
-Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
-                        const VectorSelector& vectors, JsonWriter* json) {
+Status WritePayloadAndVectors(const Record& record, const PayloadSelector& payload,
+                              const VectorSelector& vectors, JsonWriter* json) {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
   if (payload.enabled()) {
     VECTRON_ASSIGN_OR_RETURN(const std::string selected, SelectPayload(record.payload, payload));
@@ -277,7 +277,7 @@ Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
 Status WriteRecord(const Record& record, const PayloadSelector& payload,
                    const VectorSelector& vectors, JsonWriter* json) {
   json->Begin('{').Key("id").Value(record.id);
-  VECTRON_RETURN_IF_ERROR(WriteRecordParts(record, payload, vectors, json));
+  VECTRON_RETURN_IF_ERROR(WritePayloadAndVectors(record, payload, vectors, json));
   json->End('}');
   return OkStatus();
 }
@@ -287,7 +287,7 @@ Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payl
   json->Begin('{').Key("id").Value(scored.record.id);
   json->Key("version").Value(scored.record.version);
   json->Key("score").Value(scored.score);
-  VECTRON_RETURN_IF_ERROR(WriteRecordParts(scored.record, payload, vectors, json));
+  VECTRON_RETURN_IF_ERROR(WritePayloadAndVectors(scored.record, payload, vectors, json));
   json->End('}');
   return OkStatus();
 }

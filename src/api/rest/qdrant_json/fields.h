@@ -80,7 +80,7 @@ Status ReadFilter(JsonReader* json, FilterRef* filter);
 // Reads a member that is unsupported unless it is null. The error message is `message_prefix`
 // followed by " not supported".
 Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix);
-inline Status ReadShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
+inline Status RejectShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
 // Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
 Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
@@ -100,15 +100,15 @@ Status ReadJson(std::string_view body, Read read) {
 
 // Like ReadJson, but the body must be an object. Calls `visit(json_reader, key)` for each member.
 template <typename Visit>
-Status ReadBody(std::string_view body, Visit visit) {
+Status ParseJsonObjectBody(std::string_view body, Visit visit) {
   return ReadJson(body, [&](JsonReader* json) {
     return json->ReadObject([&](std::string_view key) -> Status { return visit(json, key); });
   });
 }
 
 // Writes the members of a record that follow "id": the selected payload and vectors.
-Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
-                        const VectorSelector& vectors, JsonWriter* json);
+Status WritePayloadAndVectors(const Record& record, const PayloadSelector& payload,
+                              const VectorSelector& vectors, JsonWriter* json);
 Status WriteRecord(const Record& record, const PayloadSelector& payload,
                    const VectorSelector& vectors, JsonWriter* json);
 Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,

@@ -65,7 +65,7 @@ StatusOr<uint32_t> ParseScoreName(std::string_view name) {
 class FormulaParser {
  public:
   Status Read(Value value, size_t depth, gateway::Expression* term) {
-    VECTRON_RETURN_IF_ERROR(ChargeFormulaTerm(++term_count_, depth));
+    VECTRON_RETURN_IF_ERROR(CheckFormulaLimitsAndChargeMemory(++term_count_, depth));
     std::string_view name;
     if (value.is_number()) return ReadConstant(value, term);
     if (value.get(name) == simdjson::SUCCESS) return SetFormulaVariable(name, term);
@@ -198,7 +198,7 @@ class FormulaParser {
 
   static Status ReadTime(Value value, gateway::Expression* term) {
     std::string_view text;
-    return SetFormulaTime(value.get(text) == simdjson::SUCCESS ? text : "", term);
+    return SetFormulaDatetime(value.get(text) == simdjson::SUCCESS ? text : "", term);
   }
 
   static Status ReadDistance(Value value, gateway::Expression* term) {
@@ -224,7 +224,7 @@ class FormulaParser {
 
 }  // namespace
 
-Status ChargeFormulaTerm(size_t term_count, size_t depth) {
+Status CheckFormulaLimitsAndChargeMemory(size_t term_count, size_t depth) {
   if (term_count > gateway::kFormulaTermsMax || depth > gateway::kFormulaDepthMax) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("more than {} terms, or nested more than {} deep",
@@ -244,7 +244,7 @@ Status SetFormulaVariable(std::string_view name, gateway::Expression* term) {
   return OkStatus();
 }
 
-Status SetFormulaTime(std::string_view text, gateway::Expression* term) {
+Status SetFormulaDatetime(std::string_view text, gateway::Expression* term) {
   constexpr double kMicrosPerSecond = 1e6;
   const std::optional<int64_t> time = ParseTimeUs(text);
   if (!time.has_value()) return InvalidArgument("expected a date such as 2023-02-08T10:49:00Z");
@@ -256,7 +256,7 @@ Status SetFormulaTime(std::string_view text, gateway::Expression* term) {
 StatusOr<std::string> CanonicalVariable(std::string_view name) {
   gateway::Expression term;
   VECTRON_RETURN_IF_ERROR(SetFormulaVariable(name, &term));
-  return term.op == Op::kScore ? gateway::ScoreName(term.prefetch) : term.path.ToString();
+  return term.op == Op::kScore ? gateway::PrefetchScoreKey(term.prefetch) : term.path.ToString();
 }
 
 Status ReadFormula(JsonReader* json, gateway::Expression* formula) {
@@ -272,7 +272,7 @@ Status ReadFormula(JsonReader* json, gateway::Expression* formula) {
 }
 
 Status ReadFormulaDefaults(JsonReader* json, std::map<std::string, std::string>* defaults) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const std::string name, CanonicalVariable(key));
     std::string_view raw;

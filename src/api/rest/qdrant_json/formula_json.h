@@ -16,11 +16,11 @@ namespace vectron::api::rest {
 // Call once for each term while parsing a formula. Checks the limits on the number of terms and on
 // nesting, and charges the term to the request's memory budget. `term_count` is the number of terms
 // so far, including this one. `depth` is this term's nesting depth, 1 for the root.
-Status ChargeFormulaTerm(size_t term_count, size_t depth);
+Status CheckFormulaLimitsAndChargeMemory(size_t term_count, size_t depth);
 // Makes `term` a reference to the variable `name`, which is a field path, "$score" or "$score[N]".
 Status SetFormulaVariable(std::string_view name, gateway::Expression* term);
 // Makes `term` a constant: the datetime `text`, in seconds since the Unix epoch.
-Status SetFormulaTime(std::string_view text, gateway::Expression* term);
+Status SetFormulaDatetime(std::string_view text, gateway::Expression* term);
 // Returns the canonical spelling of a variable name, which is its key in FormulaQuery::defaults.
 StatusOr<std::string> CanonicalVariable(std::string_view name);
 

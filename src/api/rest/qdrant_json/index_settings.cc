@@ -13,7 +13,7 @@ namespace vectron::api::rest {
 namespace {
 
 Status ReadOptionalUint(JsonReader* json, uint32_t low, std::optional<uint32_t>* value) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   uint32_t number = 0;
   VECTRON_RETURN_IF_ERROR(ReadUint32(json, low, UINT32_MAX, &number));
   *value = number;
@@ -64,7 +64,7 @@ Status ReadNonScalarQuantization(JsonReader* json, std::string_view kind, Quanti
                          {"x32", kRabitq1},
                          {"x64", kRabitq1}});
     }
-    if (json->TryNull()) return OkStatus();
+    if (json->TryReadNull()) return OkStatus();
     if (kind == "binary" && key == "encoding") {
       return read_width(
           {{"one_bit", kRabitq1}, {"one_and_half_bits", kRabitq2}, {"two_bits", kRabitq2}});
@@ -93,21 +93,21 @@ Status ReadNonScalarQuantization(JsonReader* json, std::string_view kind, Quanti
 // Reads a sparse vector field's "index" object, whose settings have no effect. Only "datatype" is
 // validated, so that values that Qdrant rejects are rejected here too.
 Status ReadSparseIndex(JsonReader* json) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key != "datatype" || json->Peek() != JsonReader::Kind::kString)
       return SkipIgnoredValue(json);
     std::string datatype;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&datatype));
     if (IsOneOf(datatype, {"float32", "float16", "uint8"})) return OkStatus();
-    return json->Invalid(fmt::format("sparse vectors do not support {}", datatype));
+    return json->ValidationError(fmt::format("sparse vectors do not support {}", datatype));
   });
 }
 
 }  // namespace
 
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "m") {
       VECTRON_RETURN_IF_ERROR(ReadOptionalUint(json, 0, &index->m));
@@ -131,7 +131,7 @@ Status ReadHnswConfig(JsonReader* json, IndexSettings* index) {
 }
 
 Status ReadQuantization(JsonReader* json, IndexSettings* index) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   if (json->Peek() == JsonReader::Kind::kString) {
     std::string text;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
@@ -154,11 +154,11 @@ Status ReadQuantization(JsonReader* json, IndexSettings* index) {
 }
 
 Status ReadSparseVectorParams(JsonReader* json, std::optional<bool>* idf_weighting) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "index") return ReadSparseIndex(json);
     if (key != "modifier") return json->UnknownField(key);
-    if (json->TryNull()) return OkStatus();
+    if (json->TryReadNull()) return OkStatus();
     std::string modifier;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&modifier));
     *idf_weighting = modifier == "idf";

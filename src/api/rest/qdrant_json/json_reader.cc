@@ -76,7 +76,7 @@ Status JsonReader::Error(std::string_view message) const {
   return AnnotateWithPath(scanner_.Error(message));
 }
 
-Status JsonReader::Invalid(std::string_view message, std::string_view member) const {
+Status JsonReader::ValidationError(std::string_view message, std::string_view member) const {
   std::string where = CurrentPath();
   if (!member.empty()) AppendKey(member, &where);
   return MakeError(Reason::kInvalidArgument,
@@ -104,8 +104,8 @@ Status JsonReader::Enter() {
   return OkStatus();
 }
 
-Status JsonReader::TakeKey(std::string_view* raw, std::vector<std::string_view>* seen) {
-  VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.TakeString(raw)));
+Status JsonReader::ReadMemberKey(std::string_view* raw, std::vector<std::string_view>* seen) {
+  VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.ConsumeString(raw)));
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + raw->size() * (seen->size() + 1)));
   const bool is_escaped = raw->find('\\') != std::string_view::npos;
   const auto is_same = [&](std::string_view other) {
@@ -122,7 +122,7 @@ Status JsonReader::TakeKey(std::string_view* raw, std::vector<std::string_view>*
   }
   seen->push_back(*raw);
   scanner_.SkipSpace();
-  return AnnotateWithPath(scanner_.Take(':', "':'"));
+  return AnnotateWithPath(scanner_.Consume(':', "':'"));
 }
 
 JsonReader::Kind JsonReader::Peek() {
@@ -145,7 +145,7 @@ JsonReader::Kind JsonReader::Peek() {
   }
 }
 
-bool JsonReader::TryNull() {
+bool JsonReader::TryReadNull() {
   if (Peek() != Kind::kNull || text_.substr(scanner_.offset(), 4) != "null") return false;
   scanner_.Advance(4);
   return true;
@@ -213,7 +213,7 @@ Status JsonReader::ReadFloatArrays(std::vector<float>* values, uint32_t* count) 
   *count = 0;
   if (Peek() != Kind::kArray) return ReadFloats(values);
   JsonScanner lookahead = scanner_;
-  lookahead.TryTake('[');
+  lookahead.TryConsume('[');
   lookahead.SkipSpace();
   if (lookahead.Peek() != '[') return ReadFloats(values);
   size_t length = 0;
@@ -222,14 +222,14 @@ Status JsonReader::ReadFloatArrays(std::vector<float>* values, uint32_t* count) 
     VECTRON_RETURN_IF_ERROR(ReadFloats(values));
     if (++*count == 1) length = values->size() - before;
     if (length > 0 && values->size() - before == length) return OkStatus();
-    return Invalid("all vectors must have the same non-zero dimension");
+    return ValidationError("all vectors must have the same non-zero dimension");
   });
 }
 
 Status JsonReader::ReadString(std::string* value) {
   if (Peek() != Kind::kString) return Error("expected a string");
   std::string_view raw;
-  VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.TakeString(&raw)));
+  VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.ConsumeString(&raw)));
   *value = UnescapeJsonString(raw);
   return OkStatus();
 }

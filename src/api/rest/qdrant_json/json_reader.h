@@ -32,7 +32,7 @@ class JsonReader {
   // Returns the type of the next value based on its first byte, or kNone if no value starts here.
   Kind Peek();
   // If the next value is null, consumes it and returns true. Otherwise leaves it unread.
-  bool TryNull();
+  bool TryReadNull();
   Status ReadBool(bool* value);
   Status ReadUint(uint64_t* value);
   Status ReadDouble(double* value);
@@ -64,7 +64,7 @@ class JsonReader {
   // Returns a validation error (HTTP 422, as in Qdrant) for a value that has the right type but
   // violates a constraint. `message` states the constraint. `member`, if given, is appended to the
   // JSON path in the error's location.
-  Status Invalid(std::string_view message, std::string_view member = {}) const;
+  Status ValidationError(std::string_view message, std::string_view member = {}) const;
   // Returns the error for an unrecognized member.
   Status UnknownField(std::string_view key) const;
   // Returns the error for a member that is recognized but not supported.
@@ -80,7 +80,7 @@ class JsonReader {
 
   Status AnnotateWithPath(const Status& status) const;
   std::string CurrentPath() const;
-  Status TakeKey(std::string_view* raw, std::vector<std::string_view>* seen);
+  Status ReadMemberKey(std::string_view* raw, std::vector<std::string_view>* seen);
   // Adds a level to `path_` for an object or array, or fails if the nesting is too deep. ReadRaw
   // does not call this, because the scanner checks the depth of the values that it skips.
   Status Enter();
@@ -96,22 +96,22 @@ template <typename Visit>
 Status JsonReader::ReadObject(Visit visit) {
   if (Peek() != Kind::kObject) return Error("expected an object");
   VECTRON_RETURN_IF_ERROR(Enter());
-  scanner_.TryTake('{');
+  scanner_.TryConsume('{');
   scanner_.SkipSpace();
-  if (!scanner_.TryTake('}')) {
+  if (!scanner_.TryConsume('}')) {
     std::vector<std::string_view> seen;
     seen.reserve(8);
     for (;;) {
       std::string_view raw;
-      VECTRON_RETURN_IF_ERROR(TakeKey(&raw, &seen));
+      VECTRON_RETURN_IF_ERROR(ReadMemberKey(&raw, &seen));
       path_.back().key = raw;
       VECTRON_RETURN_IF_ERROR(raw.find('\\') == std::string_view::npos
                                   ? visit(raw)
                                   : visit(std::string_view(UnescapeJsonString(raw))));
       path_.back().key = {};
       scanner_.SkipSpace();
-      if (scanner_.TryTake('}')) break;
-      if (!scanner_.TryTake(',')) return Error("expected ',' or '}'");
+      if (scanner_.TryConsume('}')) break;
+      if (!scanner_.TryConsume(',')) return Error("expected ',' or '}'");
       scanner_.SkipSpace();
     }
   }
@@ -123,16 +123,16 @@ template <typename Visit>
 Status JsonReader::ReadArray(Visit visit) {
   if (Peek() != Kind::kArray) return Error("expected an array");
   VECTRON_RETURN_IF_ERROR(Enter());
-  scanner_.TryTake('[');
+  scanner_.TryConsume('[');
   scanner_.SkipSpace();
-  if (!scanner_.TryTake(']')) {
+  if (!scanner_.TryConsume(']')) {
     path_.back().is_index = true;
     for (;;) {
       if (!ChargeWork(work::kStep)) return CheckBudget();
       VECTRON_RETURN_IF_ERROR(visit());
       scanner_.SkipSpace();
-      if (scanner_.TryTake(']')) break;
-      if (!scanner_.TryTake(',')) return Error("expected ',' or ']'");
+      if (scanner_.TryConsume(']')) break;
+      if (!scanner_.TryConsume(',')) return Error("expected ',' or ']'");
       ++path_.back().index;
     }
   }

@@ -10,7 +10,7 @@ namespace vectron::api::rest {
 namespace {
 
 Status ReadStartFrom(JsonReader* json, std::optional<OrderValue>* start) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   if (json->Peek() == JsonReader::Kind::kString) {
     std::string text;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
@@ -35,7 +35,7 @@ Status ReadStartFrom(JsonReader* json, std::optional<OrderValue>* start) {
 }
 
 Status ReadDirection(JsonReader* json, bool* is_descending) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   std::string direction;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&direction));
   *is_descending = direction == "desc";

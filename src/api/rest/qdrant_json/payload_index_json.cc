@@ -11,7 +11,7 @@ namespace vectron::api::rest {
 namespace {
 
 Status ReadOptionalBool(JsonReader* json, std::optional<bool>* option) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadBool(&option->emplace());
 }
 
@@ -51,7 +51,8 @@ Status ReadSchema(JsonReader* json, PayloadIndex* index) {
     if (key == "enable_hnsw") return ReadOptionalBool(json, &index->enable_hnsw);
     if (key == "on_disk") return ReadOptionalBool(json, &index->on_disk);
     if (key != "memory") return ReadTextOption(json, key, &index->text);
-    return json->TryNull() ? OkStatus() : ReadEnum(json, MemoryPlacementFromName, &index->memory);
+    return json->TryReadNull() ? OkStatus()
+                               : ReadEnum(json, MemoryPlacementFromName, &index->memory);
   }));
   return has_type ? OkStatus() : json->Error("'type' is missing");
 }
@@ -67,18 +68,20 @@ StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body) {
   FieldIndexRequest request;
   bool has_field = false;
   bool has_schema = false;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "field_name") {
-      has_field = true;
-      return json->ReadString(&request.field);
-    }
-    // "field_type" is the legacy name of "field_schema".
-    if (key != "field_schema" && key != "field_type") return json->UnknownField(key);
-    if (json->TryNull()) return OkStatus();
-    if (has_schema) return json->Error("'field_schema' and 'field_type' cannot be used together");
-    has_schema = true;
-    return ReadSchema(json, &request.index);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "field_name") {
+          has_field = true;
+          return json->ReadString(&request.field);
+        }
+        // "field_type" is the legacy name of "field_schema".
+        if (key != "field_schema" && key != "field_type") return json->UnknownField(key);
+        if (json->TryReadNull()) return OkStatus();
+        if (has_schema)
+          return json->Error("'field_schema' and 'field_type' cannot be used together");
+        has_schema = true;
+        return ReadSchema(json, &request.index);
+      }));
   if (!has_field) return InvalidArgument("'field_name' is missing");
   if (!has_schema)
     return InvalidArgument("'field_schema' is missing: field types are not inferred");

@@ -18,21 +18,21 @@ namespace {
 using Kind = JsonReader::Kind;
 
 Status ReadQuantizationParams(JsonReader* json, model::SearchParams* params) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "ignore" || key == "rescore") {
-      if (json->TryNull()) return OkStatus();
+      if (json->TryReadNull()) return OkStatus();
       bool value = false;
       VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
       key == "ignore" ? params->set_ignore_quantization(value) : params->set_skip_rescoring(!value);
       return OkStatus();
     }
     if (key == "oversampling") {
-      if (json->TryNull()) return OkStatus();
+      if (json->TryReadNull()) return OkStatus();
       float factor = 0;
       VECTRON_RETURN_IF_ERROR(json->ReadFloat(&factor));
       params->set_oversampling(factor);
-      return factor >= 1 ? OkStatus() : json->Invalid("must be at least 1");
+      return factor >= 1 ? OkStatus() : json->ValidationError("must be at least 1");
     }
     return json->UnknownField(key);
   });
@@ -40,7 +40,7 @@ Status ReadQuantizationParams(JsonReader* json, model::SearchParams* params) {
 
 // Reads "idf", which selects the points that IDF is computed over: "global" or {"corpus":FILTER}.
 Status ReadIdf(JsonReader* json, FilterRef* corpus) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   if (json->Peek() == Kind::kString) {
     std::string name;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
@@ -55,7 +55,7 @@ Status ReadIdf(JsonReader* json, FilterRef* corpus) {
 // Reads a boolean and stores it in `tree->params` with the setter `set`. Null changes nothing.
 Status ReadBoolParam(JsonReader* json, void (model::SearchParams::*set)(bool),
                      gateway::QueryTree* tree) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   bool value = false;
   VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
   (tree->params.*set)(value);
@@ -63,7 +63,7 @@ Status ReadBoolParam(JsonReader* json, void (model::SearchParams::*set)(bool),
 }
 
 Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "hnsw_ef") {
       uint32_t ef = tree->params.ef();
@@ -80,7 +80,7 @@ Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
 }
 
 Status ReadThreshold(JsonReader* json, gateway::QueryTree* tree) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   float threshold = 0;
   VECTRON_RETURN_IF_ERROR(json->ReadFloat(&threshold));
   tree->params.set_score_threshold(threshold);
@@ -89,7 +89,7 @@ Status ReadThreshold(JsonReader* json, gateway::QueryTree* tree) {
 
 // Reads the last hit of the previous page, {"score":..., "id":...}. This is a Vectron extension.
 Status ReadAfter(JsonReader* json, gateway::QueryTree* tree) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   SearchQuery::Hit& after = tree->after.emplace(SearchQuery::Hit{});
   bool has_score = false;
   bool has_id = false;
@@ -168,7 +168,7 @@ class QueryReader {
       return TryReadRecommend(json_, key, &recommend, status) ||
              TryReadUsingOrLookupFrom(key, &query->tree, status);
     }));
-    return CheckExamples(*json_, recommend);
+    return CheckHasExamples(*json_, recommend);
   }
 
   Status ReadDiscover(ParsedQuery* query) {
@@ -176,10 +176,10 @@ class QueryReader {
     bool has_target = false;
     VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
       if (key == "target") {
-        has_target = !json_->TryNull();
+        has_target = !json_->TryReadNull();
         *status = has_target ? ReadVectorInput(json_, &discover.target) : OkStatus();
       } else if (key == "context") {
-        *status = ReadContext(json_, &discover.pairs);
+        *status = ReadContextPairs(json_, &discover.pairs);
       } else {
         return TryReadUsingOrLookupFrom(key, &query->tree, status);
       }
@@ -209,7 +209,7 @@ class QueryReader {
     } else if (key == "with_vector" || key == "with_vectors") {
       *status = ReadVectorSelector(json_, &query->vectors);
     } else if (key == "shard_key") {
-      *status = ReadShardKey(json_);
+      *status = RejectShardKey(json_);
     } else if (key == "explain") {
       *status = ReadBoolParam(json_, &model::SearchParams::set_explain, &tree);
     } else {
@@ -250,7 +250,7 @@ class QueryReader {
   // Reads "using" or "lookup_from".
   bool TryReadUsingOrLookupFrom(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "using") {
-      *status = json_->TryNull() ? OkStatus() : json_->ReadString(&tree->vector_name);
+      *status = json_->TryReadNull() ? OkStatus() : json_->ReadString(&tree->vector_name);
     } else if (key == "lookup_from") {
       *status = ReadLookup(tree);
     } else {
@@ -261,7 +261,7 @@ class QueryReader {
 
   bool TryReadQueryTreeKey(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "query") {
-      *status = json_->TryNull() ? OkStatus() : ReadQueryValue(json_, tree);
+      *status = json_->TryReadNull() ? OkStatus() : ReadQueryValue(json_, tree);
     } else if (key == "prefetch") {
       *status = ReadPrefetches(tree);
     } else {
@@ -271,14 +271,14 @@ class QueryReader {
   }
 
   Status ReadLookup(gateway::QueryTree* tree) {
-    if (json_->TryNull()) return OkStatus();
+    if (json_->TryReadNull()) return OkStatus();
     gateway::LookupLocation& from = tree->lookup_from.emplace();
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
       if (key == "collection") return json_->ReadString(&from.collection);
       if (key == "vector") {
-        return json_->TryNull() ? OkStatus() : json_->ReadString(&from.vector_name);
+        return json_->TryReadNull() ? OkStatus() : json_->ReadString(&from.vector_name);
       }
-      if (key == "shard_key") return ReadShardKey(json_);
+      if (key == "shard_key") return RejectShardKey(json_);
       return json_->UnknownField(key);
     }));
     return from.collection.empty() ? json_->Error("'collection' is missing") : OkStatus();
@@ -286,7 +286,7 @@ class QueryReader {
 
   // Reads one prefetch or an array of prefetches.
   Status ReadPrefetches(gateway::QueryTree* tree) {
-    if (json_->TryNull()) return OkStatus();
+    if (json_->TryReadNull()) return OkStatus();
     const auto read = [&]() -> Status {
       if (++prefetch_count_ >= gateway::kQueryNodesMax) {
         return json_->Error(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
@@ -307,10 +307,10 @@ class QueryReader {
   }
 
   Status ReadLimit(ParsedQuery* query) {
-    if (json_->TryNull()) return OkStatus();
+    if (json_->TryReadNull()) return OkStatus();
     uint64_t limit = 0;
     VECTRON_RETURN_IF_ERROR(json_->ReadUint(&limit));
-    if (limit == 0) return json_->Invalid("value 0 invalid, must be 1 or larger");
+    if (limit == 0) return json_->ValidationError("value 0 invalid, must be 1 or larger");
     query->tree.limit = static_cast<uint32_t>(std::min<uint64_t>(limit, UINT32_MAX));
     return OkStatus();
   }
@@ -345,25 +345,27 @@ StatusOr<std::vector<ParsedQuery>> ParseBatchOfQueries(std::string_view body, co
                                                        ReadQueryMethod read) {
   std::vector<ParsedQuery> queries;
   bool has_searches = false;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key != "searches") return json->UnknownField(key);
-    has_searches = true;
-    QueryReader reader(json);
-    return json->ReadArray([&]() -> Status {
-      if (queries.size() >= limits.batch_queries_max) {
-        return MakeError(Reason::kLimitExceeded, fmt::format("more than {} queries in one request",
-                                                             limits.batch_queries_max));
-      }
-      return (reader.*read)(&queries.emplace_back());
-    });
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key != "searches") return json->UnknownField(key);
+        has_searches = true;
+        QueryReader reader(json);
+        return json->ReadArray([&]() -> Status {
+          if (queries.size() >= limits.batch_queries_max) {
+            return MakeError(
+                Reason::kLimitExceeded,
+                fmt::format("more than {} queries in one request", limits.batch_queries_max));
+          }
+          return (reader.*read)(&queries.emplace_back());
+        });
+      }));
   if (!has_searches) return InvalidArgument("'searches' is missing");
   return queries;
 }
 
 // Reads "with_lookup": a collection name, or {"collection","with_payload","with_vectors"}.
 Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroupQuery::Lookup>* lookup) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   ParsedGroupQuery::Lookup& from = lookup->emplace(ParsedGroupQuery::Lookup{});
   if (json->Peek() == Kind::kString) return json->ReadString(&from.collection);
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
@@ -456,16 +458,17 @@ StatusOr<ParsedGroupQuery> ParseRecommendGroups(std::string_view body) {
 
 StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body) {
   gateway::MatrixQuery matrix;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "sample") return ReadUint32(json, 2, UINT32_MAX, &matrix.sample_count);
-    if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &matrix.limit);
-    if (key == "filter") return ReadFilter(json, &matrix.filter);
-    if (key == "using") {
-      return json->TryNull() ? OkStatus() : json->ReadString(&matrix.vector_name);
-    }
-    if (key == "shard_key") return ReadShardKey(json);
-    return json->UnknownField(key);
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "sample") return ReadUint32(json, 2, UINT32_MAX, &matrix.sample_count);
+        if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &matrix.limit);
+        if (key == "filter") return ReadFilter(json, &matrix.filter);
+        if (key == "using") {
+          return json->TryReadNull() ? OkStatus() : json->ReadString(&matrix.vector_name);
+        }
+        if (key == "shard_key") return RejectShardKey(json);
+        return json->UnknownField(key);
+      }));
   return matrix;
 }
 

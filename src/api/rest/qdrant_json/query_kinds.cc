@@ -18,13 +18,13 @@ namespace {
 using Kind = JsonReader::Kind;
 
 Status ReadExamples(JsonReader* json, std::vector<gateway::VectorInput>* examples) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadArray([&] { return ReadVectorInput(json, &examples->emplace_back()); });
 }
 
 Status ReadStrategy(JsonReader* json, gateway::RecommendQuery* query) {
   using Strategy = gateway::RecommendQuery::Strategy;
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
   if (name == "average_vector") {
@@ -44,13 +44,13 @@ Status ReadRecommend(JsonReader* json, gateway::RecommendQuery* query) {
     Status status;
     return TryReadRecommend(json, key, query, &status) ? status : json->UnknownField(key);
   }));
-  return CheckExamples(*json, *query);
+  return CheckHasExamples(*json, *query);
 }
 
 Status ReadDiscover(JsonReader* json, gateway::DiscoverQuery* query) {
   bool has_target = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "context") return ReadContext(json, &query->pairs);
+    if (key == "context") return ReadContextPairs(json, &query->pairs);
     if (key != "target") return json->UnknownField(key);
     has_target = true;
     return ReadVectorInput(json, &query->target);
@@ -59,11 +59,11 @@ Status ReadDiscover(JsonReader* json, gateway::DiscoverQuery* query) {
 }
 
 Status ReadMmr(JsonReader* json, std::optional<gateway::Mmr>* mmr) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   mmr->emplace();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "diversity") {
-      return json->TryNull() ? OkStatus() : json->ReadFloat(&(*mmr)->diversity);
+      return json->TryReadNull() ? OkStatus() : json->ReadFloat(&(*mmr)->diversity);
     }
     if (key != "candidates_limit") return json->UnknownField(key);
     return ReadUint32(json, 0, UINT32_MAX, &(*mmr)->candidate_count);
@@ -83,7 +83,7 @@ Status ReadRrf(JsonReader* json, gateway::FusionQuery* query) {
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "k") return ReadUint32(json, 1, UINT32_MAX, &query->rrf_k);
     if (key != "weights") return json->UnknownField(key);
-    return json->TryNull() ? OkStatus() : json->ReadFloats(&query->weights);
+    return json->TryReadNull() ? OkStatus() : json->ReadFloats(&query->weights);
   });
 }
 
@@ -103,7 +103,7 @@ Status ReadFeedbackStrategy(JsonReader* json, gateway::FeedbackQuery* query) {
       if (key != "b") return json->UnknownField(key);
       VECTRON_RETURN_IF_ERROR(json->ReadFloat(&query->exponent));
       if (query->exponent >= 0) return OkStatus();
-      return json->Invalid(
+      return json->ValidationError(
           fmt::format("value {:.1f} invalid, must be 0.0 or larger", query->exponent));
     });
   });
@@ -129,7 +129,7 @@ Status ReadFeedback(JsonReader* json, gateway::FeedbackQuery* query) {
     });
   }));
   if (!has_target) return json->Error("'target' is missing");
-  if (query->examples.empty()) return json->Invalid("feedback elements must be non-empty");
+  if (query->examples.empty()) return json->ValidationError("feedback elements must be non-empty");
   return OkStatus();
 }
 
@@ -151,7 +151,8 @@ class QueryObjectParser {
       return ReadRecommend(json_, &query.emplace<gateway::RecommendQuery>());
     }
     if (key == "discover") return ReadDiscover(json_, &query.emplace<gateway::DiscoverQuery>());
-    if (key == "context") return ReadContext(json_, &query.emplace<gateway::ContextQuery>().pairs);
+    if (key == "context")
+      return ReadContextPairs(json_, &query.emplace<gateway::ContextQuery>().pairs);
     if (key == "relevance_feedback") {
       return ReadFeedback(json_, &query.emplace<gateway::FeedbackQuery>());
     }
@@ -213,13 +214,13 @@ bool TryReadRecommend(JsonReader* json, std::string_view key, gateway::Recommend
   return true;
 }
 
-Status CheckExamples(const JsonReader& json, const gateway::RecommendQuery& query) {
+Status CheckHasExamples(const JsonReader& json, const gateway::RecommendQuery& query) {
   if (!query.positives.empty() || !query.negatives.empty()) return OkStatus();
-  return json.Invalid("expected at least one positive or negative example");
+  return json.ValidationError("expected at least one positive or negative example");
 }
 
-Status ReadContext(JsonReader* json, std::vector<gateway::ContextPair>* pairs) {
-  if (json->TryNull()) return OkStatus();
+Status ReadContextPairs(JsonReader* json, std::vector<gateway::ContextPair>* pairs) {
+  if (json->TryReadNull()) return OkStatus();
   const auto read_pair = [&]() -> Status {
     gateway::ContextPair& pair = pairs->emplace_back();
     int count = 0;

@@ -18,8 +18,8 @@ Status ReadQueryValue(JsonReader* json, gateway::QueryTree* tree);
 bool TryReadRecommend(JsonReader* json, std::string_view key, gateway::RecommendQuery* query,
                       Status* status);
 // Fails unless the query has at least one positive or negative example.
-Status CheckExamples(const JsonReader& json, const gateway::RecommendQuery& query);
+Status CheckHasExamples(const JsonReader& json, const gateway::RecommendQuery& query);
 // Reads {"positive":...,"negative":...}, an array of such pairs, or null.
-Status ReadContext(JsonReader* json, std::vector<gateway::ContextPair>* pairs);
+Status ReadContextPairs(JsonReader* json, std::vector<gateway::ContextPair>* pairs);
 
 }  // namespace vectron::api::rest

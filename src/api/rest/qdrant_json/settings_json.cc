@@ -14,22 +14,22 @@ namespace vectron::api::rest {
 namespace {
 
 Status ReadVectorFieldPatch(JsonReader* json, SettingsPatch::VectorField* vector) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "hnsw_config") return ReadHnswConfig(json, &vector->index);
     if (key == "quantization_config") return ReadQuantization(json, &vector->index);
     if (key == "on_disk") {
-      return json->TryNull() ? OkStatus() : json->ReadBool(&vector->on_disk.emplace());
+      return json->TryReadNull() ? OkStatus() : json->ReadBool(&vector->on_disk.emplace());
     }
     return key == "memory" ? SkipIgnoredValue(json) : json->UnknownField(key);
   });
 }
 
 Status ReadParams(JsonReader* json, SettingsPatch* patch) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "replication_factor") {
-      if (json->TryNull()) return OkStatus();
+      if (json->TryReadNull()) return OkStatus();
       return ReadUint32(json, 1, kReplicationFactorMax, &patch->replication_factor.emplace());
     }
     if (key == "write_consistency_factor") {
@@ -45,13 +45,13 @@ Status ReadParams(JsonReader* json, SettingsPatch* patch) {
 
 Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) {
   if (key == "vectors") {
-    if (json->TryNull()) return OkStatus();
+    if (json->TryReadNull()) return OkStatus();
     return json->ReadObject([&](std::string_view name) {
       return ReadVectorFieldPatch(json, &patch->vectors[std::string(name)]);
     });
   }
   if (key == "sparse_vectors") {
-    if (json->TryNull()) return OkStatus();
+    if (json->TryReadNull()) return OkStatus();
     return json->ReadObject([&](std::string_view name) {
       return ReadSparseVectorParams(json, &patch->idf_weighting[std::string(name)]);
     });
@@ -78,7 +78,7 @@ StatusOr<VectorConfig*> FindMutableVectorField(const std::string& name, bool is_
 }  // namespace
 
 Status ReadMetadata(JsonReader* json, std::string* text) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
   std::string_view raw;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
@@ -97,7 +97,7 @@ Status ReadStrictMode(JsonReader* json, std::string* text) {
 
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body) {
   SettingsPatch patch;
-  VECTRON_RETURN_IF_ERROR(ReadBody(
+  VECTRON_RETURN_IF_ERROR(ParseJsonObjectBody(
       body, [&](JsonReader* json, std::string_view key) { return ReadMember(json, key, &patch); }));
   VECTRON_ASSIGN_OR_RETURN(patch.attributes.tuning_hints, ReadTuningHints(body));
   return patch;

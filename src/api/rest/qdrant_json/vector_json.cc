@@ -78,11 +78,11 @@ StatusOr<QueryVector> VectorObjectParser::Finish(JsonReader* json) {
     return json->Error("expected 'indices' and 'values', or an array of numbers");
   }
   if (values_.size() != indices_.size()) {
-    return json->Invalid("must be the same length as indices", "values");
+    return json->ValidationError("must be the same length as indices", "values");
   }
   SortByIndex(&values_, &indices_);
   if (std::adjacent_find(indices_.begin(), indices_.end()) != indices_.end()) {
-    return json->Invalid("must be unique", "indices");
+    return json->ValidationError("must be unique", "indices");
   }
   return QueryVector{std::move(values_), std::move(indices_)};
 }

@@ -13,7 +13,7 @@ namespace vectron::api::rest {
 namespace {
 
 Status ReadUpdateMode(JsonReader* json, UpdateMode* mode) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
   if (name == "upsert") {
@@ -30,7 +30,7 @@ Status ReadUpdateMode(JsonReader* json, UpdateMode* mode) {
 
 // Reads a payload: an object, or null for none.
 Status ReadPayload(JsonReader* json, std::string* payload) {
-  if (json->TryNull()) return OkStatus();
+  if (json->TryReadNull()) return OkStatus();
   if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
   std::string_view raw;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
@@ -62,7 +62,7 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
       has_vector = true;
       VECTRON_RETURN_IF_ERROR(ReadVectorsByName(json, size_hint, &point->vectors));
       if (parts == PointParts::kAll || !point->vectors.empty()) return OkStatus();
-      return json->Invalid("must specify vectors to update for point");
+      return json->ValidationError("must specify vectors to update for point");
     }
     // Clients send whole points even when only the vectors are updated.
     if (parts == PointParts::kVectors) return SkipIgnoredValue(json);
@@ -114,7 +114,7 @@ Status ReadBatchMember(JsonReader* json, std::string_view key, Batch* batch) {
     });
   }
   if (key == "payloads") {
-    if (json->TryNull()) return OkStatus();
+    if (json->TryReadNull()) return OkStatus();
     batch->has_payloads = true;
     return json->ReadArray([&]() -> Status {
       VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(std::string)));
@@ -162,17 +162,17 @@ class PointSelectionParser {
   Status Read(Visit visit) {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
       if (key == "points") {
-        has_ids_ = !json_->TryNull();
+        has_ids_ = !json_->TryReadNull();
         return has_ids_ ? ReadPointIds(json_, &ids) : OkStatus();
       }
       if (key == "filter") {
-        has_filter_ = !json_->TryNull();
+        has_filter_ = !json_->TryReadNull();
         if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter));
         // In a WriteRequest, an empty filter means "select by id", so use MatchAll instead.
         if (has_filter_ && filter.empty()) filter = MatchAll();
         return OkStatus();
       }
-      return key == "shard_key" ? ReadShardKey(json_) : visit(key);
+      return key == "shard_key" ? RejectShardKey(json_) : visit(key);
     }));
     if (has_ids_ && has_filter_) return json_->Error("either 'points' or 'filter', not both");
     return has_ids_ || has_filter_ ? OkStatus()
@@ -230,7 +230,7 @@ StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json) {
       return key == "points" ? ReadPointList(json, PointParts::kAll, &op.points)
                              : ReadBatch(json, &op.points);
     }
-    if (key == "shard_key") return ReadShardKey(json);
+    if (key == "shard_key") return RejectShardKey(json);
     if (key == "update_filter") return ReadFilter(json, &op.condition);
     if (key == "update_mode") return ReadUpdateMode(json, &op.mode);
     return json->UnknownField(key);
@@ -247,7 +247,7 @@ StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json) {
       has_points = true;
       return ReadPointList(json, PointParts::kVectors, &op.points);
     }
-    if (key == "shard_key") return ReadShardKey(json);
+    if (key == "shard_key") return RejectShardKey(json);
     return key == "update_filter" ? ReadFilter(json, &op.condition) : json->UnknownField(key);
   }));
   if (!has_points) return json->Error("'points' is missing");
@@ -278,7 +278,8 @@ StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
       return json->ReadString(&op.names.emplace_back());
     });
   }));
-  if (op.names.empty()) return json->Invalid("must specify vector names to delete", "vector");
+  if (op.names.empty())
+    return json->ValidationError("must specify vector names to delete", "vector");
   op.ids = std::move(points.ids);
   return gateway::WriteRequest{std::move(op), std::move(points.filter)};
 }
@@ -292,7 +293,7 @@ StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
       return ReadPayload(json, &op.payload);
     }
     if (key != "key") return json->UnknownField(key);
-    return json->TryNull() ? OkStatus() : ReadPayloadPath(json, &op.at);
+    return json->TryReadNull() ? OkStatus() : ReadPayloadPath(json, &op.at);
   }));
   if (op.payload.empty()) return json->Error("'payload' is missing");
   op.ids = std::move(points.ids);
@@ -307,7 +308,7 @@ StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json) {
   return gateway::WriteRequest{std::move(op), std::move(request.filter)};
 }
 
-void MoveTopLevelKeys(DeletePayloadKeys* op) {
+void MoveTopLevelPathsToKeys(DeletePayloadKeys* op) {
   for (PayloadPath& path : op->paths) {
     if (path.steps.size() == 1) op->keys.push_back(std::move(path.steps.front().key));
   }
@@ -324,7 +325,7 @@ StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json) {
     return ReadPayloadPaths(json, &op.paths);
   }));
   if (!has_keys) return json->Error("'keys' is missing");
-  MoveTopLevelKeys(&op);
+  MoveTopLevelPathsToKeys(&op);
   op.ids = std::move(points.ids);
   return gateway::WriteRequest{std::move(op), std::move(points.filter)};
 }
@@ -338,22 +339,23 @@ StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser re
   return request;
 }
 
-StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,
+StatusOr<std::vector<gateway::WriteRequest>> ParseWriteBatch(std::string_view body,
                                                              const Limits& limits) {
   std::vector<gateway::WriteRequest> requests;
   bool has_operations = false;
-  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key != "operations") return json->UnknownField(key);
-    has_operations = true;
-    return json->ReadArray([&]() -> Status {
-      if (requests.size() >= limits.batch_queries_max) {
-        return MakeError(
-            Reason::kLimitExceeded,
-            fmt::format("more than {} operations in one request", limits.batch_queries_max));
-      }
-      return ReadOperation(json, &requests);
-    });
-  }));
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key != "operations") return json->UnknownField(key);
+        has_operations = true;
+        return json->ReadArray([&]() -> Status {
+          if (requests.size() >= limits.batch_queries_max) {
+            return MakeError(
+                Reason::kLimitExceeded,
+                fmt::format("more than {} operations in one request", limits.batch_queries_max));
+          }
+          return ReadOperation(json, &requests);
+        });
+      }));
   if (!has_operations) return InvalidArgument("'operations' is missing");
   return requests;
 }

@@ -19,7 +19,7 @@ inline constexpr std::string_view kKeyInOverwriteMessage =
     "'key' is not supported when overwriting payloads: the whole payload is replaced";
 
 // Moves the paths that name a top-level key ("a", but not "a.b") from `op->paths` to `op->keys`.
-void MoveTopLevelKeys(DeletePayloadKeys* op);
+void MoveTopLevelPathsToKeys(DeletePayloadKeys* op);
 
 // Parses one write from the next JSON object.
 using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json);
@@ -46,7 +46,7 @@ StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json);
 StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read);
 // Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
 // as the request body of the REST endpoint for that kind of write.
-StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,
+StatusOr<std::vector<gateway::WriteRequest>> ParseWriteBatch(std::string_view body,
                                                              const Limits& limits);
 
 }  // namespace vectron::api::rest

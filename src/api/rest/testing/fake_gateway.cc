@@ -21,7 +21,7 @@
 namespace vectron::api::rest {
 namespace {
 
-bool MatchesFilter(const Filter& filter, const Point& point, const IdSets* id_sets = nullptr) {
+bool MatchesFilter(const Filter& filter, const Point& point, const IdSetLookup* id_sets = nullptr) {
   FilterInput filter_input{&point.id, point.payload, {}, id_sets};
   for (const NamedVector& vector : point.vectors) filter_input.vector_names.push_back(vector.name);
   return Matches(filter, filter_input).value_or(false);
@@ -42,7 +42,7 @@ float Score(Metric metric, const std::vector<float>& a, const std::vector<float>
 
 }  // namespace
 
-struct FakeGateway::CollectionIdSets final : IdSets {
+struct FakeGateway::CollectionIdSets final : IdSetLookup {
   explicit CollectionIdSets(const Collection& spec) : collection(spec) {}
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     const auto found = collection.id_sets.find(set);
@@ -79,7 +79,7 @@ void FakeGateway::FailWith(Status status) {
   failure_ = std::move(status);
 }
 
-void FakeGateway::AddToSessionTokenOfGet(SessionToken token) {
+void FakeGateway::SetExtraSessionTokenForGet(SessionToken token) {
   MutexLock lock(mutex_);
   extra_get_token_ = std::move(token);
 }
@@ -157,15 +157,16 @@ void FakeGateway::ListCollections(Deadline, Callback<std::vector<cluster::Collec
 }
 
 void FakeGateway::GetCollection(std::string name, Deadline,
-                                Callback<gateway::CollectionReport> done) {
-  Respond<gateway::CollectionReport>(std::move(done), [&]() -> StatusOr<gateway::CollectionReport> {
-    VECTRON_ASSIGN_OR_RETURN(const Collection* collection, Find(name));
-    gateway::CollectionReport report;
-    report.info = collection->info;
-    report.stats.point_count = collection->points.size();
-    report.stats.indexed_vector_count = collection->points.size();
-    return report;
-  });
+                                Callback<gateway::CollectionInfoWithStats> done) {
+  Respond<gateway::CollectionInfoWithStats>(
+      std::move(done), [&]() -> StatusOr<gateway::CollectionInfoWithStats> {
+        VECTRON_ASSIGN_OR_RETURN(const Collection* collection, Find(name));
+        gateway::CollectionInfoWithStats report;
+        report.info = collection->info;
+        report.stats.point_count = collection->points.size();
+        report.stats.indexed_vector_count = collection->points.size();
+        return report;
+      });
 }
 
 void FakeGateway::FindCollection(std::string name, gateway::RequestOptions,
@@ -234,7 +235,7 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
   }
   if (const auto* set = std::get_if<SetPayload>(&op)) {
     VECTRON_RETURN_IF_ERROR(change_payloads(set->ids, [&](const std::string& payload) {
-      return MergeIntoPayload(payload, set->at, set->payload, NullMember::kRemoves, 1 << 20);
+      return MergeIntoPayload(payload, set->at, set->payload, NullMember::kRemovesKey, 1 << 20);
     }));
     return set->ids.size();
   }
@@ -453,7 +454,8 @@ void FakeGateway::QueryGroups(std::string collection, gateway::GroupQuery query,
 }
 
 void FakeGateway::QueryMatrix(std::string collection, gateway::MatrixQuery query,
-                              gateway::RequestOptions options, Callback<gateway::Matrix> done) {
+                              gateway::RequestOptions options,
+                              Callback<gateway::DistanceMatrixResult> done) {
   gateway::ComputeDistanceMatrix(this, Limits{}, collection, query, std::move(options),
                                  std::move(done));
 }

@@ -26,7 +26,7 @@ class FakeGateway final : public gateway::Gateway {
   void ListCollections(Deadline deadline,
                        Callback<std::vector<cluster::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline,
-                     Callback<gateway::CollectionReport> done) override;
+                     Callback<gateway::CollectionInfoWithStats> done) override;
   void FindCollection(std::string name, gateway::RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
@@ -49,7 +49,8 @@ class FakeGateway final : public gateway::Gateway {
   void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                    gateway::RequestOptions options, Callback<gateway::GroupsResult> done) override;
   void QueryMatrix(std::string collection, gateway::MatrixQuery query,
-                   gateway::RequestOptions options, Callback<gateway::Matrix> done) override;
+                   gateway::RequestOptions options,
+                   Callback<gateway::DistanceMatrixResult> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
@@ -57,7 +58,7 @@ class FakeGateway final : public gateway::Gateway {
   void ListApiKeys(Deadline, Callback<std::vector<ApiKey>> done) override {
     done(std::vector<ApiKey>());
   }
-  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override {
+  StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const override {
     return std::make_shared<const cluster::ClusterMap>();
   }
   // Not used by the REST API.
@@ -74,7 +75,7 @@ class FakeGateway final : public gateway::Gateway {
   // Makes all later requests fail with `status`. Passing OK restores normal behavior.
   void FailWith(Status status);
   // Sets extra session token entries to return from Get.
-  void AddToSessionTokenOfGet(SessionToken token);
+  void SetExtraSessionTokenForGet(SessionToken token);
   // Makes all writes return `result`.
   void SetWriteResult(gateway::MergedWriteResult result);
   // Sets the result of ClusterStatus.

@@ -10,7 +10,7 @@
 
 namespace vectron::index::testing {
 
-SparseVector RandomSparse(const SparseShape& shape, Random* random) {
+SparseVector RandomSparse(const RandomSparseOptions& shape, Random* random) {
   std::map<uint32_t, float> weights;
   const size_t count = random->Below(shape.terms_max + 1);
   for (size_t i = 0; i < count; ++i) {

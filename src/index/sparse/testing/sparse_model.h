@@ -14,13 +14,13 @@ namespace vectron::index::testing {
 using SparseVector = std::vector<TermWeight>;
 
 // Parameters for random sparse vectors. Low term ids are more frequent, like common words.
-struct SparseShape {
+struct RandomSparseOptions {
   uint32_t vocabulary = 2000;
   size_t terms_max = 30;
   bool negative = false;         // Negate a third of the weights.
   bool integer_weights = false;  // Use small integers, which produce many ties.
 };
-SparseVector RandomSparse(const SparseShape& shape, Random* random);
+SparseVector RandomSparse(const RandomSparseOptions& shape, Random* random);
 
 // A brute-force reference model of a sparse index.
 class SparseModel {

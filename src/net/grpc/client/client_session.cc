@@ -130,7 +130,7 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
       Header("content-type", "application/grpc", kNoCopy),
   };
   if (!options.cluster_id.empty()) {
-    headers.push_back(Header(kClusterHeader, options.cluster_id, kNoCopy));
+    headers.push_back(Header(kClusterIdHeader, options.cluster_id, kNoCopy));
   }
   std::string timeout;
   if (options.timeout.has_value()) {

@@ -34,7 +34,7 @@ struct VectorView {
 // is the id that the index assigns to a vector, and a label is the id that the caller assigns.
 //
 // Thread safety and all other guarantees are those of index::VectorIndex and index::SparseIndex.
-class NamedIndex {
+class VectorFieldIndex {
  public:
   using Snapshot = index::VectorIndex::Snapshot;
   struct Resources {
@@ -43,13 +43,13 @@ class NamedIndex {
     std::shared_ptr<const index::VectorSource> vector_source;
   };
 
-  static StatusOr<std::unique_ptr<NamedIndex>> Create(const VectorConfig& config,
-                                                      const Resources& resources);
+  static StatusOr<std::unique_ptr<VectorFieldIndex>> Create(const VectorConfig& config,
+                                                            const Resources& resources);
   // Loads a file that WriteCheckpoint wrote with the same configuration.
-  static StatusOr<std::unique_ptr<NamedIndex>> Load(const VectorConfig& config,
-                                                    const Resources& resources,
-                                                    const std::string& path);
-  virtual ~NamedIndex() = default;
+  static StatusOr<std::unique_ptr<VectorFieldIndex>> Load(const VectorConfig& config,
+                                                          const Resources& resources,
+                                                          const std::string& path);
+  virtual ~VectorFieldIndex() = default;
 
   // --- Only for the thread that applies Raft entries ---
 
@@ -85,7 +85,7 @@ class NamedIndex {
   // overrides them. Sparse and multi-vector indexes free deleted vectors automatically and never
   // write them to a checkpoint.
   virtual bool PurgeDeleted(const Snapshot&) { return true; }
-  virtual std::vector<uint64_t> FragmentedLabels() { return {}; }
+  virtual std::vector<uint64_t> LabelsToRelocate() { return {}; }
   virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
   virtual index::IndexStats Stats() const = 0;

@@ -20,7 +20,7 @@ namespace vectron::shard {
 // writes do not need to update it.
 //
 // Only the thread that writes to the PayloadIndexes may call these methods.
-class IdSetVersions {
+class IdSetBitmapCache {
  public:
   using VersionSet = PayloadIndexes::VersionSet;
 

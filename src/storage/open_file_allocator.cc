@@ -1,4 +1,4 @@
-#include "storage/open_file_shares.h"
+#include "storage/open_file_allocator.h"
 
 #include <rocksdb/db.h>
 
@@ -28,18 +28,18 @@ void SetLimit(rocksdb::DB* database, int share) {
 
 }  // namespace
 
-int OpenFileShares::ShareOf(size_t database_count) const {
+int OpenFileAllocator::ShareOf(size_t database_count) const {
   const size_t parts = std::bit_ceil(std::max(database_count, kDatabasesMin));
   return std::clamp(static_cast<int>(static_cast<size_t>(files_max_) / parts), kShareMin,
                     kShareMax);
 }
 
-void OpenFileShares::SetShare(int share) {
+void OpenFileAllocator::SetShare(int share) {
   share_ = share;
   for (rocksdb::DB* database : open_databases_) SetLimit(database, share);
 }
 
-int OpenFileShares::Reserve() {
+int OpenFileAllocator::Reserve() {
   MutexLock lock(mutex_);
   ++database_count_;
   const int share = ShareOf(database_count_);
@@ -47,13 +47,13 @@ int OpenFileShares::Reserve() {
   return share_;
 }
 
-void OpenFileShares::Add(rocksdb::DB* database, int share) {
+void OpenFileAllocator::Add(rocksdb::DB* database, int share) {
   MutexLock lock(mutex_);
   if (share != share_) SetLimit(database, share_);
   open_databases_.push_back(database);
 }
 
-void OpenFileShares::Remove(rocksdb::DB* database) {
+void OpenFileAllocator::Remove(rocksdb::DB* database) {
   MutexLock lock(mutex_);
   if (database != nullptr) std::erase(open_databases_, database);
   --database_count_;

@@ -27,7 +27,7 @@ using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
 
 // Returns the weighted sum of the vectors. Fails with INVALID_ARGUMENT if their dimensions differ
 // or sparse and dense vectors are mixed.
-StatusOr<QueryVector> Sum(const WeightedVectors& terms);
+StatusOr<QueryVector> WeightedSum(const WeightedVectors& terms);
 
 // `indices` and `values` are the dimensions and values of a sparse query vector. Multiplies each
 // value by the inverse document frequency of its dimension: ln(1 + (N - n + 0.5) / (n + 0.5)),

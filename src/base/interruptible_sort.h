@@ -15,7 +15,7 @@ namespace vectron {
 // Returns false if the request exceeds that budget, is cancelled or times out. The elements are
 // then left in an unspecified order.
 template <typename Iterator, typename Less>
-bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
+bool InterruptibleSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
   constexpr ptrdiff_t kElementsPerStepMax = 16'384;
   if (first >= middle) return true;
   if (!ChargeWork(static_cast<uint64_t>(last - first) * work::kStep)) return false;
@@ -26,15 +26,15 @@ bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& les
   }
   const Iterator median = first + (last - first) / 2;
   std::nth_element(first, median, last, std::cref(less));
-  return ChargedSort(first, std::min(middle, median), median, less) &&
-         ChargedSort(median + 1, middle, last, less);
+  return InterruptibleSort(first, std::min(middle, median), median, less) &&
+         InterruptibleSort(median + 1, middle, last, less);
 }
 
 // Moves the `count` smallest items to the front, in order. By default it sorts all of them.
 template <typename T, typename Less>
-bool ChargedSort(std::vector<T>* items, const Less& less, size_t count = SIZE_MAX) {
+bool InterruptibleSort(std::vector<T>* items, const Less& less, size_t count = SIZE_MAX) {
   const auto sorted_count = static_cast<ptrdiff_t>(std::min(count, items->size()));
-  return ChargedSort(items->begin(), items->begin() + sorted_count, items->end(), less);
+  return InterruptibleSort(items->begin(), items->begin() + sorted_count, items->end(), less);
 }
 
 }  // namespace vectron

@@ -1,4 +1,4 @@
-#include "model/payload/filter_analysis.h"
+#include "model/payload/filter_index_options.h"
 
 #include <algorithm>
 #include <map>

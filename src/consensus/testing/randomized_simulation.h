@@ -30,11 +30,11 @@ namespace vectron::testing {
 //     group then hibernates (stops sending heartbeats).
 //   - If a SystemUnderTest supplies a production state machine, that machine has the same state and
 //     returns the same results as a reference model.
-class RandomRun {
+class RandomizedSimulation {
  public:
   // `sut` must outlive the run. If it is null, the group replicates only a TestMachine.
-  explicit RandomRun(uint64_t seed, SystemUnderTest* sut = nullptr);
-  ~RandomRun();
+  explicit RandomizedSimulation(uint64_t seed, SystemUnderTest* sut = nullptr);
+  ~RandomizedSimulation();
 
   // Returns a description of the first failure, or nullopt on success.
   std::optional<std::string> Run();

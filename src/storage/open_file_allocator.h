@@ -17,12 +17,12 @@ namespace vectron::storage {
 //
 // Changing a share is expensive, because RocksDB rewrites the database's OPTIONS file. Shares
 // therefore change only when the number of databases doubles or halves. Thread-safe.
-class OpenFileShares {
+class OpenFileAllocator {
  public:
   // The lowest max_open_files that RocksDB accepts.
   static constexpr int kShareMin = 20;
 
-  explicit OpenFileShares(int files_max) : files_max_(files_max) {}
+  explicit OpenFileAllocator(int files_max) : files_max_(files_max) {}
 
   // Reserves a share for one more database and returns the share. Reduces the other shares first
   // if necessary.

@@ -13,10 +13,10 @@ namespace vectron::testing {
 
 // In-memory file system for tests of the Raft log. Simulates a full disk, power loss and
 // corruption. Open files stay readable after they are removed. Thread-safe.
-class LogDisk : public consensus::LogFileSystem {
+class FakeLogFileSystem : public consensus::LogFileSystem {
  public:
-  LogDisk();
-  ~LogDisk() override;
+  FakeLogFileSystem();
+  ~FakeLogFileSystem() override;
 
   Status CreateDir(const std::string& dir) override;
   StatusOr<std::vector<std::string>> List(const std::string& dir) override;
@@ -38,7 +38,7 @@ class LogDisk : public consensus::LogFileSystem {
   void FailAfter(uint64_t changes);
   // Returns the disk as it would be after a power loss that preserves the first `keep_percent` of
   // each file's unsynced data.
-  std::unique_ptr<LogDisk> AfterPowerLoss(int keep_percent) const;
+  std::unique_ptr<FakeLogFileSystem> AfterPowerLoss(int keep_percent) const;
   // Describes what happens to unsynced data in a power loss.
   struct PowerLoss {
     int keep_percent = 0;
@@ -50,7 +50,7 @@ class LogDisk : public consensus::LogFileSystem {
     // New files survive even if their directory was not synced.
     bool keep_new_files = true;
   };
-  std::unique_ptr<LogDisk> AfterPowerLoss(const PowerLoss& loss) const;
+  std::unique_ptr<FakeLogFileSystem> AfterPowerLoss(const PowerLoss& loss) const;
 
   // Returns all paths, sorted.
   std::vector<std::string> Files() const;

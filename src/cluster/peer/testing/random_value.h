@@ -22,9 +22,9 @@ concept StringKeyedMap = std::same_as<typename T::key_type, std::string>;
 
 // Fills any plain value with random data. Structs are traversed by reflection, so new structs and
 // fields are covered automatically. The function Same() below compares two such values.
-class ValueFiller {
+class RandomFiller {
  public:
-  explicit ValueFiller(uint64_t seed) : random_(seed) {}
+  explicit RandomFiller(uint64_t seed) : random_(seed) {}
 
   void Fill(bool* value) { *value = random_.Below(2) == 1; }
   void Fill(float* value) { *value = static_cast<float>(random_.Uniform()) - 0.5f; }
@@ -34,12 +34,12 @@ class ValueFiller {
     for (char& c : *value) c = static_cast<char>(random_.Next());
   }
   void Fill(PointId* id) {
-    *id = random_.Below(2) == 0 ? PointId(AnyNumber())
+    *id = random_.Below(2) == 0 ? PointId(RandomNumber())
                                 : PointId(std::string(1 + random_.Below(kPointIdBytesMax), 'i'));
   }
   template <typename Tag, typename Rep>
   void Fill(StrongId<Tag, Rep>* id) {
-    *id = StrongId<Tag, Rep>(static_cast<Rep>(AnyNumber()));
+    *id = StrongId<Tag, Rep>(static_cast<Rep>(RandomNumber()));
   }
   void Fill(Metric* value) { *value = kMetrics[random_.Below(std::size(kMetrics))]; }
   void Fill(Quantization* value) { FillEnum(value, 1, 5); }
@@ -54,7 +54,7 @@ class ValueFiller {
   void Fill(VectorKind* value) { FillEnum(value, 1, 3); }
   void Fill(UpdateMode* value) { FillEnum(value, 1, 3); }
   void Fill(Access* value) { FillEnum(value, 0, 3); }
-  void Fill(cluster::TransferRequest::Step* value) { FillEnum(value, 1, 6); }
+  void Fill(cluster::FileTransferRequest::Step* value) { FillEnum(value, 1, 6); }
   void Fill(ChangeIdSet::Kind* value) { FillEnum(value, 1, 5); }
   void Fill(ExampleScoring::Kind* value) { FillEnum(value, 1, 5); }
 
@@ -113,10 +113,10 @@ class ValueFiller {
     if (random_.Below(2) == 0) Fill(&point->vectors.emplace(point->vectors.begin())->values);
   }
   void Fill(FilterRef* filter) {
-    if (random_.Below(2) == 0) *filter = WithIds({PointId(AnyNumber())});
+    if (random_.Below(2) == 0) *filter = HasIdFilter({PointId(RandomNumber())});
   }
   void Fill(model::SearchParams* params) {
-    params->set_ef(static_cast<uint32_t>(AnyNumber()));
+    params->set_ef(static_cast<uint32_t>(RandomNumber()));
     if (random_.Below(2) == 0) params->set_score_threshold(0);
   }
   // The following types have invariants that their protobuf encoding relies on.
@@ -153,7 +153,7 @@ class ValueFiller {
   template <typename T>
   void Fill(T* value) {
     if constexpr (std::is_integral_v<T>) {
-      *value = static_cast<T>(AnyNumber());
+      *value = static_cast<T>(RandomNumber());
     } else {
       static_assert(!std::is_enum_v<T>, "add a Fill overload for this enum");
       FillFields(value);
@@ -170,15 +170,15 @@ class ValueFiller {
     *value = static_cast<T>(first + random_.Below(last - first + 1));
   }
   // Returns a number with a random bit length.
-  uint64_t AnyNumber() { return random_.Next() >> random_.Below(64); }
+  uint64_t RandomNumber() { return random_.Next() >> random_.Below(64); }
 
   Random random_;
 };
 
 template <typename T>
-T AnyValue(uint64_t seed) {
+T RandomValue(uint64_t seed) {
   T value{};
-  ValueFiller(seed).Fill(&value);
+  RandomFiller(seed).Fill(&value);
   return value;
 }
 

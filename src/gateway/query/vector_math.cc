@@ -1,4 +1,4 @@
-#include "gateway/query/example_vectors.h"
+#include "gateway/query/vector_math.h"
 
 #include <fmt/format.h>
 
@@ -79,13 +79,13 @@ void Normalize(std::span<float> vector) {
 
 float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVector& b) {
   if (config.is_sparse()) {
-    ChargeWork(work::Comparison(b.values.size()) + a.indices.size() + b.indices.size());
+    ChargeWork(work::DistanceCost(b.values.size()) + a.indices.size() + b.indices.size());
     return SparseDot(a, b);
   }
   const size_t dimension = config.dimension;
   float sum = 0;
   for (size_t i = 0; i < a.values.size(); i += dimension) {
-    if (!ChargeWork(b.values.size() / dimension * work::Comparison(dimension))) break;
+    if (!ChargeWork(b.values.size() / dimension * work::DistanceCost(dimension))) break;
     float best = -std::numeric_limits<float>::infinity();
     for (size_t j = 0; j < b.values.size(); j += dimension) {
       best =
@@ -97,7 +97,7 @@ float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVe
   return sum;
 }
 
-StatusOr<QueryVector> Sum(const WeightedVectors& terms) {
+StatusOr<QueryVector> WeightedSum(const WeightedVectors& terms) {
   // `terms` are the example vectors of a query, such as a recommendation. Validate each one here,
   // because the search receives only their weighted sum.
   for (const auto& [vector, weight] : terms) {

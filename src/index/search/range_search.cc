@@ -12,8 +12,8 @@ constexpr uint32_t kRangeSearchKMax = uint32_t{1} << 31;  // Exceeds the maximum
 
 }  // namespace
 
-StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> query, float radius,
-                                                     const SearchOptions& options) const {
+StatusOr<std::vector<Hit>> VectorIndex::RangeSearch(std::span<const float> query, float radius,
+                                                    const SearchOptions& options) const {
   if (std::isnan(radius)) return InvalidArgument("the radius is not a number");
   SearchOptions wider_options = options;
   for (uint64_t next_k = kRangeSearchInitialK;; next_k *= kRangeSearchKGrowth) {

@@ -15,17 +15,17 @@
 
 namespace vectron::cluster {
 
-// The server side of a unary gRPC call whose request and response are plain C++ structs (values)
+// The server side of a unary gRPC call whose request and response are plain C++ structs
 // instead of protobuf messages. The functions in convert.h serialize them.
 template <typename Request, typename Response>
-class ValueCall final : public net::CallHandler {
+class PeerUnaryCall final : public net::CallHandler {
  public:
   // The handler of the RPC method. It may respond later and from any thread: `call` stays valid
   // until the handler calls call->Finish.
-  using Serve = std::function<void(ValueCall* call, Request request)>;
+  using Serve = std::function<void(PeerUnaryCall* call, Request request)>;
 
   // `serve` must outlive the call.
-  explicit ValueCall(const Serve* serve) : serve_(*serve) {}
+  explicit PeerUnaryCall(const Serve* serve) : serve_(*serve) {}
 
   // True if the handler may do its work on the current network thread instead of offloading it,
   // because no other call is waiting for that thread.
@@ -64,16 +64,16 @@ class ValueCall final : public net::CallHandler {
   std::string bytes_;
 };
 
-// A gRPC service with unary methods that take and return plain structs. See ValueCall.
-class ValueService : public net::Service {
+// A gRPC service with unary methods that take and return plain structs. See PeerUnaryCall.
+class PeerUnaryService : public net::Service {
  protected:
   using net::Service::Service;
 
   template <typename Request, typename Response>
-  void AddCall(std::string_view method,
-               std::function<void(ValueCall<Request, Response>*, Request)> serve) {
+  void AddUnaryMethod(std::string_view method,
+                      std::function<void(PeerUnaryCall<Request, Response>*, Request)> serve) {
     AddMethod(method, [serve = std::move(serve)] {
-      return std::make_shared<ValueCall<Request, Response>>(&serve);
+      return std::make_shared<PeerUnaryCall<Request, Response>>(&serve);
     });
   }
 };

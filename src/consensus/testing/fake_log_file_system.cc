@@ -1,10 +1,10 @@
-#include "consensus/testing/log_disk.h"
+#include "consensus/testing/fake_log_file_system.h"
 
 #include <algorithm>
 
 namespace vectron::testing {
 
-class LogDisk::File : public consensus::LogFile {
+class FakeLogFileSystem::File : public consensus::LogFile {
  public:
   File(std::shared_ptr<State> state, std::shared_ptr<Content> content)
       : state_(std::move(state)), content_(std::move(content)) {}
@@ -55,12 +55,12 @@ class LogDisk::File : public consensus::LogFile {
   const std::shared_ptr<Content> content_;
 };
 
-LogDisk::LogDisk() : state_(std::make_shared<State>()) {}
-LogDisk::~LogDisk() = default;
+FakeLogFileSystem::FakeLogFileSystem() : state_(std::make_shared<State>()) {}
+FakeLogFileSystem::~FakeLogFileSystem() = default;
 
-Status LogDisk::CreateDir(const std::string&) { return OkStatus(); }
+Status FakeLogFileSystem::CreateDir(const std::string&) { return OkStatus(); }
 
-StatusOr<std::vector<std::string>> LogDisk::List(const std::string& dir) {
+StatusOr<std::vector<std::string>> FakeLogFileSystem::List(const std::string& dir) {
   std::vector<std::string> names;
   MutexLock lock(state_->mutex);
   for (const auto& [path, content] : state_->files) {
@@ -69,7 +69,7 @@ StatusOr<std::vector<std::string>> LogDisk::List(const std::string& dir) {
   return names;
 }
 
-StatusOr<std::shared_ptr<consensus::LogFile>> LogDisk::Open(const std::string& path) {
+StatusOr<std::shared_ptr<consensus::LogFile>> FakeLogFileSystem::Open(const std::string& path) {
   MutexLock lock(state_->mutex);
   if (!state_->files.contains(path)) VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   auto& content = state_->files[path];
@@ -77,7 +77,7 @@ StatusOr<std::shared_ptr<consensus::LogFile>> LogDisk::Open(const std::string& p
   return std::make_shared<File>(state_, content);
 }
 
-Status LogDisk::Remove(const std::string& path) {
+Status FakeLogFileSystem::Remove(const std::string& path) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   if (path == state_->unremovable_path) return Internal("the disk failed");
@@ -90,7 +90,7 @@ Status LogDisk::Remove(const std::string& path) {
   return OkStatus();
 }
 
-Status LogDisk::Rename(const std::string& from, const std::string& to) {
+Status FakeLogFileSystem::Rename(const std::string& from, const std::string& to) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   const auto it = state_->files.find(from);
@@ -100,7 +100,7 @@ Status LogDisk::Rename(const std::string& from, const std::string& to) {
   return OkStatus();
 }
 
-Status LogDisk::Replace(const std::string& path, const std::string& content) {
+Status FakeLogFileSystem::Replace(const std::string& path, const std::string& content) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
@@ -115,7 +115,7 @@ Status LogDisk::Replace(const std::string& path, const std::string& content) {
   return OkStatus();
 }
 
-Status LogDisk::Allocate(const std::string& path, uint64_t bytes) {
+Status FakeLogFileSystem::Allocate(const std::string& path, uint64_t bytes) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   if (bytes > state_->free_bytes) return MakeError(Reason::kDiskFull, "the disk is full");
@@ -126,7 +126,7 @@ Status LogDisk::Allocate(const std::string& path, uint64_t bytes) {
   return OkStatus();
 }
 
-Status LogDisk::SyncDir(const std::string& dir) {
+Status FakeLogFileSystem::SyncDir(const std::string& dir) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
@@ -136,50 +136,50 @@ Status LogDisk::SyncDir(const std::string& dir) {
   return OkStatus();
 }
 
-StatusOr<consensus::LogFileSystem::Space> LogDisk::GetSpace(const std::string&) {
+StatusOr<consensus::LogFileSystem::Space> FakeLogFileSystem::GetSpace(const std::string&) {
   MutexLock lock(state_->mutex);
   constexpr uint64_t kTotal = 1ull << 40;
   return Space{std::min(state_->free_bytes, kTotal), kTotal};
 }
 
-void LogDisk::SetFreeBytes(uint64_t bytes) {
+void FakeLogFileSystem::SetFreeBytes(uint64_t bytes) {
   MutexLock lock(state_->mutex);
   state_->free_bytes = bytes;
 }
 
-void LogDisk::FailSyncs(bool fail, Reason reason) {
+void FakeLogFileSystem::FailSyncs(bool fail, Reason reason) {
   MutexLock lock(state_->mutex);
   state_->sync_error = fail ? MakeError(reason, "the disk failed") : OkStatus();
 }
 
-void LogDisk::FailTruncations(bool fail) {
+void FakeLogFileSystem::FailTruncations(bool fail) {
   MutexLock lock(state_->mutex);
   state_->fail_truncations = fail;
 }
 
-void LogDisk::FailRemoval(const std::string& path) {
+void FakeLogFileSystem::FailRemoval(const std::string& path) {
   MutexLock lock(state_->mutex);
   state_->unremovable_path = path;
 }
 
-void LogDisk::FailAfter(uint64_t changes) {
+void FakeLogFileSystem::FailAfter(uint64_t changes) {
   MutexLock lock(state_->mutex);
   state_->mutations_left = changes;
 }
 
-Status LogDisk::State::CountMutation() {
+Status FakeLogFileSystem::State::CountMutation() {
   if (mutations_left == 0) return Internal("simulated power loss");
   if (mutations_left != UINT64_MAX) --mutations_left;
   return OkStatus();
 }
 
-std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(int keep_percent) const {
+std::unique_ptr<FakeLogFileSystem> FakeLogFileSystem::AfterPowerLoss(int keep_percent) const {
   PowerLoss loss;
   loss.keep_percent = keep_percent;
   return AfterPowerLoss(loss);
 }
 
-std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(const PowerLoss& loss) const {
+std::unique_ptr<FakeLogFileSystem> FakeLogFileSystem::AfterPowerLoss(const PowerLoss& loss) const {
   constexpr size_t kSectorBytes = 512;
   Image image;
   {
@@ -205,7 +205,7 @@ std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(const PowerLoss& loss) const {
       }
     }
   }
-  auto disk = std::make_unique<LogDisk>();
+  auto disk = std::make_unique<FakeLogFileSystem>();
   disk->Restore(image);
   MutexLock lock(state_->mutex);
   MutexLock copy_lock(disk->state_->mutex);
@@ -216,43 +216,44 @@ std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(const PowerLoss& loss) const {
   return disk;
 }
 
-std::vector<std::string> LogDisk::Files() const {
+std::vector<std::string> FakeLogFileSystem::Files() const {
   std::vector<std::string> paths;
   MutexLock lock(state_->mutex);
   for (const auto& [path, content] : state_->files) paths.push_back(path);
   return paths;
 }
 
-uint64_t LogDisk::SizeOf(const std::string& path) const {
+uint64_t FakeLogFileSystem::SizeOf(const std::string& path) const {
   MutexLock lock(state_->mutex);
   return state_->files.at(path)->bytes.size();
 }
 
-void LogDisk::TruncateFile(const std::string& path, uint64_t size) {
+void FakeLogFileSystem::TruncateFile(const std::string& path, uint64_t size) {
   MutexLock lock(state_->mutex);
   Content& content = *state_->files.at(path);
   content.bytes.resize(size);
   content.synced = std::min<size_t>(content.synced, size);
 }
 
-void LogDisk::FlipBit(const std::string& path, uint64_t offset) {
+void FakeLogFileSystem::FlipBit(const std::string& path, uint64_t offset) {
   MutexLock lock(state_->mutex);
   state_->files.at(path)->bytes.at(offset) ^= 0x20;
 }
 
-void LogDisk::Overwrite(const std::string& path, uint64_t offset, const std::string& bytes) {
+void FakeLogFileSystem::Overwrite(const std::string& path, uint64_t offset,
+                                  const std::string& bytes) {
   MutexLock lock(state_->mutex);
   state_->files.at(path)->bytes.replace(offset, bytes.size(), bytes);
 }
 
-LogDisk::Image LogDisk::Copy() const {
+FakeLogFileSystem::Image FakeLogFileSystem::Copy() const {
   Image image;
   MutexLock lock(state_->mutex);
   for (const auto& [path, content] : state_->files) image[path] = content->bytes;
   return image;
 }
 
-void LogDisk::Restore(const Image& image) {
+void FakeLogFileSystem::Restore(const Image& image) {
   MutexLock lock(state_->mutex);
   state_->files.clear();
   for (const auto& [path, bytes] : image) {

@@ -1,4 +1,4 @@
-#include "shard/key_pool.h"
+#include "shard/point_id_pool.h"
 
 #include <gtest/gtest.h>
 
@@ -17,18 +17,18 @@ PointId RandomId(Random* random) {
 
 // A label is the 64-bit value that identifies a point in the vector index. Point ids that cannot be
 // used as labels directly are stored in the pool ("pooled").
-TEST(KeyPoolTest, IntegerIdsWithTopBitClearAreUsedAsLabels) {
-  const KeyPool pool;
-  EXPECT_FALSE(KeyPool::IsPooled(PointId(0)));
-  EXPECT_FALSE(KeyPool::IsPooled(PointId((uint64_t{1} << 63) - 1)));
-  EXPECT_TRUE(KeyPool::IsPooled(PointId(uint64_t{1} << 63)));
-  EXPECT_TRUE(KeyPool::IsPooled(PointId("1")));
+TEST(PointIdPoolTest, IntegerIdsWithTopBitClearAreUsedAsLabels) {
+  const PointIdPool pool;
+  EXPECT_FALSE(PointIdPool::IsPooled(PointId(0)));
+  EXPECT_FALSE(PointIdPool::IsPooled(PointId((uint64_t{1} << 63) - 1)));
+  EXPECT_TRUE(PointIdPool::IsPooled(PointId(uint64_t{1} << 63)));
+  EXPECT_TRUE(PointIdPool::IsPooled(PointId("1")));
   EXPECT_EQ(pool.Resolve(42), PointId(42));
 }
 
-TEST(KeyPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
+TEST(PointIdPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
   Random random(1);
-  KeyPool pool;
+  PointIdPool pool;
   std::map<uint64_t, PointId> live;
   uint64_t epoch = 0;
   size_t memory_bytes = 0;
@@ -53,9 +53,9 @@ TEST(KeyPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
   EXPECT_LE(pool.memory_bytes(), memory_bytes + memory_bytes / 2);
 }
 
-TEST(KeyPoolTest, SerializeReturnsStateAtFreeze) {
+TEST(PointIdPoolTest, SerializeReturnsStateAtFreeze) {
   Random random(2);
-  KeyPool pool;
+  PointIdPool pool;
   std::map<uint64_t, PointId> live;
   const auto add = [&](int count) {
     for (int i = 0; i < count; ++i) {
@@ -83,7 +83,7 @@ TEST(KeyPoolTest, SerializeReturnsStateAtFreeze) {
   std::vector<uint64_t> labels;
   for (const auto& [label, id] : at_freeze) labels.push_back(label);
   labels.push_back(labels.front());  // a label shared by two indexes
-  KeyPool loaded;
+  PointIdPool loaded;
   const Status status = loaded.Load(serialized, labels);
   ASSERT_TRUE(status.ok()) << status;
   for (const auto& [label, id] : at_freeze) ASSERT_EQ(loaded.Resolve(label), id);
@@ -99,13 +99,13 @@ TEST(KeyPoolTest, SerializeReturnsStateAtFreeze) {
   EXPECT_LE(loaded.memory_bytes(), memory_bytes + (256u << 10));
 }
 
-TEST(KeyPoolTest, LoadRejectsCorruptInput) {
-  KeyPool pool;
+TEST(PointIdPoolTest, LoadRejectsCorruptInput) {
+  PointIdPool pool;
   const uint64_t first = *pool.Add(PointId("first"));
   const uint64_t second = *pool.Add(PointId("second, which is longer than one allocation unit"));
   const std::string serialized = pool.Serialize(pool.Freeze());
   const auto load = [](const std::string& bytes, const std::vector<uint64_t>& labels) {
-    KeyPool loaded;
+    PointIdPool loaded;
     return loaded.Load(bytes, labels);
   };
   EXPECT_TRUE(load(serialized, {first, second}).ok());

@@ -13,9 +13,9 @@ namespace vectron::shard {
 
 // Enforces the size limits of one read. Also counts each returned record against the request's
 // limits on CPU work and memory (base/budget.h). Not thread-safe.
-class ReadMeter {
+class ReadLimiter {
  public:
-  explicit ReadMeter(const ReadLimits& limits) : limits_(limits) {}
+  explicit ReadLimiter(const ReadLimits& limits) : limits_(limits) {}
 
   bool full() const {
     return bytes_ >= limits_.bytes_max || memory_.bytes() >= limits_.page_memory_bytes_max;
@@ -30,7 +30,7 @@ class ReadMeter {
   Status AddOrFail(const Record& record) {
     VECTRON_RETURN_IF_ERROR(Add(record));
     if (bytes_ <= limits_.bytes_max) return OkStatus();
-    if (record_count_ == 1 && limits_.allow_one_oversized) return OkStatus();
+    if (record_count_ == 1 && limits_.allow_one_oversized_record) return OkStatus();
     return MakeError(Reason::kResponseTooLarge,
                      fmt::format("the requested points exceed {} bytes of payload and vectors; "
                                  "request fewer points or omit fields that are not needed",

@@ -1,4 +1,4 @@
-#include "base/charged_sort.h"
+#include "base/interruptible_sort.h"
 
 #include <gtest/gtest.h>
 
@@ -14,11 +14,12 @@ std::vector<uint64_t> ShuffledNumbers() {
   return numbers;
 }
 
-// ChargedSort is a partial sort that counts ("charges") its work against the request's work budget.
-TEST(ChargedSortTest, MovesSmallestElementsToFrontInOrder) {
+// InterruptibleSort is a partial sort that counts ("charges") its work against the request's work
+// budget.
+TEST(InterruptibleSortTest, MovesSmallestElementsToFrontInOrder) {
   for (const size_t count : {0u, 10u, 20'000u, 50'000u, 50'001u, 100'000u}) {
     std::vector<uint64_t> numbers = ShuffledNumbers();
-    ASSERT_TRUE(ChargedSort(&numbers, std::less<>(), count));
+    ASSERT_TRUE(InterruptibleSort(&numbers, std::less<>(), count));
     numbers.resize(count);
     std::vector<uint64_t> expected(count);
     std::iota(expected.begin(), expected.end(), uint64_t{0});
@@ -26,12 +27,12 @@ TEST(ChargedSortTest, MovesSmallestElementsToFrontInOrder) {
   }
 }
 
-TEST(ChargedSortTest, StopsSoonAfterCancellation) {
+TEST(InterruptibleSortTest, StopsSoonAfterCancellation) {
   std::atomic<bool> cancelled{false};
   Budget budget({.cancelled = &cancelled});
   const BudgetScope scope(&budget);
   std::vector<uint64_t> numbers = ShuffledNumbers();
-  EXPECT_FALSE(ChargedSort(&numbers, [&](uint64_t a, uint64_t b) {
+  EXPECT_FALSE(InterruptibleSort(&numbers, [&](uint64_t a, uint64_t b) {
     cancelled = true;
     return a < b;
   }));

@@ -1,4 +1,4 @@
-#include "cli/bench/dot_block.h"
+#include "cli/bench/inner_product_matrix.h"
 
 #include <algorithm>
 
@@ -80,8 +80,8 @@ TileFunction ChooseTileFunction() {
 
 }  // namespace
 
-void DotBlock(const float* a, size_t a_count, const float* b, size_t b_count, size_t dimension,
-              float* out) {
+void InnerProductMatrix(const float* a, size_t a_count, const float* b, size_t b_count,
+                        size_t dimension, float* out) {
   static const TileFunction tile = ChooseTileFunction();
   const size_t a_tiled = a_count - a_count % kTileA;
   const size_t b_tiled = b_count - b_count % kTileB;

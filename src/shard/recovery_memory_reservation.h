@@ -11,13 +11,13 @@ namespace vectron::shard {
 // writes cannot use it (ADR 53). A restart loads the last checkpoint and replays the log. During
 // the replay, the index again reaches the largest size that it has had since that checkpoint.
 // Thread-safe.
-class RestartReservation {
+class RecoveryMemoryReservation {
  public:
   // `memory` must outlive this object. Null means unlimited.
-  explicit RestartReservation(MemoryLimit* memory) : memory_(memory) {}
-  ~RestartReservation();
-  RestartReservation(const RestartReservation&) = delete;
-  RestartReservation& operator=(const RestartReservation&) = delete;
+  explicit RecoveryMemoryReservation(MemoryLimit* memory) : memory_(memory) {}
+  ~RecoveryMemoryReservation();
+  RecoveryMemoryReservation(const RecoveryMemoryReservation&) = delete;
+  RecoveryMemoryReservation& operator=(const RecoveryMemoryReservation&) = delete;
 
   // Records the current size of the index.
   void SetIndexBytes(uint64_t index_bytes);

@@ -1,4 +1,4 @@
-#include "shard/named_index.h"
+#include "shard/vector_field_index.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 namespace vectron::shard {
 namespace {
 
-class NamedIndexTest : public ::testing::TestWithParam<VectorKind> {
+class VectorFieldIndexTest : public ::testing::TestWithParam<VectorKind> {
  protected:
   static VectorConfig Config() {
     const bool is_sparse = GetParam() == VectorKind::kSparse;
@@ -23,15 +23,16 @@ class NamedIndexTest : public ::testing::TestWithParam<VectorKind> {
   }
 };
 
-TEST_P(NamedIndexTest, CheckpointRoundTrips) {
-  const std::string path = std::filesystem::path(::testing::TempDir()) / "named_index_checkpoint";
-  const auto created = NamedIndex::Create(Config(), {});
+TEST_P(VectorFieldIndexTest, CheckpointRoundTrips) {
+  const std::string path =
+      std::filesystem::path(::testing::TempDir()) / "vector_field_index_checkpoint";
+  const auto created = VectorFieldIndex::Create(Config(), {});
   ASSERT_TRUE(created.ok()) << created.status();
   for (uint64_t label = 0; label < 5; ++label) {
     ASSERT_TRUE((*created)->Put(MakeVector(static_cast<float>(label)), label).ok());
   }
   ASSERT_TRUE((*created)->WriteCheckpoint(*(*created)->TakeSnapshot(), path, 0).ok());
-  const auto loaded = NamedIndex::Load(Config(), {}, path);
+  const auto loaded = VectorFieldIndex::Load(Config(), {}, path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   std::set<uint64_t> labels;
   (*loaded)->ForEachLive([&](index::Slot slot, uint64_t label) {
@@ -44,7 +45,7 @@ TEST_P(NamedIndexTest, CheckpointRoundTrips) {
   EXPECT_EQ(hits->front().label, 4u);
 }
 
-INSTANTIATE_TEST_SUITE_P(Kinds, NamedIndexTest,
+INSTANTIATE_TEST_SUITE_P(Kinds, VectorFieldIndexTest,
                          ::testing::Values(VectorKind::kDense, VectorKind::kSparse,
                                            VectorKind::kMulti));
 

@@ -1,4 +1,4 @@
-#include "shard/key_pool.h"
+#include "shard/point_id_pool.h"
 
 #include <algorithm>
 #include <cstring>
@@ -8,18 +8,18 @@
 
 namespace vectron::shard {
 
-KeyPool::KeyPool() = default;
+PointIdPool::PointIdPool() = default;
 
-KeyPool::~KeyPool() {
+PointIdPool::~PointIdPool() {
   for (size_t i = 0; i < chunk_count_; ++i) delete[](*directory_)[i].load();
 }
 
-char* KeyPool::At(uint64_t unit) const {
+char* PointIdPool::At(uint64_t unit) const {
   char* chunk = (*directory_)[unit / kChunkUnits].load(std::memory_order_acquire);
   return chunk + unit % kChunkUnits * kUnitBytes;
 }
 
-void KeyPool::AddChunk() {
+void PointIdPool::AddChunk() {
   if (directory_ == nullptr) directory_ = std::make_unique<Directory>();
   // The chunk is zero-initialized. Each entry starts with the length of its key, and Load takes a
   // length of 0 to mean that the rest of the chunk is unused.
@@ -27,7 +27,7 @@ void KeyPool::AddChunk() {
   ++chunk_count_;
 }
 
-uint64_t KeyPool::Allocate(size_t units) {
+uint64_t PointIdPool::Allocate(size_t units) {
   if (freeze_count_.load(std::memory_order_acquire) == 0 && !free_lists_[units].empty()) {
     const uint64_t unit = free_lists_[units].back();
     free_lists_[units].pop_back();
@@ -43,7 +43,7 @@ uint64_t KeyPool::Allocate(size_t units) {
   return unit;
 }
 
-StatusOr<uint64_t> KeyPool::Add(const PointId& id) {
+StatusOr<uint64_t> PointIdPool::Add(const PointId& id) {
   VECTRON_CHECK(IsPooled(id));
   const std::string key = id.Key();
   const uint64_t unit = Allocate(UnitsOf(key.size()));
@@ -58,26 +58,26 @@ StatusOr<uint64_t> KeyPool::Add(const PointId& id) {
   return kPooledBit | unit;
 }
 
-std::string_view KeyPool::Key(uint64_t label) const {
+std::string_view PointIdPool::Key(uint64_t label) const {
   const char* entry = At(label & ~kPooledBit);
   uint16_t length = 0;
   std::memcpy(&length, entry, sizeof(length));
   return {entry + kHeaderBytes, length};
 }
 
-PointId KeyPool::Resolve(uint64_t label) const {
+PointId PointIdPool::Resolve(uint64_t label) const {
   if (!IsPooledLabel(label)) return PointId(label);
   auto id = PointId::FromKey(Key(label));
   VECTRON_CHECK_OK(id);
   return *std::move(id);
 }
 
-void KeyPool::Retire(uint64_t label, uint64_t epoch) {
+void PointIdPool::Retire(uint64_t label, uint64_t epoch) {
   VECTRON_CHECK(IsPooledLabel(label));
   retired_.push_back({label & ~kPooledBit, epoch});
 }
 
-void KeyPool::Reclaim(uint64_t epoch) {
+void PointIdPool::Reclaim(uint64_t epoch) {
   while (!retired_.empty() && retired_.front().epoch + 2 <= epoch) {
     const uint64_t unit = retired_.front().unit;
     free_lists_[UnitsOf(Key(kPooledBit | unit).size())].push_back(unit);
@@ -85,12 +85,12 @@ void KeyPool::Reclaim(uint64_t epoch) {
   }
 }
 
-uint64_t KeyPool::Freeze() {
+uint64_t PointIdPool::Freeze() {
   freeze_count_.fetch_add(1, std::memory_order_relaxed);
   return next_unit_;
 }
 
-std::string KeyPool::Serialize(uint64_t frozen_unit_count) const {
+std::string PointIdPool::Serialize(uint64_t frozen_unit_count) const {
   std::string out;
   out.reserve(frozen_unit_count * kUnitBytes);
   for (uint64_t unit = 0; unit < frozen_unit_count; unit += kChunkUnits) {
@@ -100,7 +100,7 @@ std::string KeyPool::Serialize(uint64_t frozen_unit_count) const {
   return out;
 }
 
-Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_labels) {
+Status PointIdPool::Load(std::string_view serialized, std::vector<uint64_t> used_labels) {
   VECTRON_CHECK(chunk_count_ == 0);
   const uint64_t unit_count = serialized.size() / kUnitBytes;
   if (serialized.size() % kUnitBytes != 0 || unit_count > kChunkCountMax * kChunkUnits) {

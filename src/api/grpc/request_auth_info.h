@@ -6,9 +6,9 @@
 namespace vectron::api {
 
 // Returns the parts of a gRPC call's metadata that authentication needs. The result points into
-// `head`.
-inline auth::RequestHead RequestHeadOf(const net::CallHead& head) {
-  return {head.api_key, head.authorization, head.method, head.peer_address};
+// `metadata`.
+inline auth::RequestAuthInfo ToRequestAuthInfo(const net::CallMetadata& metadata) {
+  return {metadata.api_key, metadata.authorization, metadata.method, metadata.peer_address};
 }
 
 }  // namespace vectron::api

@@ -23,12 +23,12 @@ namespace vectron::shard {
 // Resolve while it holds the ReadEpochs::Guard under which it read the label from the index. Any
 // thread may call Serialize between Freeze and Thaw. Unless noted otherwise, only the single writer
 // thread may call the other methods.
-class KeyPool {
+class PointIdPool {
  public:
-  KeyPool();
-  ~KeyPool();
-  KeyPool(const KeyPool&) = delete;
-  KeyPool& operator=(const KeyPool&) = delete;
+  PointIdPool();
+  ~PointIdPool();
+  PointIdPool(const PointIdPool&) = delete;
+  PointIdPool& operator=(const PointIdPool&) = delete;
 
   // Returns true if the id needs a label from Add, and false if the id is its own label.
   static bool IsPooled(const PointId& id) { return !id.is_number() || id.number() >= kPooledBit; }

@@ -1,4 +1,4 @@
-#include "consensus/testing/random_run.h"
+#include "consensus/testing/randomized_simulation.h"
 
 #include <fmt/format.h>
 
@@ -29,7 +29,7 @@ const T& Pick(const std::vector<T>& from, Random* random) {
 
 }  // namespace
 
-SimCluster::Options RandomRun::OptionsOf(uint64_t seed) {
+SimCluster::Options RandomizedSimulation::OptionsOf(uint64_t seed) {
   Random random(seed);
   SimCluster::Options options;
   options.node_count = Pick<int>({1, 3, 3, 3, 5}, &random);
@@ -40,13 +40,13 @@ SimCluster::Options RandomRun::OptionsOf(uint64_t seed) {
   options.network.duplicate_percent = Pick<int>({0, 5}, &random);
   options.network.delay_max = milliseconds(1 + random.Below(8));
   // Use small logs, so that the leader soon truncates entries that an unreachable follower needs.
-  options.host.log_bytes_flush = Pick<uint64_t>({5'000, 20'000, 80'000}, &random);
+  options.host.flush_threshold_bytes = Pick<uint64_t>({5'000, 20'000, 80'000}, &random);
   options.host.log_segment_bytes = 10'000;
-  options.host.maintenance = milliseconds(100);
+  options.host.maintenance_interval = milliseconds(100);
   return options;
 }
 
-std::string RandomRun::FormatMembers(std::vector<Member> members) {
+std::string RandomizedSimulation::FormatMembers(std::vector<Member> members) {
   std::sort(members.begin(), members.end(),
             [](const Member& a, const Member& b) { return a.replica < b.replica; });
   std::string out;
@@ -56,10 +56,11 @@ std::string RandomRun::FormatMembers(std::vector<Member> members) {
   return out;
 }
 
-RandomRun::RandomRun(uint64_t seed, SystemUnderTest* sut) : random_(seed), sut_(sut) {
+RandomizedSimulation::RandomizedSimulation(uint64_t seed, SystemUnderTest* sut)
+    : random_(seed), sut_(sut) {
   SimCluster::Options options = OptionsOf(seed);
   if (sut != nullptr) sut->AdjustOptions(&options);
-  log_bytes_max_ = 100'000 + 8 * options.host.log_bytes_flush;
+  log_bytes_max_ = 100'000 + 8 * options.host.flush_threshold_bytes;
   options.make_machine = [this](const consensus::GroupOptions& group) {
     const auto machine = std::make_shared<TestMachine>(
         sut_ == nullptr ? nullptr : sut_->MakeMachine(group.initial_members.empty()));
@@ -72,9 +73,9 @@ RandomRun::RandomRun(uint64_t seed, SystemUnderTest* sut) : random_(seed), sut_(
 }
 
 // Ignore the responses produced while the cluster is destroyed.
-RandomRun::~RandomRun() { ignores_responses_ = true; }
+RandomizedSimulation::~RandomizedSimulation() { ignores_responses_ = true; }
 
-std::optional<std::string> RandomRun::Run() {
+std::optional<std::string> RandomizedSimulation::Run() {
   const TimePoint end = cluster_->clock().Now() + kFaultPhaseDuration;
   next_fault_time_ = cluster_->clock().Now() + RandomDuration(500);
   while (!failure_.has_value() && cluster_->clock().Now() < end) {
@@ -96,20 +97,20 @@ std::optional<std::string> RandomRun::Run() {
   return failure_;
 }
 
-RandomRun::Stats RandomRun::GetStats() const {
+RandomizedSimulation::Stats RandomizedSimulation::GetStats() const {
   return {acknowledged_.size(), leaders_.size(), memberships_.size(),
           cluster_->network().snapshot_count(), cluster_->network().message_count()};
 }
 
-void RandomRun::Fail(const std::string& message) {
+void RandomizedSimulation::Fail(const std::string& message) {
   if (!failure_.has_value()) failure_ = message;
 }
 
-Duration RandomRun::RandomDuration(uint64_t ms_max) {
+Duration RandomizedSimulation::RandomDuration(uint64_t ms_max) {
   return milliseconds(1 + static_cast<int64_t>(random_.Below(ms_max)));
 }
 
-int RandomRun::RandomNode() {
+int RandomizedSimulation::RandomNode() {
   std::vector<int> up;
   for (const int node : cluster_->Nodes()) {
     if (cluster_->IsUp(node) && cluster_->ReplicaOn(node, kGroup) != ReplicaId()) {
@@ -119,7 +120,7 @@ int RandomRun::RandomNode() {
   return up.empty() ? 0 : Pick(up, &random_);
 }
 
-void RandomRun::Step() {
+void RandomizedSimulation::Step() {
   const TimePoint now = cluster_->clock().Now();
   std::vector<Fault> expired;
   std::erase_if(faults_, [&](Fault& fault) {
@@ -137,7 +138,7 @@ void RandomRun::Step() {
   CheckInvariants();
 }
 
-void RandomRun::CheckInvariants() {
+void RandomizedSimulation::CheckInvariants() {
   for (const int node : cluster_->Nodes()) {
     if (!cluster_->IsUp(node)) continue;
     const auto status = cluster_->host(node).GetStatus(kGroup);
@@ -171,7 +172,7 @@ void RandomRun::CheckInvariants() {
   if (std::exchange(seen_snapshots_, snapshots) != snapshots) MaybeInjectFaultSoon(PickVictim());
 }
 
-void RandomRun::OnApply(const CommittedEntry& entry) {
+void RandomizedSimulation::OnApply(const CommittedEntry& entry) {
   const auto [pos, is_new] =
       entries_.emplace(entry.index, Entry{entry.term, entry.session, std::string(entry.command)});
   const Entry& first = pos->second;
@@ -186,12 +187,12 @@ void RandomRun::OnApply(const CommittedEntry& entry) {
 }
 
 // Returns a command that is unique to this attempt.
-std::string RandomRun::MakeCommand(const std::string& name) {
+std::string RandomizedSimulation::MakeCommand(const std::string& name) {
   if (sut_ == nullptr) return name;
   return sut_->MakeCommand(++command_count_, acknowledged_index_, &random_);
 }
 
-void RandomRun::Write(Client* client) {
+void RandomizedSimulation::Write(Client* client) {
   const int leader = cluster_->LeaderOf(kGroup);
   const int node = leader != 0 && random_.Below(5) > 0 ? leader : RandomNode();
   if (node == 0) return;
@@ -220,8 +221,8 @@ void RandomRun::Write(Client* client) {
       });
 }
 
-void RandomRun::OnWritten(Client* client, const std::string& command,
-                          const StatusOr<ProposalResult>& result) {
+void RandomizedSimulation::OnWritten(Client* client, const std::string& command,
+                                     const StatusOr<ProposalResult>& result) {
   client->is_waiting = false;
   client->next_request_time = cluster_->clock().Now() + RandomDuration(30);
   if (result.ok()) {
@@ -236,7 +237,7 @@ void RandomRun::OnWritten(Client* client, const std::string& command,
   }
 }
 
-void RandomRun::Read() {
+void RandomizedSimulation::Read() {
   const int node = RandomNode();
   if (node == 0) return;
   const LogIndex acknowledged = acknowledged_index_;
@@ -264,7 +265,7 @@ void RandomRun::Read() {
                                  });
 }
 
-void RandomRun::Recover() {
+void RandomizedSimulation::Recover() {
   is_recovering_ = true;
   for (const Fault& fault : std::exchange(faults_, {})) fault.undo();
   cluster_->network().Heal();
@@ -281,7 +282,7 @@ void RandomRun::Recover() {
 }
 
 // Returns true if no client has a pending write and all members have the leader's state.
-bool RandomRun::IsHealthy() const {
+bool RandomizedSimulation::IsHealthy() const {
   for (const Client& client : clients_) {
     if (client.is_waiting || !client.attempts.empty()) return false;
   }
@@ -320,7 +321,7 @@ bool RandomRun::IsHealthy() const {
   return true;
 }
 
-std::string RandomRun::Describe() const {
+std::string RandomizedSimulation::Describe() const {
   std::string out;
   for (const int node : cluster_->Nodes()) {
     const auto status = cluster_->host(node).GetStatus(kGroup);
@@ -343,7 +344,7 @@ std::string RandomRun::Describe() const {
   return out;
 }
 
-void RandomRun::CheckResponsiveness() {
+void RandomizedSimulation::CheckResponsiveness() {
   const int leader = cluster_->LeaderOf(kGroup);
   const GroupStatus status = *cluster_->host(leader).GetStatus(kGroup);
   for (const Member& member : status.members) {
@@ -359,7 +360,7 @@ void RandomRun::CheckResponsiveness() {
   if (!response->ok()) Fail("the last write failed: " + std::string(response->status().message()));
 }
 
-void RandomRun::CheckHibernation() {
+void RandomizedSimulation::CheckHibernation() {
   cluster_->Run(seconds(4));
   for (const int node : cluster_->Nodes()) {
     const consensus::LogStore& log = cluster_->host(node).log();
@@ -374,7 +375,7 @@ void RandomRun::CheckHibernation() {
     Fail(fmt::format("{} messages in an idle group:{}", new_messages, Describe()));
 }
 
-void RandomRun::CheckWrites() {
+void RandomizedSimulation::CheckWrites() {
   const int leader = cluster_->LeaderOf(kGroup);
   if (leader == 0) return Fail("the leader is gone");
   const TestMachine& machine = cluster_->machine(leader, kGroup);
@@ -385,11 +386,11 @@ void RandomRun::CheckWrites() {
   }
 }
 
-void RandomRun::CheckHistory() {
+void RandomizedSimulation::CheckHistory() {
   if (const auto violation = history::FindViolation(history_)) Fail(violation->what);
 }
 
-void RandomRun::CheckAgainstModel() {
+void RandomizedSimulation::CheckAgainstModel() {
   consensus::SessionTable sessions;
   LogIndex last;
   for (const auto& [index, entry] : entries_) {
@@ -416,7 +417,7 @@ void RandomRun::CheckAgainstModel() {
   }
 }
 
-void RandomRun::ChooseFaultKinds() {
+void RandomizedSimulation::ChooseFaultKinds() {
   for (int kind = 0; kind <= static_cast<int>(FaultKind::kIdlePeriod); ++kind) {
     const uint64_t weight = random_.Below(2) * random_.Below(6);
     fault_kinds_.insert(fault_kinds_.end(), weight, static_cast<FaultKind>(kind));
@@ -437,7 +438,7 @@ void RandomRun::ChooseFaultKinds() {
 
 // Returns the node for the next fault. Often picks the previous node again, because several faults
 // on one node find the most bugs.
-int RandomRun::PickVictim() {
+int RandomizedSimulation::PickVictim() {
   const bool is_usable = victim_ != 0 && cluster_->IsUp(victim_) &&
                          cluster_->ReplicaOn(victim_, kGroup) != ReplicaId();
   if (!is_usable || random_.Below(5) < 2) {
@@ -449,13 +450,13 @@ int RandomRun::PickVictim() {
 
 // Called after an election, membership change, snapshot or restart. Sometimes injects the next
 // fault soon, on `node`.
-void RandomRun::MaybeInjectFaultSoon(int node) {
+void RandomizedSimulation::MaybeInjectFaultSoon(int node) {
   if (is_recovering_ || random_.Below(2) == 0) return;
   victim_ = node;
   next_fault_time_ = std::min(next_fault_time_, cluster_->clock().Now() + RandomDuration(50));
 }
 
-void RandomRun::InjectFault() {
+void RandomizedSimulation::InjectFault() {
   const int node = PickVictim();
   if (node == 0) return;
   const int leader = cluster_->LeaderOf(kGroup);
@@ -504,7 +505,7 @@ void RandomRun::InjectFault() {
   }
 }
 
-bool RandomRun::WouldLoseQuorum(int node) const {
+bool RandomizedSimulation::WouldLoseQuorum(int node) const {
   std::set<int> faulty = {node};
   for (const Fault& fault : faults_) faulty.insert(fault.node);
   int voters = 0;
@@ -517,31 +518,31 @@ bool RandomRun::WouldLoseQuorum(int node) const {
   return 2 * healthy_voters <= voters;
 }
 
-void RandomRun::ScheduleUndo(int node, std::function<void()> undo) {
+void RandomizedSimulation::ScheduleUndo(int node, std::function<void()> undo) {
   faults_.push_back(
       {node, cluster_->clock().Now() + RandomDuration(fault_duration_ms_max_), std::move(undo)});
 }
 
-void RandomRun::Isolate(int node) {
+void RandomizedSimulation::Isolate(int node) {
   const NodeId id(static_cast<uint64_t>(node));
   cluster_->network().Isolate(id, true);
   ScheduleUndo(node, [this, id] { cluster_->network().Isolate(id, false); });
 }
 
-void RandomRun::CutLink(int node) {
+void RandomizedSimulation::CutLink(int node) {
   const std::vector<int> nodes = cluster_->Nodes();
   const NodeId from(static_cast<uint64_t>(node));
   const NodeId to(static_cast<uint64_t>(nodes[random_.Below(nodes.size())]));
-  cluster_->network().Cut(from, to, true);
-  ScheduleUndo(node, [this, from, to] { cluster_->network().Cut(from, to, false); });
+  cluster_->network().SetLinkCut(from, to, true);
+  ScheduleUndo(node, [this, from, to] { cluster_->network().SetLinkCut(from, to, false); });
 }
 
-void RandomRun::Pause(int node) {
+void RandomizedSimulation::Pause(int node) {
   cluster_->SetPaused(node, true);
   ScheduleUndo(node, [this, node] { cluster_->SetPaused(node, false); });
 }
 
-void RandomRun::SlowDown(int node) {
+void RandomizedSimulation::SlowDown(int node) {
   const auto duration = [&](uint64_t ms_max) -> Duration {
     if (random_.Below(2) == 0) return Duration(0);
     return random_.Below(3) == 0 ? SimCluster::kForever : RandomDuration(ms_max);
@@ -555,7 +556,7 @@ void RandomRun::SlowDown(int node) {
 
 // Sends writes without waiting for them. If `node` is a stale leader, this leaves a long
 // uncommitted suffix in its log.
-void RandomRun::WriteBurst(int node) {
+void RandomizedSimulation::WriteBurst(int node) {
   for (uint64_t i = 0; i < 50; ++i) {
     const std::string command = MakeCommand(fmt::format("burst {}", burst_count_++));
     cluster_->host(node).Propose(
@@ -571,7 +572,7 @@ void RandomRun::WriteBurst(int node) {
   }
 }
 
-void RandomRun::CrashFor(int node, Duration time) {
+void RandomizedSimulation::CrashFor(int node, Duration time) {
   if (!cluster_->IsUp(node)) return;
   ignores_responses_ = true;  // Ignore the responses produced during shutdown.
   cluster_->Crash(node);
@@ -586,7 +587,7 @@ void RandomRun::CrashFor(int node, Duration time) {
 
 // Picks a random node and, if necessary, starts a replica on it that waits to join the group.
 // Returns the node, or 0 if it is in `members` or cannot take a new replica now.
-int RandomRun::FindSpareNode(const std::vector<Member>& members) {
+int RandomizedSimulation::FindSpareNode(const std::vector<Member>& members) {
   const int node = 1 + static_cast<int>(random_.Below(kNodesMax));
   for (const Member& member : members) {
     if (NodeOf(member) == node) return 0;
@@ -601,11 +602,11 @@ int RandomRun::FindSpareNode(const std::vector<Member>& members) {
       cluster_->Destroy(node, kGroup);
     }
   }
-  cluster_->StartJoining(node, kGroup, ReplicaId(next_replica_++));
+  cluster_->StartJoiningReplica(node, kGroup, ReplicaId(next_replica_++));
   return node;
 }
 
-void RandomRun::ChangeMembers() {
+void RandomizedSimulation::ChangeMembers() {
   const int leader = cluster_->LeaderOf(kGroup);
   if (leader == 0 || pending_membership_changes_ >= 3) return;
   const GroupStatus status = *cluster_->host(leader).GetStatus(kGroup);
@@ -627,7 +628,7 @@ void RandomRun::ChangeMembers() {
   rejected_memberships_.erase(target);
   ++pending_membership_changes_;
   cluster_->host(leader).ChangeMembers(
-      kGroup, {members, status.members_index},
+      kGroup, {members, status.membership_index},
       cluster_->clock().Now() + milliseconds(200) + RandomDuration(3000),
       [this, target, is_new](const StatusOr<LogIndex>& result) {
         --pending_membership_changes_;

@@ -1,4 +1,4 @@
-#include "storage/open_file_shares.h"
+#include "storage/open_file_allocator.h"
 
 #include <gtest/gtest.h>
 #include <rocksdb/db.h>
@@ -15,28 +15,28 @@
 namespace vectron::storage {
 namespace {
 
-class OpenFileSharesTest : public ::testing::Test {
+class OpenFileAllocatorTest : public ::testing::Test {
  protected:
   static constexpr int kFiles = 4000;
 
-  ~OpenFileSharesTest() override {
+  ~OpenFileAllocatorTest() override {
     while (!databases_.empty()) CloseLast();
   }
 
   void OpenOne() {
     rocksdb::Options options;
     options.create_if_missing = true;
-    options.max_open_files = shares_.Reserve();
+    options.max_open_files = allocator_.Reserve();
     rocksdb::DB* database = nullptr;
     const std::string name = std::to_string(databases_.size());
     const rocksdb::Status opened = rocksdb::DB::Open(options, dir_.Join(name), &database);
     ASSERT_TRUE(opened.ok()) << opened.ToString();
     databases_.emplace_back(database);
-    shares_.Add(database, options.max_open_files);
+    allocator_.Add(database, options.max_open_files);
   }
 
   void CloseLast() {
-    shares_.Remove(databases_.back().get());
+    allocator_.Remove(databases_.back().get());
     databases_.pop_back();
   }
 
@@ -49,11 +49,11 @@ class OpenFileSharesTest : public ::testing::Test {
   }
 
   testing::TempDir dir_;
-  OpenFileShares shares_{kFiles};
+  OpenFileAllocator allocator_{kFiles};
   std::vector<std::unique_ptr<rocksdb::DB>> databases_;
 };
 
-TEST_F(OpenFileSharesTest, TotalStaysWithinOpenFileLimit) {
+TEST_F(OpenFileAllocatorTest, TotalStaysWithinOpenFileLimit) {
   for (int i = 0; i < 17; ++i) {
     OpenOne();
     const std::vector<int> limits = Limits();
@@ -64,7 +64,7 @@ TEST_F(OpenFileSharesTest, TotalStaysWithinOpenFileLimit) {
   EXPECT_EQ(Limits().front(), kFiles / 32);
 }
 
-TEST_F(OpenFileSharesTest, SharesGrowAfterDatabasesClose) {
+TEST_F(OpenFileAllocatorTest, SharesGrowAfterDatabasesClose) {
   for (int i = 0; i < 9; ++i) OpenOne();
   CloseLast();
   // The shares do not grow yet, because opening one more database would shrink them again.
@@ -73,18 +73,18 @@ TEST_F(OpenFileSharesTest, SharesGrowAfterDatabasesClose) {
   EXPECT_EQ(Limits(), std::vector<int>(4, kFiles / 8));
 }
 
-TEST_F(OpenFileSharesTest, FailedOpenReleasesItsShare) {
+TEST_F(OpenFileAllocatorTest, FailedOpenReleasesItsShare) {
   for (int i = 0; i < 20; ++i) {
-    shares_.Reserve();
-    shares_.Remove(nullptr);
+    allocator_.Reserve();
+    allocator_.Remove(nullptr);
   }
   OpenOne();
   EXPECT_EQ(Limits().front(), kFiles / 8);
 }
 
-TEST(OpenFileShares, ShareIsAtLeastRocksDbMinimum) {
-  OpenFileShares shares(10);
-  EXPECT_EQ(shares.Reserve(), OpenFileShares::kShareMin);
+TEST(OpenFileAllocator, ShareIsAtLeastRocksDbMinimum) {
+  OpenFileAllocator allocator(10);
+  EXPECT_EQ(allocator.Reserve(), OpenFileAllocator::kShareMin);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "shard/named_index.h"
+#include "shard/vector_field_index.h"
 
 #include <cstring>
 #include <utility>
@@ -21,7 +21,7 @@ bool SameBits(std::span<const float> a, std::span<const float> b) {
 }
 
 index::IndexOptions IndexOptionsOf(const VectorConfig& config,
-                                   const NamedIndex::Resources& resources) {
+                                   const VectorFieldIndex::Resources& resources) {
   index::IndexOptions options;
   options.vector_source = resources.vector_source;
   options.memory = resources.memory;
@@ -38,12 +38,12 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
   return options;
 }
 
-// Base class that adapts a dense, sparse or multi-vector index to NamedIndex, the interface to the
-// index of one named vector field. Forwards the methods that all three index types have.
+// Base class that adapts a dense, sparse or multi-vector index to VectorFieldIndex, the interface
+// to the index of one named vector field. Forwards the methods that all three index types have.
 template <typename Index>
-class NamedIndexAdapter : public NamedIndex {
+class VectorFieldIndexAdapter : public VectorFieldIndex {
  public:
-  explicit NamedIndexAdapter(std::unique_ptr<Index> index) : index_(std::move(index)) {}
+  explicit VectorFieldIndexAdapter(std::unique_ptr<Index> index) : index_(std::move(index)) {}
 
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
@@ -65,9 +65,9 @@ class NamedIndexAdapter : public NamedIndex {
   const std::unique_ptr<Index> index_;
 };
 
-class DenseNamedIndex final : public NamedIndexAdapter<VectorIndex> {
+class DenseFieldIndex final : public VectorFieldIndexAdapter<VectorIndex> {
  public:
-  using NamedIndexAdapter::NamedIndexAdapter;
+  using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
   void FinishLoad() override { index_->FinishLoad(); }
   uint64_t FingerprintOf(Slot slot) const override { return index_->FingerprintOf(slot); }
@@ -105,7 +105,7 @@ class DenseNamedIndex final : public NamedIndexAdapter<VectorIndex> {
     return index_->Consolidate() || indexed_any;
   }
   bool PurgeDeleted(const Snapshot& snapshot) override { return index_->PurgeDeleted(snapshot); }
-  std::vector<uint64_t> FragmentedLabels() override { return index_->FragmentedLabels(); }
+  std::vector<uint64_t> LabelsToRelocate() override { return index_->LabelsToRelocate(); }
 };
 
 std::vector<TermWeight> TermsOf(VectorView vector) {
@@ -128,9 +128,9 @@ std::vector<std::vector<TermWeight>> ExamplesOf(const SearchQuery& query) {
   return examples;
 }
 
-class SparseNamedIndex final : public NamedIndexAdapter<SparseIndex> {
+class SparseFieldIndex final : public VectorFieldIndexAdapter<SparseIndex> {
  public:
-  using NamedIndexAdapter::NamedIndexAdapter;
+  using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
   StatusOr<Slot> Put(VectorView vector, uint64_t label) override {
     return index_->Put(TermsOf(vector), label);
@@ -149,12 +149,12 @@ class SparseNamedIndex final : public NamedIndexAdapter<SparseIndex> {
     const std::vector<TermWeight> terms = TermsOf(vector);
     std::vector<float> distances;
     for (const std::vector<TermWeight>& example : ExamplesOf(query)) {
-      distances.push_back(-index::SparseProduct(example, terms).value_or(0));
+      distances.push_back(-index::SparseDotProduct(example, terms).value_or(0));
     }
     return index::ExampleQuery(query.vector, *query.examples).Score(Metric::kDot, distances);
   }
   StatusOr<std::optional<float>> Score(VectorView query, VectorView vector) const override {
-    return index::SparseProduct(TermsOf(query), TermsOf(vector));
+    return index::SparseDotProduct(TermsOf(query), TermsOf(vector));
   }
   bool HoldsVector(Slot slot, VectorView vector) const override {
     const StatusOr<std::vector<TermWeight>> stored = index_->GetVector(slot);
@@ -174,9 +174,9 @@ class SparseNamedIndex final : public NamedIndexAdapter<SparseIndex> {
   bool DoBackgroundWork(size_t) override { return index_->Consolidate(); }
 };
 
-class MultiNamedIndex final : public NamedIndexAdapter<MultiIndex> {
+class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultiIndex> {
  public:
-  using NamedIndexAdapter::NamedIndexAdapter;
+  using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
   StatusOr<Slot> Put(VectorView vector, uint64_t label) override {
     return index_->Put(vector.values, label);
@@ -216,32 +216,33 @@ index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config) {
 
 }  // namespace
 
-StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Create(const VectorConfig& config,
-                                                         const Resources& resources) {
+StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Create(const VectorConfig& config,
+                                                                     const Resources& resources) {
   if (config.is_sparse()) {
-    return std::make_unique<SparseNamedIndex>(
+    return std::make_unique<SparseFieldIndex>(
         std::make_unique<SparseIndex>(index::SparseIndexOptions{}));
   }
   if (config.is_multi()) {
-    return std::make_unique<MultiNamedIndex>(std::make_unique<MultiIndex>(MultiOptionsOf(config)));
+    return std::make_unique<MultiVectorFieldIndex>(
+        std::make_unique<MultiIndex>(MultiOptionsOf(config)));
   }
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Create(IndexOptionsOf(config, resources)));
-  return std::make_unique<DenseNamedIndex>(std::move(index));
+  return std::make_unique<DenseFieldIndex>(std::move(index));
 }
 
-StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Load(const VectorConfig& config,
-                                                       const Resources& resources,
-                                                       const std::string& path) {
+StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Load(const VectorConfig& config,
+                                                                   const Resources& resources,
+                                                                   const std::string& path) {
   if (config.is_sparse()) {
     VECTRON_ASSIGN_OR_RETURN(auto index, SparseIndex::Load({}, path));
-    return std::make_unique<SparseNamedIndex>(std::move(index));
+    return std::make_unique<SparseFieldIndex>(std::move(index));
   }
   if (config.is_multi()) {
     VECTRON_ASSIGN_OR_RETURN(auto index, MultiIndex::Load(MultiOptionsOf(config), path));
-    return std::make_unique<MultiNamedIndex>(std::move(index));
+    return std::make_unique<MultiVectorFieldIndex>(std::move(index));
   }
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(IndexOptionsOf(config, resources), path));
-  return std::make_unique<DenseNamedIndex>(std::move(index));
+  return std::make_unique<DenseFieldIndex>(std::move(index));
 }
 
 }  // namespace vectron::shard

@@ -1,4 +1,4 @@
-#include "shard/sets/id_set_versions.h"
+#include "shard/sets/id_set_bitmap_cache.h"
 
 #include <algorithm>
 #include <utility>
@@ -13,7 +13,7 @@ constexpr size_t kCachedSetsMax = 256;
 
 }  // namespace
 
-StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
+StatusOr<std::shared_ptr<const IdSetBitmapCache::VersionSet>> IdSetBitmapCache::Find(
     const std::string& name, const storage::Database& database,
     const PayloadIndexes& payload_indexes) {
   const IdSetReader reader(&database);
@@ -37,9 +37,9 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
   return versions;
 }
 
-Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
-                                  const storage::Database& database,
-                                  const PayloadIndexes& payload_indexes) {
+Status IdSetBitmapCache::ApplyChange(const ChangeIdSet& change, LogIndex index,
+                                     const storage::Database& database,
+                                     const PayloadIndexes& payload_indexes) {
   const bool is_add = change.kind == ChangeIdSet::Kind::kAdd;
   if (!is_add && change.kind != ChangeIdSet::Kind::kRemove) {
     cached_.erase(change.name);
@@ -56,7 +56,7 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   VECTRON_RETURN_IF_ERROR(CatchUp(reader, payload_indexes, &cached));
   VersionSet& versions = MutableVersions(&cached);
   for (const PointId& id : change.ids) {
-    const uint32_t version = payload_indexes.LatestOf(id);
+    const uint32_t version = payload_indexes.LatestVersionOf(id);
     if (version == 0) {
       cached.has_missing_points |= is_add;
     } else if (is_add) {
@@ -69,13 +69,13 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   return OkStatus();
 }
 
-Status IdSetVersions::Fill(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
-                           CachedSet* cached) {
+Status IdSetBitmapCache::Fill(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
+                              CachedSet* cached) {
   std::vector<uint32_t> versions;
   versions.reserve(cached->set.count);
   VECTRON_RETURN_IF_ERROR(
       reader.ForEachId(cached->set, std::nullopt, [&](const PointId& id) -> StatusOr<bool> {
-        const uint32_t version = payload_indexes.LatestOf(id);
+        const uint32_t version = payload_indexes.LatestVersionOf(id);
         if (version != 0) versions.push_back(version);
         cached->has_missing_points |= version == 0;
         return true;
@@ -86,8 +86,8 @@ Status IdSetVersions::Fill(const IdSetReader& reader, const PayloadIndexes& payl
   return OkStatus();
 }
 
-Status IdSetVersions::CatchUp(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
-                              CachedSet* cached) {
+Status IdSetBitmapCache::CatchUp(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
+                                 CachedSet* cached) {
   const uint32_t end = payload_indexes.VersionsEnd();
   for (uint32_t version = cached->end; version < end; ++version) {
     bool is_member = false;
@@ -102,13 +102,13 @@ Status IdSetVersions::CatchUp(const IdSetReader& reader, const PayloadIndexes& p
   return OkStatus();
 }
 
-IdSetVersions::VersionSet& IdSetVersions::MutableVersions(CachedSet* cached) {
+IdSetBitmapCache::VersionSet& IdSetBitmapCache::MutableVersions(CachedSet* cached) {
   if (cached->is_shared) cached->versions = std::make_shared<VersionSet>(*cached->versions);
   cached->is_shared = false;
   return *cached->versions;
 }
 
-void IdSetVersions::EvictLeastRecentlyUsed() {
+void IdSetBitmapCache::EvictLeastRecentlyUsed() {
   const auto oldest = std::min_element(
       cached_.begin(), cached_.end(),
       [](const auto& a, const auto& b) { return a.second.last_used < b.second.last_used; });
