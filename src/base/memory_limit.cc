@@ -73,15 +73,16 @@ uint64_t MemoryLimit::GrowthBytesLeft() const {
 
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
   if (bytes < GrowthBytesLeft()) return OkStatus();
-  const uint64_t restart_mib = recovery_reserved_bytes_ >> 20;
-  const std::string restart =
-      restart_mib == 0 ? std::string()
-                       : fmt::format(" and {} MiB are kept for a restart until the next checkpoint",
-                                     restart_mib);
+  const uint64_t recovery_mib = recovery_reserved_bytes_ >> 20;
+  const std::string recovery_note =
+      recovery_mib == 0 ? std::string()
+                        : fmt::format(", {} MiB are reserved for crash recovery", recovery_mib);
+  const std::string amount = bytes >> 20 == 0 ? "data" : fmt::format("{} MiB of data", bytes >> 20);
   return MakeError(Reason::kMemoryFull,
-                   fmt::format("{} MiB of memory are in use{}, too close to --memory-limit-bytes "
-                               "({} MiB) to add data; reads, deletes and drops continue",
-                               UsedBytes() >> 20, restart, limit_bytes_ >> 20));
+                   fmt::format("not enough memory to add {}: {} MiB of memory are in "
+                               "use{}, and --memory-limit-bytes is {} MiB; you can still read, "
+                               "delete points and drop collections",
+                               amount, UsedBytes() >> 20, recovery_note, limit_bytes_ >> 20));
 }
 
 bool MemoryLimit::Fits(uint64_t bytes) const {

@@ -29,9 +29,10 @@ Status GroupPeers::NotLeaderError(const RawNode::Status& status) const {
   return NotLeader(group_, node == NodeId() ? std::nullopt : std::optional(node));
 }
 
-// Replication to a follower is paused while the follower is under memory pressure. The entries that
-// it missed were never checked against its memory limit, so applying them could exceed that limit.
-// There are two exceptions:
+// A lagging follower does not catch up while it is under memory pressure. The entries that it
+// missed were never checked against its memory limit, so applying them could exceed that limit.
+// There are three exceptions:
+// - The placement group is never paused.
 // - An up-to-date follower still receives entries. This is safe because the leader accepts only
 //   deletes while a follower is under memory pressure. Deletes free the follower's memory, and may
 //   need its acknowledgment to commit.

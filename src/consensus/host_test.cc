@@ -157,7 +157,7 @@ TEST_F(HostTest, RetryIsAppliedOnce) {
   EXPECT_EQ(machine_->CountOf("a"), 1);
 }
 
-TEST_F(HostTest, ConcurrentProposalsAreBatched) {
+TEST_F(HostTest, ConcurrentProposalsAreAllApplied) {
   OpenAndStart();
   std::vector<std::future<StatusOr<ProposalResult>>> responses;
   for (int i = 0; i < 5000; ++i) responses.push_back(ProposeAsync(std::to_string(i)));

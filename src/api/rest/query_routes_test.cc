@@ -108,6 +108,8 @@ TEST_F(QueryRoutesTest, RejectsInvalidQueries) {
               HasSubstr("formula: div: unknown field 'by_zero_defualt'"));
   EXPECT_THAT(QueryError(R"({"query":[[0],[0]]})"), HasSubstr("the query has 2 vectors"));
   EXPECT_THAT(QueryError(R"({"limit":1,"li\u006dit":2})"), HasSubstr("appears twice"));
+  EXPECT_THAT(Error("POST", "/collections/c/points/search", R"({"vector":[1],"limit":null})"),
+              HasSubstr("'limit' is missing"));
   EXPECT_THAT(Error("POST", "/collections/c/facet", R"({"key":"n","limit":5000000000})"),
               HasSubstr("value 5000000000 invalid, must be from 1 to 4294967295"));
   EXPECT_THAT(QueryError(R"({"query":[0,0],"lookup_from":{"collection":"x"}})"),

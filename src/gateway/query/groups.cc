@@ -75,7 +75,7 @@ FilterRef GroupCollector::NextRoundFilter() const {
   const std::string path = options_.path.ToString();
   std::vector<FilterRef> filters = {NonEmptyFieldFilter(path)};
   if (!seen_.empty()) filters.push_back(ExcludeIdsFilter({seen_.begin(), seen_.end()}));
-  // If there are enough groups, match only those of the best groups that are not full yet.
+  // If there are enough groups, match only points in the top groups that are not full yet.
   // Otherwise, match everything except the full groups.
   std::vector<FilterValue> group_values;
   for (size_t i = 0; i < (has_enough_groups() ? result_group_count() : groups_.size()); ++i) {
