@@ -421,7 +421,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidSearches) {
   EXPECT_TRUE(SearchStatus(request).ok());
   request = Query({1, 1}, 3);
   request.mutable_queries(0)->set_vector_name("other");
-  EXPECT_THAT(std::string(SearchStatus(request).message()), HasSubstr("no vector 'other'"));
+  EXPECT_THAT(std::string(SearchStatus(request).message()), HasSubstr("no vector field 'other'"));
   request.clear_queries();
   EXPECT_EQ(SearchStatus(request).message(), "the request has no queries");
   request = Query({1, 1}, 3);
