@@ -3,6 +3,7 @@
 import array
 import contextlib
 import math
+import random
 import time
 from dataclasses import dataclass
 
@@ -13,6 +14,8 @@ COLLECTION = "demo"
 # are ingested before the test.
 ROWS_UNDER_LOAD = 3_000
 LOAD_SECONDS = 3  # duration of the load before the kill, and again after it
+QUERY_COUNT = 200  # stored vectors that are candidates for the failover test's queries
+QUERY_RECALL_MIN = 0.9  # share of the candidates that a healthy cluster must find
 
 
 class ClusterFailed(Exception):
@@ -80,12 +83,45 @@ def run(binary, directory, data, print_status):
             8,
             "--batch",
             500,
+            "--wait-indexed",
             timeout_s=7200,
             progress=True,
         )
         outcome = kill_under_load(cluster, reader, preloaded, ingest["acked_seconds"], print_status)
         cluster.down()
         return outcome
+
+
+def search_request(vector):
+    return "POST", f"/collections/{COLLECTION}/points/query", {"query": vector, "limit": 10}
+
+
+def check_search(response):
+    """Returns an error message unless the search found its query, which is a stored vector."""
+    hits = response["result"]["points"]
+    if len(hits) == 10 and hits[0]["score"] == 0:
+        return ""
+    return f"a stored vector was not found: {hits[:3]}"
+
+
+def choose_query_rows(nodes, reader, preloaded):
+    """Returns a sample of stored rows that every node of the healthy cluster finds by search.
+
+    HNSW is approximate and can miss an outlier even if nothing has failed. Excluding such rows
+    means that a miss during the failover indicates a fault, such as an omitted shard.
+    """
+
+    def finds(node, row):
+        status, response = node.http(*search_request(reader.row(row)))
+        if status != 200:
+            raise ClusterFailed(f"searching: {status} {response}")
+        return not check_search(response)
+
+    sample = random.Random(0).sample(range(preloaded), min(QUERY_COUNT, preloaded))
+    found = [row for row in sample if all(finds(node, row) for node in nodes)]
+    if len(found) < QUERY_RECALL_MIN * len(sample):
+        raise ClusterFailed(f"searches found only {len(found)} of {len(sample)} stored vectors")
+    return found
 
 
 def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
@@ -97,22 +133,13 @@ def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
             {"points": [{"id": row, "vector": reader.row(row)}]},
         )
 
-    # The query is a stored vector, so the best hit must be at distance 0.
-    def search(rng):
-        return (
-            "POST",
-            f"/collections/{COLLECTION}/points/query",
-            {"query": reader.row(rng.randrange(preloaded)), "limit": 10},
-        )
+    query_rows = choose_query_rows(cluster.nodes, reader, preloaded)
 
-    def check(response):
-        hits = response["result"]["points"]
-        if hits and hits[0]["score"] == 0 and len(hits) == 10:
-            return ""
-        return f"a stored vector was not found: {hits[:3]}"
+    def search(rng):
+        return search_request(reader.row(rng.choice(query_rows)))
 
     victim = cluster.busiest_leader()
-    load = cluster_load.Load(cluster.nodes, write, search, check).start()
+    load = cluster_load.Load(cluster.nodes, write, search, check_search).start()
     time.sleep(LOAD_SECONDS)
     print_status(
         f"Failover test: kill -9 {victim.pid}, the node that leads the most shards, under load"
