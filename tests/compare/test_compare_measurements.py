@@ -3,10 +3,13 @@
 A cell is one measurement: one experiment on one system, with one set of parameters.
 """
 
+import os
 import threading
 import time
+import types
 
 import numpy as np
+import psutil
 import pytest
 
 from vectron_tools import texmex
@@ -14,7 +17,7 @@ from vectron_tools.compare import CompareError, RequestError, dataset, plan
 from vectron_tools.compare.experiments import faults, operations, search
 from vectron_tools.compare.load import Load, Sample, summarize
 from vectron_tools.compare.results import Results, merge
-from vectron_tools.compare.usage import generator_limited
+from vectron_tools.compare.usage import CORES, Usage, generator_limited
 
 
 def test_open_loop_latency_includes_queueing_behind_a_stall():
@@ -71,6 +74,15 @@ def test_detects_when_the_load_generator_is_the_bottleneck(
     generator_busy_cores, total_busy_cores, core_count, expected
 ):
     assert generator_limited(generator_busy_cores, total_busy_cores, core_count) == expected
+
+
+@pytest.mark.parametrize(("steal_s", "expected"), [(0, False), (3600, True)])
+def test_cpu_time_taken_by_the_hypervisor_marks_a_run_as_disturbed(monkeypatch, steal_s, expected):
+    times = types.SimpleNamespace(user=0, nice=0, system=0, steal=0)
+    monkeypatch.setattr(psutil, "cpu_times", lambda percpu: [times] * (max(CORES) + 1))
+    with Usage([os.getpid()]) as usage:
+        times.steal += steal_s
+    assert usage.result["machine_busy"] == expected
 
 
 @pytest.mark.parametrize(

@@ -23,8 +23,9 @@ def generator_limited(generator_cores, machine_cores, core_count):
 
 
 def _machine_cpu_s():
+    """Returns the CPU time that all programs used, or that the hypervisor gave to other guests."""
     times = enumerate(psutil.cpu_times(percpu=True))
-    return sum(t.user + t.nice + t.system for core, t in times if core in CORES)
+    return sum(t.user + t.nice + t.system + t.steal for core, t in times if core in CORES)
 
 
 class Usage:
