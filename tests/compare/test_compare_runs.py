@@ -97,6 +97,15 @@ def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp
     assert "one node, 200 vectors" in (tmp_path / "README.md").read_text()
 
 
+def test_summary_has_both_topologies_and_only_the_dates_of_its_rows(finished_run):
+    document = copy.deepcopy(finished_run[1])
+    document["cells"]["ingestion-vectron-cluster-100-8x1000"]["run"] = {"date": "1999-01-01"}
+    summary = report.sections.summary(document)
+    assert "Searches/s at recall ≥ 0.95 (one node" in summary
+    assert "Searches/s at recall ≥ 0.95 (three nodes" in summary
+    assert f"Measured on {document['date']} with" in summary
+
+
 def test_qdrant_driver_works_with_the_vectron_rest_api(binary, server, tmp_path):
     address = f"--address=qdrant={server.host}:{server.http_port}"
     document = compare(binary, tmp_path, address, "--systems=qdrant", "--experiments=search")

@@ -30,7 +30,7 @@ def write_html(document, path):
 
 
 def publish(document, root):
-    """Rewrites the marked parts of docs/comparison.md and README.md, and all of docs/comparison/."""
+    """Rewrites the marked parts of docs/comparison.md and README.md, the plots and results.json."""
     images = {}
 
     def link(name, png):

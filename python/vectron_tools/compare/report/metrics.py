@@ -14,11 +14,15 @@ from .cells import fault, group_by, recovery_s, scale, successful_cells, system
 @dataclass(frozen=True)
 class Metric:
     title: str
-    system: str
+    cell: dict  # the benchmark case, or the first of several repetitions
     value: float
     runs: list  # the results that `value` was computed from
     headline: str | None = None  # key of the summary table row that may show this metric
     higher_is_better: bool = False
+
+    @property
+    def system(self):
+        return system(self.cell)
 
 
 def metrics(document):
@@ -51,7 +55,7 @@ def _ingestion(document):
             yield Metric(
                 f"{title} ({scale(cell)}, {cell['clients']} client{'s' * (cell['clients'] > 1)}, "
                 f"batches of {cell['batch']:,})",
-                system(cell),
+                cell,
                 run[field] / unit,
                 [run],
                 headline,
@@ -69,16 +73,16 @@ def _search(document):
             run = runs["closed_loop"]
             yield Metric(
                 f"Searches/s at {suffix}",
-                system(cell),
+                cell,
                 run["qps"],
                 [run],
-                "search",
+                f"search on {cell['topology']}",
                 higher_is_better=True,
             )
             for run in runs["open_loop"]:
                 yield Metric(
                     f"p99 in ms at {run['rate']:,} QPS and {suffix}",
-                    system(cell),
+                    cell,
                     run["p99_ms"] or math.inf,
                     [run],
                 )
@@ -96,7 +100,7 @@ def _faults(document):
             median = statistics.median(recovery_s(c, *kinds) for c in group)
             yield Metric(
                 f"{prefix}: median seconds until {title} recover ({scale(cell)})",
-                system(cell),
+                cell,
                 median,
                 runs,
                 headline,
@@ -104,7 +108,7 @@ def _faults(document):
         for field in ("stale_reads", "lost_writes"):
             yield Metric(
                 f"{prefix}: {field.replace('_', ' ')} ({scale(cell)})",
-                system(cell),
+                cell,
                 # None means that the writes could not be read back, which ranks worst.
                 sum(math.inf if run[field] is None else run[field] for run in runs),
                 runs,
@@ -115,12 +119,8 @@ def _operations(document):
     for cell in successful_cells(document, "operations"):
         result = cell["result"] | (cell["result"]["separate_roles"] or {})
         yield Metric(
-            "Kubernetes pods for high availability",
-            system(cell),
-            result["pods"],
-            [],
-            "operations",
+            "Kubernetes pods for high availability", cell, result["pods"], [], "operations"
         )
-        yield Metric("Kubernetes Services", system(cell), result["services"], [])
-        yield Metric("Installation steps", system(cell), len(result["steps"]), [])
-        yield Metric("Helm values to set", system(cell), len(result["values_set"]), [])
+        yield Metric("Kubernetes Services", cell, result["services"], [])
+        yield Metric("Installation steps", cell, len(result["steps"]), [])
+        yield Metric("Helm values to set", cell, len(result["values_set"]), [])

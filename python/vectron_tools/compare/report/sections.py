@@ -27,7 +27,7 @@ from .metrics import metrics, vectron_loses
 
 _FOOTNOTES = {
     "generator_limited": ("†", "The load generator limited this run."),
-    "machine_busy": ("‡", "Other programs used over a quarter of the machine during this run."),
+    "machine_busy": ("‡", "Other work took over a quarter of the machine during this run."),
 }
 
 
@@ -228,7 +228,7 @@ _EXPERIMENTS = {
 
 
 def summary(document, with_configurations=True):
-    """Returns the table of up to five headline figures and the conditions of the run."""
+    """Returns the table of headline figures and the conditions of the run."""
     headlines = {}
     for group in metrics(document).values():
         if group[0].headline:
@@ -240,8 +240,9 @@ def summary(document, with_configurations=True):
         (c for c in document["cells"].values() if "configuration" in c), system_and_version
     )
     conditions = "Counted from rendered Helm charts. The timed experiments were not run."
-    if versions:
-        dates = sorted({run_of(document, c)["date"] for cells in versions.values() for c in cells})
+    timed_cells = [metric.cell for group in headlines.values() for metric in group if metric.runs]
+    if timed_cells:
+        dates = sorted({run_of(document, c)["date"] for c in timed_cells})
         conditions = (
             f"Measured on {' and '.join(dates)} with {', '.join(versions)} "
             f"({settings['target']}, {settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
@@ -285,6 +286,8 @@ def _experiment(document, experiment, image_url):
             for c in cells
         )
         return
+    if experiment == "search":
+        yield "The latency plot omits a percentile whose requests failed or timed out."
     if experiment == "faults":
         yield (
             "The load per second was {fault_rate} writes, {fault_rate} searches and {fault_rate} "
