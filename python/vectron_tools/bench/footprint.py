@@ -97,6 +97,7 @@ def measure(args, directory):
         try:
             empty_bytes = server.start().memory_bytes("RssAnon")
             result["load_s"] = load(server, args, directory)
+            result["load_cpu_s"] = server.cpu_seconds()
             # Compact to reach the steady state: a checkpoint and a truncated Raft log.
             server.client("admin", "compact", "--collection", "bench", timeout_s=TIMEOUT_S)
             server.stop(TIMEOUT_S)
@@ -122,6 +123,7 @@ def table_rows(result):
     ratio = result["disk_bytes"] / (result["count"] * result["dimension"] * 4)
     rows = [
         ("load and index", f"{result['load_s']:.0f} s"),
+        ("server CPU time to load and index", f"{result['load_cpu_s']:.0f} s"),
         ("disk / raw floats", f"{ratio:.2f}"),
         ("memory per vector", f"{result['memory_bytes'] / result['count']:,.0f} bytes"),
         ("restart, cold page cache", f"{result['restart_s']:.1f} s"),
