@@ -17,7 +17,7 @@ class QdrantDriver(Driver):
             "version": self.rest("GET", "/")["version"],
             "index": f"HNSW M={hnsw['m']} efConstruction={hnsw['ef_construct']}, "
             + ("8-bit codes" if self.options.quantized else "float32"),
-            "consistency": "majority for writes and reads by id, one replica for searches",
+            "consistency": "quorum for writes and reads by id, one replica for searches",
             "durability": "in the WAL and applied (wait=true)",
             "replicas": self.options.replicas,
         }
@@ -73,7 +73,8 @@ class QdrantDriver(Driver):
         return [point["id"] for point in response["points"]]
 
     def existing_ids(self, ids, timeout_s):
-        points = self._call("POST", "/points?consistency=majority", {"ids": list(ids)}, timeout_s)
+        # Not "majority", which queries every replica and fails while any of them is down.
+        points = self._call("POST", "/points?consistency=quorum", {"ids": list(ids)}, timeout_s)
         return {point["id"] for point in points}
 
     def change_schema(self, text, timeout_s):
