@@ -18,7 +18,7 @@ class QdrantDriver(Driver):
             "index": f"HNSW M={hnsw['m']} efConstruction={hnsw['ef_construct']}, "
             + ("8-bit codes" if self.options.quantized else "float32"),
             "consistency": "quorum for writes and reads by id, one replica for searches",
-            "durability": "in the WAL and applied (wait=true)",
+            "durability": "WAL flushed and applied (wait=true)",
             "replicas": self.options.replicas,
         }
 
@@ -67,10 +67,11 @@ class QdrantDriver(Driver):
         return json.dumps({"query": vector.tolist(), "limit": K, "params": parameters}).encode()
 
     def search(self, request, timeout_s):
-        return self._call("POST", "/points/query", request, timeout_s)
+        path = f"/collections/{self.collection}/points/query"
+        return http("POST", next(self._addresses), path, request, timeout_s)
 
     def result_ids(self, response):
-        return [point["id"] for point in response["points"]]
+        return [point["id"] for point in json.loads(response)["result"]["points"]]
 
     def existing_ids(self, ids, timeout_s):
         # Not "majority", which queries every replica and fails while any of them is down.

@@ -11,7 +11,9 @@ from ..usage import Usage
 from ..util import wait_for
 
 KINDS = ("write", "search", "read", "schema")
-_SCHEMA_RATE_MAX = 2  # requests per second
+# Requests per second. More would prolong Qdrant's outage, because it proposes again to deactivate a
+# dead replica only after its Raft group has been idle for about 0.6 s.
+_SCHEMA_RATE_MAX = 1
 REQUEST_TIMEOUT_S = 2
 _WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
 _IDS_PER_CELL = 10**7  # each benchmark case (plan.Cell) writes to its own id range of this size

@@ -153,6 +153,7 @@ def availability(cells):
             )
             panel.set_title(f"{name}: {title}", fontsize=10)
             panel.set_xlabel("seconds since the fault")
+            panel.tick_params(labelbottom=True)
             _log_scale(panel, "latency, ms", (1,))
     return _png(figure)
 

@@ -66,6 +66,7 @@ def qdrant(binary, cell):
         http, grpc = free_ports(2)
         command = [binary, "--disable-telemetry"]
         environment = {
+            "QDRANT__LOG_LEVEL": "INFO,actix_web=WARN",  # no access log, like the other systems
             "QDRANT__SERVICE__HOST": "127.0.0.1",
             "QDRANT__SERVICE__HTTP_PORT": http,
             "QDRANT__SERVICE__GRPC_PORT": grpc,
