@@ -164,9 +164,12 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
   std::error_code error;
   const std::string absolute = fs::canonical(path, error);
   if (error) return SystemError(path, "cannot open the data directory", error.value());
-  // Locking writes to the directory, and a directory in another format must stay untouched.
+  // Locking writes to the directory. One in another format or with unrelated files must stay
+  // untouched.
   Status format = CheckFormat(absolute);
   if (ReasonOf(format) == Reason::kIncompatibleFormat) return format;
+  Status contents = IsUninitialized(absolute).status();
+  if (ReasonOf(contents) == Reason::kInvalidArgument) return contents;
   VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));
   std::unique_ptr<DataDir> dir(new DataDir(absolute, lock_fd));
   VECTRON_RETURN_IF_ERROR(CheckOrWriteFormat(absolute));

@@ -59,6 +59,7 @@ TEST_F(DataDirTest, LeavesUnrelatedDirectoryUntouched) {
   Write("thesis.tex", "\\documentclass");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);
   EXPECT_FALSE(std::filesystem::exists(dir_ + "/FORMAT"));
+  EXPECT_FALSE(std::filesystem::exists(dir_ + "/LOCK"));
 }
 
 TEST_F(DataDirTest, ReportsMissingFormatFileAsCorruption) {

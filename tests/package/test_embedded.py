@@ -261,7 +261,7 @@ def test_a_directory_with_other_files_is_refused(data):
     (data / "thesis.tex").touch()
     with pytest.raises(vectron.EmbeddedError, match="not a vectron data directory"):
         vectron.open(data)
-    assert not (data / "embedded.log").exists()
+    assert os.listdir(data) == ["thesis.tex"]
     (data / "thesis.tex").unlink()
     for name in (".gitkeep", ".gitignore", ".DS_Store"):
         (data / name).touch()
