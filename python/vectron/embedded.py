@@ -5,6 +5,7 @@ library.
 """
 
 import contextlib
+import fcntl
 import http.client
 import json
 import logging
@@ -13,6 +14,7 @@ import pathlib
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import weakref
 
@@ -101,6 +103,7 @@ def _connect(path, settings, api_key):
     while True:
         lease = _dial(supervisor.socket_name(path))
         if lease is None:
+            _check_owner(path)
             _start_supervisor(path, settings)
             lease = _dial(supervisor.socket_name(path))
         with contextlib.ExitStack() as cleanup:
@@ -143,6 +146,26 @@ def _dial(name):
             raise PermissionError(f"user {user} has taken the socket @{name[1:].decode()}")
         cleanup.pop_all()
         return connection
+
+
+def _check_owner(path):
+    """Raises PermissionError if a new server would write files that the data's owner cannot read.
+
+    This happens under sudo. A server that is already running can be joined, whoever owns it.
+    """
+    lock_path = os.path.join(path, "LOCK")
+    with contextlib.suppress(FileNotFoundError, BlockingIOError):
+        if (owner := os.stat(lock_path).st_uid) == os.geteuid():
+            return
+        with open(lock_path, "rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        # Some network and removable file systems give every new file the same owner.
+        with tempfile.TemporaryFile(dir=path) as probe:
+            if os.fstat(probe.fileno()).st_uid != owner:
+                raise PermissionError(
+                    f"it belongs to user {owner}, who could not read the files that this user "
+                    "would write. Open it as that user, or take it over with `chown -R`"
+                )
 
 
 def _start_supervisor(path, settings):

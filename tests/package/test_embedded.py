@@ -234,6 +234,26 @@ def test_another_user_cannot_pose_as_the_supervisor(data):
             vectron.open(data)
 
 
+def test_root_joins_but_does_not_start_the_server_of_another_user(data, make_server):
+    if os.geteuid() != 0:
+        pytest.skip("giving files to another user needs root")
+
+    def give_away():
+        for path in (data, *data.rglob("*")):
+            with contextlib.suppress(FileNotFoundError):
+                os.chown(path, NOBODY, NOBODY)
+
+    server = make_server(data_dir=data).start()
+    give_away()
+    with vectron.open(data) as client:
+        create(client)
+    assert server.stop() == 0
+    give_away()
+    with pytest.raises(vectron.EmbeddedError, match=f"belongs to user {NOBODY}"):
+        vectron.open(data)
+    assert {path.stat().st_uid for path in data.rglob("*")} == {NOBODY}
+
+
 def test_the_environment_of_other_servers_and_proxies_is_ignored(data, monkeypatch):
     monkeypatch.setenv("VECTRON_JOIN", "127.0.0.1:1")
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
