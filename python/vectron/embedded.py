@@ -86,7 +86,14 @@ def connect(path, *, settings=None, api_key=None):
 
     Waits for as long as the server needs to recover its data, and logs the progress.
     """
-    path = os.path.realpath(os.path.expanduser(os.fsdecode(path)))
+    path = os.fsdecode(path)
+    # QdrantClient takes these in the same position. They must not become directories.
+    if path == ":memory:" or "://" in path:
+        raise EmbeddedError(
+            f"the path is '{path}', but must be a local directory. For throwaway data, use "
+            "tempfile.TemporaryDirectory(). For a server, use QdrantClient(url=...)"
+        )
+    path = os.path.realpath(os.path.expanduser(path))
     if settings is not None:
         settings = json.loads(json.dumps(settings, default=os.fspath))
         if reserved := sorted(_RESERVED_SETTINGS.intersection(settings)):

@@ -288,6 +288,14 @@ def test_a_directory_with_other_files_is_refused(data):
     vectron.open(data).close()
 
 
+@pytest.mark.parametrize("location", [":memory:", "http://localhost:6333", "s3://bucket/data"])
+def test_a_location_that_is_not_a_path_is_refused(location, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(vectron.EmbeddedError, match="must be a local directory"):
+        vectron.open(location)
+    assert not os.listdir()
+
+
 def test_vectron_serve_takes_over_the_directory_and_open_joins_it(data, make_server):
     with vectron.open(data) as client:
         create(client)
