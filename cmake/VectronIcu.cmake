@@ -1,4 +1,4 @@
-# vectron_icu: Unicode properties, normalization and word boundaries (docs/adr/0038).
+# vectron_icu: Unicode properties, normalization and word boundaries (docs/adr/0052).
 #
 # ICU's data archive is 30 MB and is linked as a whole, including time zones and locale data. Static
 # builds instead link a 3 MB package with only the items that tokenization needs.

@@ -62,7 +62,7 @@ bool IsBetter(Metric metric, const ScoredRecord& a, const ScoredRecord& b) {
 // Returns the ef of a search on this shard.
 uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config) {
   // A collection's ef applies to the merged result. A shard has only its share of the nearest
-  // points, and a smaller graph. The exponent keeps recall level on real data (docs/adr/0041).
+  // points, and a smaller graph. The exponent keeps recall level on real data (docs/adr/0028).
   constexpr double kShardExponent = -0.5;
   uint32_t ef = query.params.ef();
   if (ef == 0) {
