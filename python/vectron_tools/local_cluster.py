@@ -252,16 +252,18 @@ class Cluster:
 
         _wait(is_healthy, "healthy shards", timeout_s, interval_s=0.1)
 
-    def check_replicas(self, timeout_s=30):
+    def check_replicas(self, timeout_s=30, await_repair=False):
         """Raises ServerFailed unless all replicas of every shard hold the same data.
 
         Retries if some replicas could not be compared, because a node may still be reconnecting
-        after a network partition.
+        after a network partition. With `await_repair`, also retries while a replica reports a
+        corrupt file.
         """
 
         def are_equal():
             compared = self.running[0].client("admin", "verify", check=False)
-            if "DIFFERENT" in compared.stdout:
+            is_repairing = await_repair and "CORRUPTION" in compared.stdout + compared.stderr
+            if "DIFFERENT" in compared.stdout and not is_repairing:
                 raise vectron_process.ServerFailed(compared.stdout + compared.stderr)
             if compared.returncode != 0:
                 raise _NotYet(compared.stdout + compared.stderr)

@@ -345,11 +345,12 @@ def run_round(cluster, ledger, fault, rng, checker):
 
     assert load.writes, f"no write succeeded: {load.failures[-3:]}"
     load.check(checker)
-    # The comparison reads all stored points, so it also starts the repair of any damaged replica.
-    cluster.nodes[0].client("admin", "verify", check=False)
     wait_healthy(cluster)
     ledger.check_present(rng.choice(cluster.nodes), ledger.acknowledged)
-    cluster.check_replicas()
+    # The comparison reads all stored points, so it may be the first to notice a damaged file. That
+    # can happen rounds later, because a cached block hides the damage.
+    cluster.check_replicas(RECOVERY_TIMEOUT_S, await_repair=True)
+    wait_healthy(cluster)
     return len(load.lines)
 
 
