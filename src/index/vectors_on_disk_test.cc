@@ -295,6 +295,17 @@ TEST_F(VectorsOnDisk, LowBitCodesBoundTheReadsOfScansAndRecommendations) {
   }
 }
 
+TEST_F(VectorsOnDisk, LowBitCodesBoundTheReadsIfAllScoresTie) {
+  IndexOptions options = OnDiskOptions();
+  options.metric = Metric::kDot;
+  options.quantization = Quantization::kRabitq1;
+  const auto index = testing::CreateOrDie(options);
+  Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1, 30));
+  const SearchTrace trace;
+  EXPECT_EQ(SearchOrDie(*index, std::vector<float>(kDiskDimension), {.ef = 20}).size(), 10u);
+  EXPECT_LT(trace.rescored_count(), kDiskCount * 2 / 3);
+}
+
 TEST_F(VectorsOnDisk, SearchFailsIfAVectorCannotBeRead) {
   const auto built = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);

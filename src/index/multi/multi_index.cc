@@ -13,6 +13,7 @@
 #include "index/components.h"
 #include "index/multi/multi_checkpoint.h"
 #include "index/search/hit_order.h"
+#include "index/search_trace.h"
 
 namespace vectron::index {
 namespace {
@@ -138,6 +139,7 @@ Status MultiIndex::Read(const Document& document, std::span<float> vectors) cons
     return OkStatus();
   }
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
+  SearchTrace::AddVectorRead();
   VECTRON_ASSIGN_OR_RETURN(const bool found, options_.vector_source->Read(
                                                  document.label, document.fingerprint, vectors));
   return found ? OkStatus() : Internal("an indexed multivector is not stored");
