@@ -26,7 +26,7 @@ test: ## install dependencies, build and run the tests; PYTEST_ARGS=<flags> for 
 
 demo: ## run the end-to-end demo; DATA=<directory> selects a TEXMEX data set
 	@scripts/install-deps build demo
-	@$(MAKE) --no-print-directory build
+	@scripts/build release vectron vectron-bench
 	@scripts/demo $(if $(DATA),--data "$(DATA)")
 
 docs: $(if $(VECTRON_BINARY),,build) ## build the documentation site into build/docs

@@ -1,13 +1,14 @@
-# Component benchmarks. `vectron bench` (src/cli) benchmarks a running server.
+# Component benchmarks. vectron-bench (load_generator/) benchmarks a running server.
 
-# Builds all programs in this directory. The default target builds only those that a test runs.
+# Builds all programs below bench/. The default target builds only those that a test runs.
 add_custom_target(benchmarks)
+add_dependencies(benchmarks vectron-bench)
 
 # Code shared by the index benchmarks.
 add_library(bench_common STATIC data_set.cc stopwatch.cc
   "${CMAKE_SOURCE_DIR}/src/index/testing/synthetic_datasets.cc")
 target_include_directories(bench_common PUBLIC "${CMAKE_CURRENT_SOURCE_DIR}")
-target_link_libraries(bench_common PUBLIC vectron_model vectron_index)
+target_link_libraries(bench_common PUBLIC vectron_model vectron_index vectron_texmex)
 
 # Cost and recall of each filtered search plan.
 add_executable(filter_bench filter_bench.cc filter_sets.cc)

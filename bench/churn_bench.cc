@@ -15,7 +15,6 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/texmex.h"
 #include "base/thread.h"
 #include "concurrent_searcher.h"
 #include "data_set.h"
@@ -23,6 +22,7 @@
 #include "index/kernels/kernels.h"
 #include "index/vector_index.h"
 #include "stopwatch.h"
+#include "texmex.h"
 
 namespace vectron::bench {
 namespace {

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/texmex.h"
 #include "index/vector_index.h"
 #include "model/collection.h"
+#include "texmex.h"
 
 namespace vectron::bench {
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares `vectron import` of Parquet with `vectron bench ingest`. Prints a table and writes
+# Compares `vectron import` of Parquet with `vectron-bench ingest`. Prints a table and writes
 # build/bench/import.json. The interpreter in $PYTHON needs `pip install ".[parquet]"`.
 #
 #   [PYTHON=build/venv/bin/python] bench/import.sh VECTORS [--rows N] [--rounds N] [--binary build/release/vectron]

@@ -1,6 +1,7 @@
 """Shared fixtures: servers in temporary directories, a small data set and gRPC stubs.
 
-VECTRON_BINARY selects the binary under test. The default is the most recent build.
+VECTRON_BINARY selects the binary under test. The default is the most recent build. Tests that
+generate load also need vectron-bench, beside that binary or in build/release.
 """
 
 import importlib.util

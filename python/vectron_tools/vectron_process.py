@@ -9,6 +9,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
+from vectron_tools import BUILD_DIR
 from vectron_tools.polling import wait_until
 
 CLIENT_VARIABLES = ("VECTRON_API_KEY", "VECTRON_CA_CERT")
@@ -21,6 +22,14 @@ class ServerFailed(Exception):
 def environment(extra=None):
     """Returns this process's environment without VECTRON_* settings, plus `extra`."""
     return {k: v for k, v in os.environ.items() if not k.startswith("VECTRON_")} | dict(extra or {})
+
+
+def bench_binary(binary):
+    """Returns the vectron-bench beside the server `binary`, or else that of the release build."""
+    for directory in (pathlib.Path(binary).parent, BUILD_DIR / "release"):
+        if (path := directory.resolve() / "vectron-bench").exists():
+            return path
+    raise ServerFailed("vectron-bench is missing; run `scripts/build release vectron-bench`")
 
 
 class Server:
@@ -204,12 +213,17 @@ class Server:
         context = ca_cert and ssl.create_default_context(cafile=ca_cert)
         return urllib.request.urlopen(request, timeout=timeout_s, context=context)
 
-    def client(self, *args, timeout_s=600, check=True, progress=False):
-        """Runs the command `vectron ARGS` against this server and returns the CompletedProcess.
+    def client(self, *args, **kwargs):
+        """Runs the command `vectron ARGS` against this server and returns the CompletedProcess."""
+        return self._run(self.binary, *args, **kwargs)
 
-        If `progress` is true, the command's stderr is shown instead of captured.
-        """
-        command = [str(self.binary), *map(str, args), "--server", self.grpc_address]
+    def run_bench(self, *args, **kwargs):
+        """Runs `vectron-bench ARGS` against this server and returns the CompletedProcess."""
+        return self._run(bench_binary(self.binary), *args, **kwargs)
+
+    def _run(self, program, *args, timeout_s=600, check=True, progress=False):
+        """If `progress` is true, the program's stderr is shown instead of captured."""
+        command = [str(program), *map(str, args), "--server", self.grpc_address]
         completed = subprocess.run(
             command,
             env=os.environ | {k: v for k, v in self.env.items() if k in CLIENT_VARIABLES},
@@ -232,8 +246,8 @@ class Server:
         return sum(float(value) for key, _, value in series if name in (key, key.partition("{")[0]))
 
     def bench(self, *args, **kwargs):
-        """Returns the JSON output of `vectron bench ARGS`."""
-        return json.loads(self.client("bench", *args, **kwargs).stdout)
+        """Returns the JSON output of `vectron-bench ARGS`."""
+        return json.loads(self.run_bench(*args, **kwargs).stdout)
 
     def admin(self, *args, **kwargs):
         """Returns the JSON output of `vectron admin ARGS`."""

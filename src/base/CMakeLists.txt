@@ -16,7 +16,6 @@ vectron_library(vectron_base
     metrics.cc
     random.cc
     sha256.cc
-    texmex.cc
     thread.cc
     thread_pool.cc
     timer_queue.cc
@@ -39,7 +38,6 @@ vectron_test(base_test
     json_object_test.cc
     memory_limit_test.cc
     retry_window_test.cc
-    texmex_test.cc
     thread_pool_test.cc
     thread_test.cc
     timer_queue_test.cc

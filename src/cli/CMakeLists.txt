@@ -1,5 +1,5 @@
 vectron_library(vectron_cli
-  COLD . admin backup
+  COLD
   SOURCES
     admin/admin_command.cc
     admin/api_keys.cc
@@ -15,18 +15,6 @@ vectron_library(vectron_cli
     admin/status_line.cc
     backup/backup_client.cc
     backup/backup_command.cc
-    bench/ack_log.cc
-    bench/bench_command.cc
-    bench/inner_product_matrix.cc
-    bench/ground_truth.cc
-    bench/ingest.cc
-    bench/latency_histogram.cc
-    bench/load.cc
-    bench/process_stats.cc
-    bench/progress.cc
-    bench/rpc_baseline.cc
-    bench/search.cc
-    bench/verify.cc
     cert.cc
     client.cc
     exit_codes.cc
@@ -51,6 +39,5 @@ vectron_test(cli_test
     admin/cluster_report_test.cc
     admin/decommission_test.cc
     admin/operation_progress_test.cc
-    bench/bench_test.cc
     table_test.cc
   DEPS vectron_cli)

@@ -7,7 +7,6 @@
 
 #include "cli/admin/admin_command.h"
 #include "cli/backup/backup_command.h"
-#include "cli/bench/bench_command.h"
 #include "cli/cert.h"
 #include "cli/exit_codes.h"
 #include "cli/json_writer.h"
@@ -73,7 +72,6 @@ int Main(int argc, char** argv) {
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);
   AddBackupCommand(&app, &exit_code);
-  AddBenchCommand(&app, &exit_code);
   AddCertCommand(&app, &exit_code);
   AddVersionCommand(&app);
   if (const std::string unknown = UnknownCommandError(app, argc, argv); !unknown.empty()) {

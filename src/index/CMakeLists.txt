@@ -104,7 +104,7 @@ vectron_test(index_test
     testing/fixtures.cc
     testing/synthetic_datasets.cc
     vectors_on_disk_test.cc
-  DEPS vectron_index roaring::roaring
+  DEPS vectron_index vectron_texmex roaring::roaring
   SINGLE_THREADED
   SHARDS 4
   TIMEOUT 600)
@@ -119,5 +119,5 @@ vectron_test(index_threads_test
     stress_test.cc
     testing/fixtures.cc
     vector_store_test.cc
-  DEPS vectron_index
+  DEPS vectron_index vectron_texmex
   TIMEOUT 300)

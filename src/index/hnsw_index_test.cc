@@ -13,9 +13,9 @@
 
 #include "base/budget.h"
 #include "base/random.h"
-#include "base/texmex.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
+#include "texmex.h"
 
 namespace vectron::index {
 namespace {

@@ -592,7 +592,7 @@ def test_memory_does_not_grow_with_the_file(tool, shared_server):
 
 
 def test_import_benchmark_reports_both_throughputs(binary, vectors, tmp_path):
-    """The benchmark compares a Parquet import with the `vectron bench ingest` command."""
+    """The benchmark compares a Parquet import with the `vectron-bench ingest` command."""
     out = tmp_path / "result.json"
     flags = ["--binary", binary, "--rows", 200, "--rounds", 1, "--out", out]
     data_import.main(list(map(str, [vectors.base, *flags])))

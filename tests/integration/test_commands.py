@@ -1,4 +1,4 @@
-"""Tests the `bench`, `admin` and `version` commands against a real server."""
+"""Tests vectron-bench and the `admin` and `version` commands against a real server."""
 
 import json
 import re
@@ -11,13 +11,23 @@ from vectron_tools import vectron_process
 
 
 @pytest.fixture(scope="module")
+def run_bench(binary):
+    """run_bench(*args) runs `vectron-bench ARGS` to completion and returns the CompletedProcess."""
+
+    def call(*args):
+        command = [vectron_process.bench_binary(binary), *map(str, args)]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+    return call
+
+
+@pytest.fixture(scope="module")
 def loaded_server(shared_server, vectors, tmp_path_factory):
-    """Loads the collection `small`. Returns (server, ground truth file, `bench ingest` output)."""
+    """Loads the collection `small`. Returns (server, ground truth file, output of `ingest`)."""
     truth = tmp_path_factory.mktemp("truth") / "truth.ivecs"
     subprocess.run(
         [
-            str(shared_server.binary),
-            "bench",
+            vectron_process.bench_binary(shared_server.binary),
             "groundtruth",
             "--base",
             vectors.base,
@@ -99,10 +109,9 @@ def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded_server, vec
     assert sweep[0]["recall_at_10"] <= sweep[1]["recall_at_10"]
 
 
-def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_path):
+def test_bench_and_admin_support_manhattan_distance(run_bench, server, vectors, tmp_path):
     truth = tmp_path / "truth.ivecs"
-    completed = run(
-        "bench",
+    completed = run_bench(
         "groundtruth",
         "--base",
         vectors.base,
@@ -168,8 +177,7 @@ def test_search_supports_open_loop_load(loaded_server, vectors):
 
 def test_search_counts_errors_by_code_and_fails(loaded_server, vectors):
     server, _, _ = loaded_server
-    completed = server.client(
-        "bench",
+    completed = server.run_bench(
         "search",
         "--collection",
         "nowhere",
@@ -186,8 +194,7 @@ def test_search_counts_errors_by_code_and_fails(loaded_server, vectors):
 
 def test_ingest_reports_server_errors(loaded_server, vectors, tmp_path):
     server, _, _ = loaded_server
-    completed = server.client(
-        "bench",
+    completed = server.run_bench(
         "ingest",
         "--create",
         "--collection",
@@ -200,8 +207,8 @@ def test_ingest_reports_server_errors(loaded_server, vectors, tmp_path):
     assert completed.returncode == 1 and "small" in completed.stderr and "exist" in completed.stderr
     wrong = tmp_path / "wrong.fvecs"
     wrong.write_bytes(bytes([1, 0, 0, 0]) + bytes(4))
-    completed = server.client(
-        "bench", "ingest", "--collection", "small", "--input", wrong, "--quiet", check=False
+    completed = server.run_bench(
+        "ingest", "--collection", "small", "--input", wrong, "--quiet", check=False
     )
     assert completed.returncode == 1
     assert json.loads(completed.stdout)["batches"]["errors"]["INVALID_ARGUMENT"]["count"] == 1
@@ -216,10 +223,10 @@ def test_ingest_reports_server_errors(loaded_server, vectors, tmp_path):
         (b"\x01\0\0\0" + bytes(4) + b"\x02\0\0\0" + bytes(8), "truncated|components"),
     ],
 )
-def test_malformed_input_files_are_rejected_before_sending(run, tmp_path, content, message):
+def test_malformed_input_files_are_rejected_before_sending(run_bench, tmp_path, content, message):
     path = tmp_path / "bad.fvecs"
     path.write_bytes(content)
-    completed = run("bench", "ingest", "--input", path)
+    completed = run_bench("ingest", "--input", path)
     assert completed.returncode == 2
     assert str(path) in completed.stderr and re.search(message, completed.stderr)
 
@@ -358,7 +365,7 @@ def test_verify_detects_missing_changed_and_unexpected_points(server, vectors, t
     assert (
         server.http("PUT", points, {"points": [{"id": 18, "vector": vectors.rows[18]}]})[0] == 200
     )
-    completed = server.client("bench", *verify, check=False)
+    completed = server.run_bench(*verify, check=False)
     assert completed.returncode == 4
     found = json.loads(completed.stdout)
     assert (found["ok"], found["never_sent"], found["missing"], found["wrong_payload"]) == (

@@ -6,6 +6,8 @@ import subprocess
 
 import pytest
 
+from vectron_tools import vectron_process
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 
 
@@ -17,8 +19,7 @@ def texmex_set(vectors, binary, tmp_path_factory):
     (directory / "small_query.fvecs").symlink_to(vectors.queries)
     subprocess.run(
         [
-            binary,
-            "bench",
+            vectron_process.bench_binary(binary),
             "groundtruth",
             "--base",
             vectors.base,

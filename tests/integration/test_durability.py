@@ -27,8 +27,7 @@ def verify(server, vectors, log):
 
 
 def ingest(server, vectors, log, *args, **kwargs):
-    return server.client(
-        "bench",
+    return server.run_bench(
         "ingest",
         "--input",
         vectors.base,

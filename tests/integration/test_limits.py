@@ -67,8 +67,7 @@ def test_a_rest_request_over_the_limit_gets_413(make_server):
 
 def test_a_grpc_request_over_the_limit_is_rejected(make_server, vectors):
     server = make_server("--request-bytes-max", "64KiB").start()
-    completed = server.client(
-        "bench",
+    completed = server.run_bench(
         "ingest",
         "--create",
         "--input",

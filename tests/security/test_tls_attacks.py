@@ -135,7 +135,7 @@ def test_cli_commands_use_tls(tls_server, credentials, other_ca_credentials, run
     ]:
         completed = run(*status, *flags)
         assert completed.returncode != 0 and error in completed.stderr, completed.stderr
-    tls_server.client("bench", "ingest", "--create", "--input", vectors.queries)
+    tls_server.run_bench("ingest", "--create", "--input", vectors.queries)
 
 
 def test_stalled_handshakes_are_closed(tls_server):

@@ -1,4 +1,4 @@
-"""Compares `vectron import` of a Parquet file with `vectron bench ingest` of the same vectors.
+"""Compares `vectron import` of a Parquet file with `vectron-bench ingest` of the same vectors.
 
 Each measurement uses a new server. The two commands run in alternating order from round to round.
 """
@@ -18,7 +18,7 @@ import pyarrow.parquet as pq
 from vectron_tools import vectron_process
 from vectron_tools.bench import reporting
 
-TARGET_RATIO = 0.7  # the minimum for the import's throughput divided by that of `bench ingest`
+TARGET_RATIO = 0.7  # the minimum for the import's throughput divided by that of vectron-bench
 
 
 def write_parquet(source, row_count, path):

@@ -81,7 +81,7 @@ def load(server, args, directory):
 
 
 def search(server, args, directory, seed):
-    """Runs `vectron bench search` with newly generated queries and returns its result."""
+    """Runs `vectron-bench search` with newly generated queries and returns its result."""
     path = directory / f"queries-{seed}.fvecs"
     write_vectors(path, args.queries, args.dimension, args.count + seed)
     return server.bench("search", "--queries", path, "--quiet", timeout_s=TIMEOUT_S)["runs"][0]

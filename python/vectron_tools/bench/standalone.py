@@ -112,8 +112,7 @@ class InProcessIndex:
 
     def bench(self, command, *args, timeout_s):
         return run_tool(
-            self.binary,
-            "bench",
+            vectron_process.bench_binary(self.binary),
             command,
             "--server",
             self.build["address"],
@@ -464,8 +463,7 @@ class Bench:
                 timer = threading.Timer(rng.uniform(0.0, kill_delay_max_s), server.kill9)
                 begin = time.monotonic()
                 timer.start()
-                completed = server.client(
-                    "bench",
+                completed = server.run_bench(
                     "ingest",
                     "--collection",
                     COLLECTION,

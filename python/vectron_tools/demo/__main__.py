@@ -65,8 +65,7 @@ def load_data_set(arguments, directory):
         print_status("Computing the ground truth: the exact nearest neighbors of every query")
         subprocess.run(
             [
-                str(arguments.binary),
-                "bench",
+                vectron_process.bench_binary(arguments.binary),
                 "groundtruth",
                 "--base",
                 str(data.base),

@@ -7,8 +7,8 @@
 #include <sstream>
 
 #include "base/check.h"
-#include "base/texmex.h"
 #include "index/hnsw_index.h"
+#include "texmex.h"
 
 namespace vectron::index::testing {
 namespace {

@@ -1,9 +1,9 @@
-#include "cli/bench/process_stats.h"
+#include "process_stats.h"
 
 #include <fmt/format.h>
 #include <time.h>
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 StatusOr<Duration> ProcessCpuTime(pid_t pid) {
   clockid_t clock{};
@@ -15,4 +15,4 @@ StatusOr<Duration> ProcessCpuTime(pid_t pid) {
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

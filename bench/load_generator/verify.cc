@@ -1,4 +1,4 @@
-#include "cli/bench/verify.h"
+#include "verify.h"
 
 #include <fmt/format.h>
 
@@ -7,16 +7,16 @@
 #include <cstring>
 #include <optional>
 
+#include "ack_log.h"
 #include "base/random.h"
-#include "base/texmex.h"
-#include "cli/bench/ack_log.h"
-#include "cli/bench/ingest.h"
-#include "cli/bench/progress.h"
 #include "cli/client.h"
 #include "cli/json_writer.h"
+#include "ingest.h"
 #include "net/grpc/status.h"
+#include "progress.h"
+#include "texmex.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 constexpr std::chrono::milliseconds kTimeout{60'000};
@@ -79,7 +79,7 @@ class Verifier {
     Progress progress("verify", "points", results->acked, options_.quiet);
     for (;;) {
       grpc::ClientContext context;
-      SetTimeout(&context, kTimeout);
+      cli::SetTimeout(&context, kTimeout);
       v1::ScrollResponse response;
       VECTRON_RETURN_IF_ERROR(
           net::FromGrpcStatus(client_.stub().Scroll(&context, request, &response)));
@@ -119,7 +119,7 @@ class Verifier {
     v1::CountRequest request;
     request.set_collection(options_.collection);
     grpc::ClientContext context;
-    SetTimeout(&context, kTimeout);
+    cli::SetTimeout(&context, kTimeout);
     v1::CountResponse response;
     VECTRON_RETURN_IF_ERROR(
         net::FromGrpcStatus(client_.stub().Count(&context, request, &response)));
@@ -156,7 +156,7 @@ class Verifier {
     query->set_ef(kSearchEf);
     query->set_exact(exact);
     grpc::ClientContext context;
-    SetTimeout(&context, kTimeout);
+    cli::SetTimeout(&context, kTimeout);
     v1::SearchResponse response;
     VECTRON_RETURN_IF_ERROR(
         net::FromGrpcStatus(client_.stub().Search(&context, request, &response)));
@@ -173,7 +173,7 @@ class Verifier {
   const VerifyOptions& options_;
   const VectorFile& file_;
   const AckLog& log_;
-  Client client_;
+  cli::Client client_;
   std::vector<float> row_;
 };
 
@@ -210,7 +210,7 @@ Status RunVerify(const VerifyOptions& options) {
   VerifyResults results;
   VECTRON_RETURN_IF_ERROR(Verifier(options, file, log).Run(&results));
   const Status verdict = CheckResults(results);
-  JsonWriter json;
+  cli::JsonWriter json;
   json.Field("ok", verdict.ok());
   json.Field("points", results.read);
   json.Field("counted", results.counted);
@@ -227,4 +227,4 @@ Status RunVerify(const VerifyOptions& options) {
   return verdict;
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,4 +1,4 @@
-#include "cli/bench/ack_log.h"
+#include "ack_log.h"
 
 #include <fmt/format.h>
 
@@ -7,7 +7,7 @@
 #include <limits>
 #include <sstream>
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 Status AckLog::Read(const std::string& path) {
   std::ifstream file(path);
@@ -57,4 +57,4 @@ std::vector<uint64_t> AckLog::AckedRows() const {
   return result;
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,4 +1,4 @@
-#include "cli/bench/bench_command.h"
+// vectron-bench generates load on a running server over gRPC, and prints its measurements as JSON.
 
 #include <fmt/format.h>
 
@@ -6,15 +6,15 @@
 #include <memory>
 #include <string>
 
-#include "cli/bench/ground_truth.h"
-#include "cli/bench/ingest.h"
-#include "cli/bench/rpc_baseline.h"
-#include "cli/bench/search.h"
-#include "cli/bench/verify.h"
 #include "cli/client.h"
 #include "cli/exit_codes.h"
+#include "ground_truth.h"
+#include "ingest.h"
+#include "rpc_baseline.h"
+#include "search.h"
+#include "verify.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 constexpr char kDefaultServer[] = "127.0.0.1:6334";
@@ -29,7 +29,7 @@ void AddServerFlag(CLI::App* command, std::string* server) {
   command->add_option("--server", *server, "gRPC address of the server")
       ->type_name("HOST:PORT")
       ->capture_default_str();
-  AddCredentialFlags(command);
+  cli::AddCredentialFlags(command);
 }
 
 void AddLoadFlags(CLI::App* command, LoadOptions* load) {
@@ -45,7 +45,7 @@ void AddLoadFlags(CLI::App* command, LoadOptions* load) {
 }
 
 void SetExitCode(const Status& status, int* exit_code) {
-  *exit_code = status.ok() ? kExitOk : ReportError(status);
+  *exit_code = status.ok() ? cli::kExitOk : cli::ReportError(status);
 }
 
 void AddIngest(CLI::App* bench, int* exit_code) {
@@ -87,7 +87,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
   command->add_flag("--payload", options.payload,
-                    "give each point a payload, which 'vectron bench verify' can check");
+                    "give each point a payload, which 'vectron-bench verify' can check");
   command
       ->add_option(
           "--retry-seconds", flags->retry_seconds,
@@ -117,7 +117,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
   command->add_flag("--wait-indexed", options.wait_indexed,
                     "wait until all vectors are indexed and report the time taken");
   command->add_option("--ack-log", options.ack_log_path,
-                      "append the outcome of each batch to this file, for 'vectron bench verify'");
+                      "append the outcome of each batch to this file, for 'vectron-bench verify'");
   command->add_flag("--quiet", options.quiet, "do not show progress");
   command->callback([flags, exit_code] {
     const auto metric = MetricFromName(flags->metric);
@@ -232,16 +232,16 @@ void AddVerify(CLI::App* bench, int* exit_code) {
   AddServerFlag(command, &options->server);
   command
       ->add_option("--input", options->input_path,
-                   "vector file that was passed to 'vectron bench ingest'")
+                   "vector file that was passed to 'vectron-bench ingest'")
       ->required();
   command
       ->add_option("--ack-log", options->ack_log_paths,
-                   "files written by 'vectron bench ingest --ack-log'")
+                   "files written by 'vectron-bench ingest --ack-log'")
       ->required();
   command->add_option("--collection", options->collection, "collection to verify")
       ->capture_default_str();
   command->add_flag("--payload", options->payload,
-                    "expect the payloads written by 'vectron bench ingest --payload'");
+                    "expect the payloads written by 'vectron-bench ingest --payload'");
   command
       ->add_option("--searches", options->search_count,
                    "number of randomly chosen points to search for by their own vector")
@@ -287,16 +287,24 @@ void AddGroundTruth(CLI::App* bench, int* exit_code) {
   });
 }
 
-}  // namespace
-
-void AddBenchCommand(CLI::App* app, int* exit_code) {
-  CLI::App* bench = app->add_subcommand("bench", "Generate load over gRPC and measure performance");
-  bench->require_subcommand(1);
-  AddIngest(bench, exit_code);
-  AddSearch(bench, exit_code);
-  AddRpcBaseline(bench, exit_code);
-  AddVerify(bench, exit_code);
-  AddGroundTruth(bench, exit_code);
+int Main(int argc, char** argv) {
+  CLI::App app("Generate load on a Vectron server and measure performance", "vectron-bench");
+  app.require_subcommand(1);
+  int exit_code = cli::kExitOk;
+  AddIngest(&app, &exit_code);
+  AddSearch(&app, &exit_code);
+  AddRpcBaseline(&app, &exit_code);
+  AddVerify(&app, &exit_code);
+  AddGroundTruth(&app, &exit_code);
+  try {
+    app.parse(argc, argv);
+  } catch (const CLI::ParseError& error) {
+    return app.exit(error) == 0 ? cli::kExitOk : cli::kExitUsage;
+  }
+  return exit_code;
 }
 
-}  // namespace vectron::cli
+}  // namespace
+}  // namespace vectron::bench
+
+int main(int argc, char** argv) { return vectron::bench::Main(argc, argv); }

@@ -1,4 +1,4 @@
-#include "cli/bench/rpc_baseline.h"
+#include "rpc_baseline.h"
 
 #include <fmt/format.h>
 #include <grpcpp/generic/generic_stub.h>
@@ -9,7 +9,7 @@
 #include "cli/client.h"
 #include "net/grpc/status.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 constexpr std::chrono::milliseconds kBaselineConnectTimeout{10'000};
@@ -33,7 +33,7 @@ class BaselineClient {
 
   Status Call() {
     grpc::ClientContext context;
-    SetTimeout(&context, kCallTimeout);
+    cli::SetTimeout(&context, kCallTimeout);
     grpc::ByteBuffer response;
     grpc::Status status;
     const auto call = stub_.PrepareUnaryCall(&context, kHealthCheck, request_, &queue_);
@@ -46,7 +46,7 @@ class BaselineClient {
   }
 
  private:
-  Client client_;
+  cli::Client client_;
   grpc::GenericStub stub_;
   grpc::CompletionQueue queue_;
   const grpc::Slice empty_;
@@ -65,11 +65,11 @@ Status RunRpcBaseline(const RpcBaselineOptions& options) {
                            RunLoad(options.load, [&](int client, uint64_t) {
                              return clients[static_cast<size_t>(client)]->Call();
                            }));
-  JsonWriter json;
+  cli::JsonWriter json;
   json.Field("method", kHealthCheck);
   WriteLoadResult(options.load, result, &json);
   fmt::print("{}", json.Finish());
   return result.ErrorSummary();
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

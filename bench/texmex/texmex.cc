@@ -1,4 +1,4 @@
-#include "base/texmex.h"
+#include "texmex.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 struct VerifyOptions {
   std::string server;
@@ -27,4 +27,4 @@ struct VerifyOptions {
 // Prints a summary to stdout as JSON, then returns an error if any check failed.
 Status RunVerify(const VerifyOptions& options);
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

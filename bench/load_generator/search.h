@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "base/error.h"
-#include "cli/bench/load.h"
+#include "load.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 struct SearchOptions {
   std::string server;
@@ -35,4 +35,4 @@ struct SearchOptions {
 // still prints them and then returns an error. Also fails if the target recall cannot be reached.
 Status RunSearch(const SearchOptions& options);
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,4 +1,4 @@
-#include "base/texmex.h"
+#include "texmex.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "cli/bench/load.h"
+#include "load.h"
 
 #include <fmt/format.h>
 #include <sys/resource.h>
@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/thread.h"
-#include "cli/bench/process_stats.h"
+#include "process_stats.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 double Milliseconds(Duration duration) {
@@ -148,7 +148,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   return result;
 }
 
-void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonWriter* json) {
+void WriteLoadResult(const LoadOptions& options, const LoadResult& result, cli::JsonWriter* json) {
   json->Field("clients", options.client_count);
   if (options.ops_per_second > 0) json->Field("target_per_second", options.ops_per_second);
   json->Field("ok", result.ok_count);
@@ -179,4 +179,4 @@ void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonW
   json->End();
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,10 +1,10 @@
-#include "cli/bench/latency_histogram.h"
+#include "latency_histogram.h"
 
 #include <algorithm>
 #include <bit>
 #include <cmath>
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 // Values below 2^kSubBucketBits get one bucket each. Above that, each range [2^n, 2^(n+1)) is
 // divided into 2^kSubBucketBits buckets of equal width. The highest set bit of `ns` selects the
@@ -58,4 +58,4 @@ Duration LatencyHistogram::Mean() const {
   return Duration(static_cast<int64_t>(mean_ns));
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

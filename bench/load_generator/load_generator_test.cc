@@ -10,11 +10,11 @@
 
 #include "base/random.h"
 #include "base/testing/temp_dir.h"
-#include "cli/bench/ground_truth.h"
-#include "cli/bench/latency_histogram.h"
-#include "cli/bench/process_stats.h"
+#include "ground_truth.h"
+#include "latency_histogram.h"
+#include "process_stats.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 using std::chrono::microseconds;
@@ -154,4 +154,4 @@ TEST_F(GroundTruthTest, RejectsMismatchedInputs) {
 }
 
 }  // namespace
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,4 +1,4 @@
-#include "cli/bench/ingest.h"
+#include "ingest.h"
 
 #include <fmt/format.h>
 #include <xxhash.h>
@@ -8,15 +8,15 @@
 #include <optional>
 #include <vector>
 
+#include "ack_log.h"
 #include "base/mutex.h"
 #include "base/random.h"
-#include "base/texmex.h"
-#include "cli/bench/ack_log.h"
-#include "cli/bench/progress.h"
 #include "cli/client.h"
 #include "net/grpc/status.h"
+#include "progress.h"
+#include "texmex.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 using std::chrono::milliseconds;
@@ -103,7 +103,7 @@ class Ingester {
  private:
   struct ClientState {
     explicit ClientState(const std::string& server) : client(server) {}
-    Client client;
+    cli::Client client;
     v1::StoreVectorRequest request;  // reused to avoid allocations
   };
 
@@ -130,7 +130,7 @@ class Ingester {
     for (int attempt = 0;; ++attempt) {
       state->request.mutable_session()->set_acked_below(AckedBelow(sequence));
       grpc::ClientContext context;
-      SetTimeout(&context, options_.timeout);
+      cli::SetTimeout(&context, options_.timeout);
       v1::WriteResponse response;
       const Status status = net::FromGrpcStatus(
           state->client.stub().StoreVector(&context, state->request, &response));
@@ -221,7 +221,7 @@ v1::Metric ToProto(Metric metric) {
   return v1::METRIC_UNSPECIFIED;
 }
 
-Status CreateCollection(const IngestOptions& options, uint32_t dimension, Client* client) {
+Status CreateCollection(const IngestOptions& options, uint32_t dimension, cli::Client* client) {
   v1::CreateCollectionRequest request;
   v1::CollectionConfig* config = request.mutable_config();
   config->set_name(options.collection.name);
@@ -236,16 +236,16 @@ Status CreateCollection(const IngestOptions& options, uint32_t dimension, Client
   vector->mutable_hnsw()->set_ef_construction(requested.hnsw.ef_construction);
   vector->mutable_hnsw()->set_ef_search(requested.hnsw.ef_search);
   grpc::ClientContext context;
-  SetTimeout(&context, options.timeout);
+  cli::SetTimeout(&context, options.timeout);
   v1::CreateCollectionResponse response;
   return net::FromGrpcStatus(client->stub().CreateCollection(&context, request, &response));
 }
 
-StatusOr<v1::Stats> FetchStats(const IngestOptions& options, Client* client) {
+StatusOr<v1::Stats> FetchStats(const IngestOptions& options, cli::Client* client) {
   v1::GetCollectionRequest request;
   request.set_name(options.collection.name);
   grpc::ClientContext context;
-  SetTimeout(&context, options.timeout);
+  cli::SetTimeout(&context, options.timeout);
   v1::GetCollectionResponse response;
   VECTRON_RETURN_IF_ERROR(
       net::FromGrpcStatus(client->stub().GetCollection(&context, request, &response)));
@@ -253,7 +253,7 @@ StatusOr<v1::Stats> FetchStats(const IngestOptions& options, Client* client) {
 }
 
 // Blocks until the collection has no unindexed vectors.
-StatusOr<v1::Stats> WaitIndexed(const IngestOptions& options, Client* client) {
+StatusOr<v1::Stats> WaitIndexed(const IngestOptions& options, cli::Client* client) {
   std::optional<Progress> progress;
   for (;;) {
     VECTRON_ASSIGN_OR_RETURN(v1::Stats stats, FetchStats(options, client));
@@ -278,7 +278,7 @@ std::string RowPayload(uint64_t row, std::span<const float> vector) {
 Status RunIngest(const IngestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(const VectorFile file, VectorFile::Open(options.input_path));
   VECTRON_RETURN_IF_ERROR(CheckOptions(options, file));
-  Client client(options.server);
+  cli::Client client(options.server);
   VECTRON_RETURN_IF_ERROR(client.WaitConnected(kConnectTimeout));
   if (options.create) {
     VECTRON_RETURN_IF_ERROR(CreateCollection(options, file.dimension(), &client));
@@ -299,7 +299,7 @@ Status RunIngest(const IngestOptions& options) {
     return std::chrono::duration<double>(SystemClock().Now() - start).count();
   };
   const double acked_seconds = seconds_since_start();
-  JsonWriter json;
+  cli::JsonWriter json;
   json.Field("collection", options.collection.name);
   json.Field("input", options.input_path);
   json.Field("dimension", file.dimension());
@@ -332,4 +332,4 @@ Status RunIngest(const IngestOptions& options) {
   return status;
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

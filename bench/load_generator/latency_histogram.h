@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 // A fixed-size latency histogram with a relative error below 1%. As in HdrHistogram, the range
 // between consecutive powers of two is divided into buckets of equal width. Not thread-safe: each
@@ -36,4 +36,4 @@ class LatencyHistogram {
   Duration max_{0};
 };
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,4 +1,4 @@
-#include "cli/bench/ground_truth.h"
+#include "ground_truth.h"
 
 #include <fmt/format.h>
 
@@ -11,10 +11,10 @@
 
 #include "base/check.h"
 #include "base/thread.h"
-#include "cli/bench/inner_product_matrix.h"
-#include "cli/bench/progress.h"
+#include "inner_product_matrix.h"
+#include "progress.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 // Rows per block of queries and per block of base vectors. A block of 1000-dimensional queries fits
@@ -281,4 +281,4 @@ Status ComputeGroundTruth(const GroundTruthOptions& options) {
   return writer->Close();
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

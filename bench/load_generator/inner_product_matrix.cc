@@ -1,4 +1,4 @@
-#include "cli/bench/inner_product_matrix.h"
+#include "inner_product_matrix.h"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@
 #include <immintrin.h>
 #endif
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 // A tile is the inner products of 4 rows of `a` with 2 rows of `b`. Its sums stay in registers, so
@@ -97,4 +97,4 @@ void InnerProductMatrix(const float* a, size_t a_count, const float* b, size_t b
   }
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 // Records which rows of an input file were sent to a server and whether they were acknowledged.
 // After a server crash, `bench verify` uses this log to check the server's data. On disk, the log
@@ -34,4 +34,4 @@ class AckLog {
   std::vector<Outcome> rows_;
 };
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

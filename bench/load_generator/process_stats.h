@@ -7,10 +7,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 // The user and system CPU time that process `pid` has used so far. Returns UNAVAILABLE if the
 // process does not exist.
 StatusOr<Duration> ProcessCpuTime(pid_t pid);
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

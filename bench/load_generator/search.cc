@@ -1,4 +1,4 @@
-#include "cli/bench/search.h"
+#include "search.h"
 
 #include <fmt/format.h>
 
@@ -10,13 +10,13 @@
 
 #include "base/check.h"
 #include "base/json_object.h"
-#include "base/texmex.h"
-#include "cli/bench/progress.h"
 #include "cli/client.h"
 #include "model/limits.h"
 #include "net/grpc/status.h"
+#include "progress.h"
+#include "texmex.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 constexpr std::chrono::milliseconds kSearchConnectTimeout{10'000};
@@ -47,7 +47,7 @@ class Searcher {
       queries.CopyRow(i, queries_.back());
     }
     for (int i = 0; i < options.load.client_count; ++i) {
-      clients_.push_back(std::make_unique<Client>(options.server));
+      clients_.push_back(std::make_unique<cli::Client>(options.server));
       requests_.push_back(std::make_unique<v1::SearchRequest>());
     }
   }
@@ -101,7 +101,7 @@ class Searcher {
     query->set_exact(options_.exact);
     if (options_.with_payload) request.mutable_select()->set_payload(true);
     grpc::ClientContext context;
-    SetTimeout(&context, options_.timeout);
+    cli::SetTimeout(&context, options_.timeout);
     v1::SearchResponse response;
     VECTRON_RETURN_IF_ERROR(
         net::FromGrpcStatus(clients_[slot]->stub().Search(&context, request, &response)));
@@ -134,7 +134,7 @@ class Searcher {
   const IvecsFile* const truth_;
   const uint64_t query_count_;
   std::vector<std::vector<float>> queries_;
-  std::vector<std::unique_ptr<Client>> clients_;
+  std::vector<std::unique_ptr<cli::Client>> clients_;
   std::vector<std::unique_ptr<v1::SearchRequest>> requests_;
   std::vector<QueryResult> query_results_;
 };
@@ -214,7 +214,7 @@ Status WriteDump(const std::string& path, const std::vector<QueryResult>& query_
 }
 
 void WriteMeasurement(const SearchOptions& options, const Measurement& measurement,
-                      JsonWriter* json) {
+                      cli::JsonWriter* json) {
   json->Field("ef", measurement.ef);
   if (measurement.recall.has_value()) {
     json->Field(fmt::format("recall_at_{}", options.k), *measurement.recall);
@@ -246,7 +246,7 @@ Status RunSearch(const SearchOptions& options) {
     warm_up.op_count = options.warm_up_count;
     VECTRON_RETURN_IF_ERROR(searcher.Measure(efs.front(), warm_up, "warm-up").status());
   }
-  JsonWriter json;
+  cli::JsonWriter json;
   json.Field("collection", options.collection);
   json.Field("queries", searcher.query_count());
   json.Field("k", options.k);
@@ -270,4 +270,4 @@ Status RunSearch(const SearchOptions& options) {
   return status;
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -1,4 +1,4 @@
-#include "cli/bench/progress.h"
+#include "progress.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdio>
 
-namespace vectron::cli {
+namespace vectron::bench {
 namespace {
 
 constexpr Duration kRedrawPeriod = std::chrono::milliseconds(100);
@@ -64,4 +64,4 @@ void Progress::Draw(TimePoint now) {
   }
 }
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -6,10 +6,10 @@
 #include <string>
 
 #include "base/error.h"
-#include "cli/bench/load.h"
+#include "load.h"
 #include "model/collection.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 struct IngestOptions {
   std::string server;
@@ -41,4 +41,4 @@ Status RunIngest(const IngestOptions& options);
 // both can be verified when read back.
 std::string RowPayload(uint64_t row, std::span<const float> vector);
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/texmex.h"
 #include "model/collection.h"
+#include "texmex.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 struct GroundTruthOptions {
   std::string base_path;   // .fvecs or .bvecs
@@ -31,4 +31,4 @@ StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbors(const VectorFile& bas
 // `options.out_path`.
 Status ComputeGroundTruth(const GroundTruthOptions& options);
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

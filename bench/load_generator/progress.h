@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/mutex.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 // Shows the progress of a long task on stderr: a progress bar on a terminal, otherwise one line
 // every few seconds. Thread-safe.
@@ -36,4 +36,4 @@ class Progress {
   TimePoint next_draw_ ABSL_GUARDED_BY(mutex_);
 };
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench

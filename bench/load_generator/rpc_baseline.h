@@ -3,9 +3,9 @@
 #include <string>
 
 #include "base/error.h"
-#include "cli/bench/load.h"
+#include "load.h"
 
-namespace vectron::cli {
+namespace vectron::bench {
 
 struct RpcBaselineOptions {
   std::string server;
@@ -17,4 +17,4 @@ struct RpcBaselineOptions {
 // stdout as JSON.
 Status RunRpcBaseline(const RpcBaselineOptions& options);
 
-}  // namespace vectron::cli
+}  // namespace vectron::bench
