@@ -47,7 +47,8 @@ endif()
 
 # Cost of an RPC between two nodes.
 add_executable(peer_bench peer_bench.cc)
-target_link_libraries(peer_bench PRIVATE vectron_cluster CLI11::CLI11)
+target_link_libraries(peer_bench PRIVATE vectron_cluster vectron_proto_status CLI11::CLI11
+                                         gRPC::grpc++)
 
 get_property(targets DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
 list(REMOVE_ITEM targets benchmarks)

@@ -14,9 +14,9 @@
 #include "base/mutex.h"
 #include "cluster/peer/worker_service.h"
 #include "cluster/peer/worker_stubs.h"
-#include "net/grpc/channel.h"
 #include "net/grpc/client/unary_client_call.h"
 #include "net/grpc/grpc_server.h"
+#include "net/testing/grpcpp_client.h"
 
 // Measures the client and server CPU cost of an RPC between two processes at several concurrency
 // levels. There are four workloads: an empty RPC sent with the gRPC library's client, the same RPC
@@ -143,7 +143,7 @@ void RunGrpcClient(const std::string& address, CallRunner* calls) {
     grpc::Status status;
     std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
   };
-  grpc::GenericStub stub(net::MakeChannel(address, {.dedicated_connection = true}));
+  grpc::GenericStub stub(net::MakeGrpcppChannel(address));
   grpc::CompletionQueue queue;
   Thread poller("poller", ThreadPriority::kNormal, [&] {
     void* tag = nullptr;
@@ -156,7 +156,7 @@ void RunGrpcClient(const std::string& address, CallRunner* calls) {
   });
   calls->Run([&] {
     auto* call = new Call;
-    net::SetDeadline(SystemClock().Now() + std::chrono::seconds(10), SystemClock(), &call->context);
+    net::SetTimeout(std::chrono::seconds(10), &call->context);
     const grpc::Slice slice("");
     call->reader =
         stub.PrepareUnaryCall(&call->context, "/bench/Empty", grpc::ByteBuffer(&slice, 1), &queue);

@@ -2,6 +2,7 @@
 
 #include <functional>
 
+#include "net/grpc/status.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::bench {
@@ -24,7 +25,7 @@ void Search(const index::VectorIndex& index, Call* call) {
       point->set_score(index::ScoreOf(index.options().metric, hit.distance));
     }
   }
-  call->Finish(grpc::Status::OK);
+  call->Finish(net::GrpcStatus::Ok());
 }
 
 }  // namespace

@@ -10,8 +10,8 @@ option(VECTRON_ARCHIVES "Link libraries statically where an archive is available
        ${VECTRON_ARCHIVES_DEFAULT})
 
 # These libraries are always linked dynamically. They parse untrusted network input, so they must
-# get security fixes through system updates. Static libraries that depend on them, such as gRPC, use
-# the same shared libraries.
+# get security fixes through system updates. Static libraries that depend on them use the same shared
+# libraries.
 set(VECTRON_ALWAYS_SHARED "/lib(ssl|crypto|jwt|nghttp2|curl|archive|pugixml)\\.so")
 
 # Sets `result` to the static archive next to a shared library, or to `library` itself if there is

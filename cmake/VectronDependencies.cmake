@@ -2,7 +2,6 @@
 find_package(Threads REQUIRED)
 find_package(absl REQUIRED)
 find_package(Protobuf REQUIRED)
-find_package(gRPC CONFIG REQUIRED)
 find_package(RocksDB CONFIG REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(fmt REQUIRED)
@@ -23,6 +22,9 @@ if(VECTRON_BUILD_TESTS)
 endif()
 if(VECTRON_BUILD_BENCHMARKS)
   find_package(benchmark REQUIRED)
+endif()
+if(VECTRON_BUILD_TESTS OR VECTRON_BUILD_BENCHMARKS)
+  find_package(gRPC CONFIG REQUIRED)  # an independent client; the server does not link it
 endif()
 
 vectron_use_archives()

@@ -47,7 +47,7 @@ class Client {
     }
   }
   ~Client() {
-    session_.Close({grpc::StatusCode::UNAVAILABLE, "closed"});
+    session_.Close({absl::StatusCode::kUnavailable, "closed"});
     DrainEvents();
     VECTRON_CHECK(ended_count_ == calls_.size());
   }
@@ -99,7 +99,7 @@ std::string ServerResponses(bool with_message) {
       server.WriteAndFinish(stream.get(), std::string(3'000, 'y'));
     } else {
       // The '%' exercises the percent-encoding of the grpc-message trailer.
-      server.Finish(stream.get(), {grpc::StatusCode::NOT_FOUND, "50% of it", "details"});
+      server.Finish(stream.get(), {absl::StatusCode::kNotFound, "50% of it", "details"});
     }
   }
   server.Send(1 << 20, &out);

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "fuzz_target.h"
 #include "net/grpc/http2_session.h"
+#include "net/grpc/status.h"
 #include "net/testing/http2_peer.h"
 
 // Input: the bytes a client sends to the gRPC port, delivered in chunks. The server echoes each
@@ -98,7 +99,7 @@ class Server {
     }
     if (!call->input_ended || call->is_writing || call->finished) return;
     call->finished = true;
-    session_.Finish(&call->stream, grpc::Status::OK);
+    session_.Finish(&call->stream, net::GrpcStatus::Ok());
   }
 
   void Read(Call* call) {

@@ -1,20 +1,18 @@
-# vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...] [COLD [a.proto ...]]
+# vectron_proto(<name> PROTOS a.proto ... [DEPS x ...] [COLD [a.proto ...]]
 #               [FROM directory INTO subdirectory])
 #   A library of the C++ code that protoc generates from PROTOS, which are relative to this
-#   directory. GRPC also generates the services. The code is written to the build tree and compiled
-#   without Vectron's warning flags. Include paths mirror the .proto paths:
-#   "vectron/v1/vectron.pb.h", "vectron/v1/vectron.grpc.pb.h".
+#   directory. The code is written to the build tree and compiled without Vectron's warning flags.
+#   Include paths mirror the .proto paths: "vectron/v1/vectron.pb.h".
 #
 #   COLD marks the listed files, or all if none is listed, as cold code, which is compiled with less
-#   optimization. The generated services are always cold, because the server does not use them.
+#   optimization.
 #
 #   FROM takes PROTOS from another directory. Their include paths then start with INTO.
 set(VECTRON_PROTO_OUT "${CMAKE_CURRENT_BINARY_DIR}/generated")
 file(MAKE_DIRECTORY "${VECTRON_PROTO_OUT}")
-find_program(VECTRON_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 
 function(vectron_proto name)
-  cmake_parse_arguments(ARG "GRPC" "FROM;INTO" "PROTOS;DEPS;COLD" ${ARGN})
+  cmake_parse_arguments(ARG "" "FROM;INTO" "PROTOS;DEPS;COLD" ${ARGN})
   if("COLD" IN_LIST ARG_KEYWORDS_MISSING_VALUES)
     set(ARG_COLD ${ARG_PROTOS})
   endif()
@@ -31,22 +29,14 @@ function(vectron_proto name)
   foreach(proto IN LISTS ARG_PROTOS)
     string(REGEX REPLACE "\\.proto$" "" stem "${proto}")
     set(outputs "${out}/${stem}.pb.cc" "${out}/${stem}.pb.h")
-    set(arguments "--cpp_out=${out}")
     set(cold)
     if(proto IN_LIST ARG_COLD)
       set(cold COLD)
     endif()
     vectron_precompile(${name} ${cold} SOURCES "${out}/${stem}.pb.cc")
-    if(ARG_GRPC)
-      vectron_precompile(${name} COLD SOURCES "${out}/${stem}.grpc.pb.cc")
-      list(APPEND outputs "${out}/${stem}.grpc.pb.cc"
-           "${out}/${stem}.grpc.pb.h")
-      list(APPEND arguments "--grpc_out=${out}"
-           "--plugin=protoc-gen-grpc=${VECTRON_GRPC_PLUGIN}")
-    endif()
     add_custom_command(
       OUTPUT ${outputs}
-      COMMAND protobuf::protoc "--proto_path=${from}" ${arguments} "${from}/${proto}"
+      COMMAND protobuf::protoc "--proto_path=${from}" "--cpp_out=${out}" "${from}/${proto}"
       # Depend on all of the .proto files, because they may import each other.
       DEPENDS ${inputs} protobuf::protoc
       COMMENT "protoc ${proto}"
@@ -58,9 +48,6 @@ function(vectron_proto name)
   add_dependencies(generated_sources ${name}_sources)
   target_include_directories(${name} SYSTEM PUBLIC "${VECTRON_PROTO_OUT}")
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf ${ARG_DEPS})
-  if(ARG_GRPC)
-    target_link_libraries(${name} PUBLIC gRPC::grpc++)
-  endif()
 endfunction()
 
 # The google.rpc error model, sent in the grpc-status-details-bin trailer.
@@ -72,7 +59,22 @@ vectron_proto(vectron_proto_model PROTOS vectron/internal/payload_index.proto
                                          vectron/model/settings.proto
               COLD vectron/model/settings.proto)
 # The public API.
-vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
+vectron_proto(vectron_proto_v1 PROTOS vectron/v1/vectron.proto)
+# Its grpc++ stubs, for tests.
+if(VECTRON_BUILD_TESTS)
+  set(stubs "${VECTRON_PROTO_OUT}/vectron/v1/vectron.grpc.pb")
+  find_program(VECTRON_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
+  add_custom_command(
+    OUTPUT "${stubs}.cc" "${stubs}.h"
+    COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}"
+            "--grpc_out=${VECTRON_PROTO_OUT}" "--plugin=protoc-gen-grpc=${VECTRON_GRPC_PLUGIN}"
+            "${CMAKE_CURRENT_SOURCE_DIR}/vectron/v1/vectron.proto"
+    DEPENDS vectron/v1/vectron.proto protobuf::protoc
+    VERBATIM)
+  add_library(vectron_proto_v1_stubs STATIC "${stubs}.cc")
+  vectron_precompile(vectron_proto_v1_stubs COLD SOURCES "${stubs}.cc")
+  target_link_libraries(vectron_proto_v1_stubs PUBLIC vectron_proto_v1 gRPC::grpc++)
+endif()
 # Qdrant's gRPC API. The service files are compiled only for their descriptors, which gRPC server
 # reflection returns.
 vectron_proto(vectron_proto_qdrant FROM "${VECTRON_QDRANT_PROTO_DIR}" INTO qdrant

@@ -12,7 +12,8 @@ vectron_library(vectron_load_generator
     rpc_baseline.cc
     search.cc
     verify.cc
-  DEPS vectron_cli vectron_texmex)
+  DEPS vectron_cli vectron_texmex
+  PRIVATE_DEPS vectron_proto_grpc)
 
 add_executable(vectron-bench main.cc)
 vectron_precompile(vectron-bench COLD SOURCES main.cc)

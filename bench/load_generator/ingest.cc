@@ -12,9 +12,9 @@
 #include "base/mutex.h"
 #include "base/random.h"
 #include "cli/client.h"
-#include "net/grpc/status.h"
 #include "progress.h"
 #include "texmex.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::bench {
 namespace {
@@ -129,11 +129,9 @@ class Ingester {
     const TimePoint start = SystemClock().Now();
     for (int attempt = 0;; ++attempt) {
       state->request.mutable_session()->set_acked_below(AckedBelow(sequence));
-      grpc::ClientContext context;
-      cli::SetTimeout(&context, options_.timeout);
-      v1::WriteResponse response;
-      const Status status = net::FromGrpcStatus(
-          state->client.stub().StoreVector(&context, state->request, &response));
+      const Status status =
+          state->client.Call<v1::WriteResponse>("StoreVector", state->request, options_.timeout)
+              .status();
       if (status.ok()) {
         MarkFinished(sequence);
         return status;
@@ -235,20 +233,15 @@ Status CreateCollection(const IngestOptions& options, uint32_t dimension, cli::C
   vector->mutable_hnsw()->set_m(requested.hnsw.m);
   vector->mutable_hnsw()->set_ef_construction(requested.hnsw.ef_construction);
   vector->mutable_hnsw()->set_ef_search(requested.hnsw.ef_search);
-  grpc::ClientContext context;
-  cli::SetTimeout(&context, options.timeout);
-  v1::CreateCollectionResponse response;
-  return net::FromGrpcStatus(client->stub().CreateCollection(&context, request, &response));
+  return client->Call<v1::CreateCollectionResponse>("CreateCollection", request, options.timeout)
+      .status();
 }
 
 StatusOr<v1::Stats> FetchStats(const IngestOptions& options, cli::Client* client) {
   v1::GetCollectionRequest request;
   request.set_name(options.collection.name);
-  grpc::ClientContext context;
-  cli::SetTimeout(&context, options.timeout);
-  v1::GetCollectionResponse response;
-  VECTRON_RETURN_IF_ERROR(
-      net::FromGrpcStatus(client->stub().GetCollection(&context, request, &response)));
+  VECTRON_ASSIGN_OR_RETURN(const auto response, client->Call<v1::GetCollectionResponse>(
+                                                    "GetCollection", request, options.timeout));
   return response.stats();
 }
 

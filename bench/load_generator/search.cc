@@ -12,9 +12,9 @@
 #include "base/json_object.h"
 #include "cli/client.h"
 #include "model/limits.h"
-#include "net/grpc/status.h"
 #include "progress.h"
 #include "texmex.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::bench {
 namespace {
@@ -100,11 +100,8 @@ class Searcher {
     query->set_ef(ef);
     query->set_exact(options_.exact);
     if (options_.with_payload) request.mutable_select()->set_payload(true);
-    grpc::ClientContext context;
-    cli::SetTimeout(&context, options_.timeout);
-    v1::SearchResponse response;
-    VECTRON_RETURN_IF_ERROR(
-        net::FromGrpcStatus(clients_[slot]->stub().Search(&context, request, &response)));
+    VECTRON_ASSIGN_OR_RETURN(const auto response, clients_[slot]->Call<v1::SearchResponse>(
+                                                      "Search", request, options_.timeout));
     if (response.results_size() != 1) {
       return Internal(fmt::format("{} results for one query", response.results_size()));
     }

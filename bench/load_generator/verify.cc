@@ -12,9 +12,9 @@
 #include "cli/client.h"
 #include "cli/json_writer.h"
 #include "ingest.h"
-#include "net/grpc/status.h"
 #include "progress.h"
 #include "texmex.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::bench {
 namespace {
@@ -78,11 +78,8 @@ class Verifier {
     request.mutable_select()->set_vectors(true);
     Progress progress("verify", "points", results->acked, options_.quiet);
     for (;;) {
-      grpc::ClientContext context;
-      cli::SetTimeout(&context, kTimeout);
-      v1::ScrollResponse response;
-      VECTRON_RETURN_IF_ERROR(
-          net::FromGrpcStatus(client_.stub().Scroll(&context, request, &response)));
+      VECTRON_ASSIGN_OR_RETURN(const auto response,
+                               client_.Call<v1::ScrollResponse>("Scroll", request, kTimeout));
       for (const v1::Record& record : response.points()) Check(record, seen, results);
       progress.Update(results->read);
       if (!response.has_next()) return OkStatus();
@@ -118,11 +115,8 @@ class Verifier {
   Status Count(VerifyResults* results) {
     v1::CountRequest request;
     request.set_collection(options_.collection);
-    grpc::ClientContext context;
-    cli::SetTimeout(&context, kTimeout);
-    v1::CountResponse response;
-    VECTRON_RETURN_IF_ERROR(
-        net::FromGrpcStatus(client_.stub().Count(&context, request, &response)));
+    VECTRON_ASSIGN_OR_RETURN(const auto response,
+                             client_.Call<v1::CountResponse>("Count", request, kTimeout));
     results->counted = response.count();
     return OkStatus();
   }
@@ -155,11 +149,8 @@ class Verifier {
     query->set_k(10);
     query->set_ef(kSearchEf);
     query->set_exact(exact);
-    grpc::ClientContext context;
-    cli::SetTimeout(&context, kTimeout);
-    v1::SearchResponse response;
-    VECTRON_RETURN_IF_ERROR(
-        net::FromGrpcStatus(client_.stub().Search(&context, request, &response)));
+    VECTRON_ASSIGN_OR_RETURN(const auto response,
+                             client_.Call<v1::SearchResponse>("Search", request, kTimeout));
     if (response.results_size() != 1) return Internal("expected exactly one result for one query");
     const auto& points = response.results(0).points();
     const bool is_found = std::any_of(points.begin(), points.end(), [row](const auto& point) {

@@ -3,19 +3,28 @@
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
+#include <future>
 #include <optional>
 
 #include "base/atomic_file.h"
+#include "base/check.h"
 #include "base/clock.h"
-#include "net/grpc/channel.h"
+#include "net/grpc/client/unary_client_call.h"
+#include "net/grpc/status.h"
+#include "net/tls_context.h"
 #include "net/x509.h"
 #include "server/access_settings.h"
 
 namespace vectron::cli {
 namespace {
 
-net::ChannelOptions& ProcessChannelOptions() {
-  static net::ChannelOptions options{.dedicated_connection = true};
+constexpr std::chrono::milliseconds kConnectPollPeriod{2};
+
+net::ClientConnectionOptions& ProcessConnectionOptions() {
+  // The timeouts are long because handshakes and pings are slow on a busy machine.
+  static net::ClientConnectionOptions options{.connect_timeout = std::chrono::seconds(5),
+                                              .keepalive_interval = std::chrono::seconds(10),
+                                              .keepalive_timeout = std::chrono::seconds(5)};
   return options;
 }
 
@@ -24,7 +33,8 @@ Status LoadTrustedRoots(const std::string& path) {
   if (!roots.has_value()) return InvalidArgument(path + " does not exist");
   const Status parsed = net::ValidityOf(*roots).status();
   if (!parsed.ok()) return Annotate(parsed, path);
-  ProcessChannelOptions().trusted_roots = *roots;
+  VECTRON_ASSIGN_OR_RETURN(ProcessConnectionOptions().tls,
+                           net::TlsContext::Make({.trusted_roots = *roots}));
   return OkStatus();
 }
 
@@ -45,13 +55,13 @@ void AddCredentialFlags(CLI::App* command) {
   command
       ->add_option_function<std::string>(
           "--tls-server-name",
-          [](const std::string& name) { ProcessChannelOptions().tls_server_name = name; },
+          [](const std::string& name) { ProcessConnectionOptions().tls_server_name = name; },
           "name that the server's certificate must have; defaults to the host of --server")
       ->type_name("NAME")
       ->envname("VECTRON_TLS_SERVER_NAME");
   command
       ->add_option_function<std::string>(
-          "--api-key", [](const std::string& key) { ProcessChannelOptions().api_key = key; },
+          "--api-key", [](const std::string& key) { ProcessConnectionOptions().api_key = key; },
           "API key or JWT; prefer the VECTRON_API_KEY environment variable, because other users "
           "of this machine can see command-line arguments")
       ->type_name("KEY")
@@ -61,27 +71,55 @@ void AddCredentialFlags(CLI::App* command) {
       });
 }
 
-Client::Client(const std::string& server)
-    : server_(server),
-      channel_(net::MakeChannel(server, ProcessChannelOptions())),
-      stub_(v1::Vectron::NewStub(channel_)) {}
-
-Status Client::WaitConnected(std::chrono::milliseconds timeout) {
-  const gpr_timespec deadline =
-      gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
-                   gpr_time_from_millis(static_cast<int64_t>(timeout.count()), GPR_TIMESPAN));
-  if (channel_->WaitForConnected(deadline)) return OkStatus();
-  const char* const hint = ProcessChannelOptions().trusted_roots.empty()
-                               ? ""
-                               : ": the server may be down or may not use TLS, or its certificate "
-                                 "may be expired, issued for another host name or not signed by "
-                                 "--ca-cert";
-  return MakeError(Reason::kUnavailable,
-                   fmt::format("cannot connect to a vectron server at {} (gRPC){}", server_, hint));
+Client::~Client() {
+  if (loop_ != nullptr) loop_->Stop();
 }
 
-void SetTimeout(grpc::ClientContext* context, std::chrono::milliseconds timeout) {
-  net::SetDeadline(SystemClock().Now() + timeout, SystemClock(), context);
+Status Client::CreateChannel() {
+  net::ClientChannelOptions options{.connection = ProcessConnectionOptions()};
+  options.connection.address = server_;
+  VECTRON_ASSIGN_OR_RETURN(loop_, net::EventLoop::Start({.name = "client"}));
+  VECTRON_ASSIGN_OR_RETURN(channel_, net::ClientChannel::Make(options, loop_.get()));
+  return OkStatus();
+}
+
+Status Client::WaitConnected(std::chrono::milliseconds timeout) {
+  if (channel_ == nullptr) VECTRON_RETURN_IF_ERROR(CreateChannel());
+  const TimePoint deadline = SystemClock().Now() + timeout;
+  StatusOr<bool> is_connected = false;
+  for (;;) {
+    loop_->RunAndWait([&] { is_connected = channel_->PollConnected(); });
+    if (is_connected.value_or(false)) return OkStatus();
+    if (SystemClock().Now() >= deadline) break;
+    SleepUntil(SystemClock().Now() + kConnectPollPeriod);
+  }
+  std::string message = fmt::format("cannot connect to a vectron server at {} (gRPC)", server_);
+  if (ProcessConnectionOptions().tls != nullptr) {
+    message +=
+        ": the server may be down or may not use TLS, or its certificate may be expired, issued "
+        "for another host name or not signed by --ca-cert";
+    if (!is_connected.ok()) message += " (" + std::string(is_connected.status().message()) + ")";
+  }
+  return MakeError(Reason::kUnavailable, message);
+}
+
+Status Client::CallPath(std::string_view path, const google::protobuf::MessageLite& request,
+                        std::chrono::milliseconds timeout,
+                        google::protobuf::MessageLite* response) {
+  VECTRON_CHECK(channel_ != nullptr);
+  std::promise<StatusOr<std::string>> promise;
+  std::future<StatusOr<std::string>> future = promise.get_future();
+  channel_->Start(std::make_shared<net::UnaryClientCall>(
+      net::ClientCall::Options{
+          .method = path, .deadline = SystemClock().Now() + timeout, .timeout = timeout},
+      request.SerializeAsString(),
+      [promise = std::move(promise)](const net::CallOutcome& outcome, std::string bytes) mutable {
+        if (!outcome.status.ok()) return promise.set_value(net::FromGrpcStatus(outcome.status));
+        promise.set_value(std::move(bytes));
+      }));
+  VECTRON_ASSIGN_OR_RETURN(const std::string bytes, future.get());
+  if (response->ParseFromString(bytes)) return OkStatus();
+  return Internal(fmt::format("{} sent a malformed response", server_));
 }
 
 }  // namespace vectron::cli

@@ -1,13 +1,16 @@
 #pragma once
 
-#include <grpcpp/grpcpp.h>
+#include <google/protobuf/message_lite.h>
 
 #include <chrono>
 #include <memory>
 #include <string>
+#include <string_view>
+#include <utility>
 
 #include "base/error.h"
-#include "vectron/v1/vectron.grpc.pb.h"
+#include "net/event_loop.h"
+#include "net/grpc/client/client_channel.h"
 
 namespace CLI {
 class App;
@@ -19,26 +22,40 @@ namespace vectron::cli {
 // process uses them.
 void AddCredentialFlags(CLI::App* command);
 
-// A client of a server's public gRPC API. Each Client has its own TCP connection, which it opens on
-// the first call. Not thread-safe.
+// A blocking client of a server's public gRPC API. Each Client has its own TCP connection and I/O
+// thread. Not thread-safe.
 class Client {
  public:
   // `server` is HOST:PORT.
-  explicit Client(const std::string& server);
+  explicit Client(std::string server) : server_(std::move(server)) {}
+  ~Client();
+  Client(const Client&) = delete;
+  Client& operator=(const Client&) = delete;
 
-  v1::Vectron::Stub& stub() { return *stub_; }
-  const std::shared_ptr<grpc::Channel>& channel() const { return channel_; }
-
-  // Waits for the connection. Returns UNAVAILABLE if it is not established within `timeout`.
+  // Connects, retrying until `timeout`, and then returns UNAVAILABLE. Returns INVALID_ARGUMENT for
+  // a malformed address. Must succeed before the first call.
   Status WaitConnected(std::chrono::milliseconds timeout);
 
- private:
-  const std::string server_;
-  const std::shared_ptr<grpc::Channel> channel_;
-  const std::unique_ptr<v1::Vectron::Stub> stub_;
-};
+  // Calls a unary method of the Vectron service, such as "Search". If the connection was lost, the
+  // call reconnects, and fails if that attempt does.
+  template <typename Response>
+  StatusOr<Response> Call(std::string_view method, const google::protobuf::MessageLite& request,
+                          std::chrono::milliseconds timeout) {
+    Response response;
+    VECTRON_RETURN_IF_ERROR(
+        CallPath("/vectron.v1.Vectron/" + std::string(method), request, timeout, &response));
+    return response;
+  }
+  // Like Call, for any service. `path` is "/package.Service/Method".
+  Status CallPath(std::string_view path, const google::protobuf::MessageLite& request,
+                  std::chrono::milliseconds timeout, google::protobuf::MessageLite* response);
 
-// Sets the call's deadline to `timeout` from now.
-void SetTimeout(grpc::ClientContext* context, std::chrono::milliseconds timeout);
+ private:
+  Status CreateChannel();
+
+  const std::string server_;
+  std::unique_ptr<net::EventLoop> loop_;
+  std::shared_ptr<net::ClientChannel> channel_;  // Null until WaitConnected.
+};
 
 }  // namespace vectron::cli

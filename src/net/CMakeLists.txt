@@ -4,7 +4,6 @@ vectron_library(vectron_net
     dns.cc
     event_loop.cc
     grpc/call_dispatcher.cc
-    grpc/channel.cc
     grpc/client/client_call.cc
     grpc/client/client_channel.cc
     grpc/client/client_connection.cc
@@ -27,9 +26,9 @@ vectron_library(vectron_net
     timer.cc
     tls_context.cc
     x509.cc
-  DEPS vectron_base gRPC::grpc++ protobuf::libprotobuf vectron_nghttp2
-  PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings absl::synchronization
-               Boost::headers OpenSSL::SSL ZLIB::ZLIB)
+  DEPS vectron_base protobuf::libprotobuf vectron_nghttp2
+  PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings Boost::headers
+               OpenSSL::SSL ZLIB::ZLIB)
 if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # GCC warns that ThreadSanitizer does not support the memory fences in Asio. The warning can be
   # ignored, because Asio also takes locks there, which ThreadSanitizer does track.
@@ -55,7 +54,7 @@ vectron_test(grpc_server_test
     grpc/grpc_wire_test.cc
     grpc/http2_session_test.cc
     grpc/status_test.cc
-  DEPS vectron_net vectron_proto_grpc vectron_proto_status)
+  DEPS vectron_net vectron_proto_grpc vectron_proto_status gRPC::grpc++)
 
 vectron_test(grpc_client_test
   SOURCES grpc/client/client_channel_test.cc

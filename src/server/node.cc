@@ -1,7 +1,6 @@
 #include "server/node.h"
 
 #include <fmt/format.h>
-#include <grpcpp/grpcpp.h>
 #include <unistd.h>
 
 #include <algorithm>

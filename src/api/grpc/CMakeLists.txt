@@ -23,5 +23,5 @@ if(NOT VECTRON_SANITIZE MATCHES "thread")
       grpc_service_test.cc
       request_parser_test.cc
       grpc_response_test.cc
-    DEPS vectron_api_grpc vectron_gateway_testing vectron_proto_status)
+    DEPS vectron_api_grpc vectron_gateway_testing vectron_proto_status vectron_proto_v1_stubs)
 endif()

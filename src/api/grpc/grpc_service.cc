@@ -240,7 +240,7 @@ class GrpcService final : public ClientService {
           if (projected.ok()) projected = ApplyProjection(*lookup, &result->lookup_result);
           if (!projected.ok()) return FinishWithError(call, projected);
           FillGroups(std::move(result->groups_result), result->lookup_result, call->response());
-          call->Finish(grpc::Status::OK);
+          call->Finish(net::GrpcStatus::Ok());
         });
   }
 
@@ -285,7 +285,7 @@ class GrpcService final : public ClientService {
             call, *projection, [call](gateway::RecordsResult result) {
               FillRecords(std::move(result.records), call->response()->mutable_points());
               FillSessionToken(result.token, call->response()->mutable_token());
-              call->Finish(grpc::Status::OK);
+              call->Finish(net::GrpcStatus::Ok());
             }));
   }
 
@@ -320,7 +320,7 @@ class GrpcService final : public ClientService {
                 FillPointId(*result.next, response->mutable_next());
               }
               FillSessionToken(result.token, response->mutable_token());
-              call->Finish(grpc::Status::OK);
+              call->Finish(net::GrpcStatus::Ok());
             }));
   }
 
@@ -385,7 +385,7 @@ class GrpcService final : public ClientService {
                             info.status(), "the settings were changed but cannot be read back", 0));
             }
             FillCollection(*info, call->response()->mutable_collection());
-            call->Finish(grpc::Status::OK);
+            call->Finish(net::GrpcStatus::Ok());
           });
     };
     gateway::ChangeSettings(SessionOf(call), name, apply_change, deadline, respond_with_collection);
@@ -505,7 +505,7 @@ class GrpcService final : public ClientService {
     return [call, fill = std::move(fill)](StatusOr<T> value) {
       if (!value.ok()) return FinishWithError(call, value.status());
       fill(*value);
-      call->Finish(grpc::Status::OK);
+      call->Finish(net::GrpcStatus::Ok());
     };
   }
 
@@ -534,7 +534,7 @@ class GrpcService final : public ClientService {
     return WithProjection<gateway::SearchResult>(
         call, projection, [call](gateway::SearchResult result) {
           FillSearchResponse(std::move(result), call->response());
-          call->Finish(grpc::Status::OK);
+          call->Finish(net::GrpcStatus::Ok());
         });
   }
 
@@ -554,7 +554,7 @@ class GrpcService final : public ClientService {
       if (!result.ok()) return FinishWithError(call, result.status());
       FillSessionToken(result->token, call->response()->mutable_token());
       call->response()->set_changed_count(result->changed_count);
-      if (result->status.ok()) return call->Finish(grpc::Status::OK);
+      if (result->status.ok()) return call->Finish(net::GrpcStatus::Ok());
       const std::vector<PointId> ids =
           HasMixedOutcomes(*result) ? WrittenIds(call->request()) : std::vector<PointId>();
       if (ids.empty()) return FinishWithError(call, result->status);

@@ -9,10 +9,10 @@
 
 #include "base/thread.h"
 #include "gateway/testing/fake_cluster.h"
-#include "net/grpc/channel.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/service.h"
 #include "net/grpc/status.h"
+#include "net/testing/grpcpp_client.h"
 #include "vectron/v1/vectron.grpc.pb.h"
 
 // Tests the service over loopback with a real client, server and gateway.
@@ -45,7 +45,7 @@ class GrpcServiceTest : public ::testing::Test {
         {.listen = "127.0.0.1:0", .message_bytes_max = limits.request_bytes_max}, {service_.get()});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
-    channel_ = net::MakeChannel(server_->address(), {.dedicated_connection = true});
+    channel_ = net::MakeGrpcppChannel(server_->address());
     stub_ = v1::Vectron::NewStub(channel_);
   }
 
@@ -56,7 +56,7 @@ class GrpcServiceTest : public ::testing::Test {
   grpc::Status Call(Method method, const Request& request, Response* response,
                     milliseconds timeout = milliseconds(10'000)) {
     grpc::ClientContext context;
-    net::SetDeadline(SystemClock().Now() + timeout, SystemClock(), &context);
+    net::SetTimeout(timeout, &context);
     return ((*stub_).*method)(&context, request, response);
   }
   template <typename Response, typename Method, typename Request>
@@ -472,7 +472,7 @@ TEST_F(GrpcServiceTest, ConnectionSurvivesOversizedMessage) {
 TEST_F(GrpcServiceTest, RejectsUnparsableMessage) {
   grpc::GenericStub generic(channel_);
   grpc::ClientContext context;
-  net::SetDeadline(SystemClock().Now() + milliseconds(10'000), SystemClock(), &context);
+  net::SetTimeout(milliseconds(10'000), &context);
   const grpc::Slice slice("\xff\xff\xff garbage");
   const grpc::ByteBuffer request(&slice, 1);
   grpc::CompletionQueue queue;

@@ -240,7 +240,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     Finish(has_parse_error ? net::ToGrpcStatus(InvalidArgument(
                                  "a message could not be parsed as a StoreVectorsRequest; all "
                                  "earlier messages were acknowledged"))
-                           : grpc::Status::OK);
+                           : net::GrpcStatus::Ok());
   }
 
   const GrpcServiceOptions options_;

@@ -11,25 +11,16 @@
 #include "cli/json_writer.h"
 #include "cli/table.h"
 #include "model/api_key.h"
-#include "net/grpc/status.h"
 
 namespace vectron::cli {
 namespace {
 
-template <typename Request, typename Response>
-StatusOr<Response> CallKeyMethod(const AdminOptions& options,
-                                 grpc::Status (v1::Vectron::Stub::*method)(grpc::ClientContext*,
-                                                                           const Request&,
-                                                                           Response*),
-                                 const Request& request) {
+template <typename Response>
+StatusOr<Response> CallKeyMethod(const AdminOptions& options, std::string_view method,
+                                 const google::protobuf::MessageLite& request) {
   Client client(options.server);
   VECTRON_RETURN_IF_ERROR(client.WaitConnected(options.timeout()));
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
-  Response response;
-  VECTRON_RETURN_IF_ERROR(
-      net::FromGrpcStatus((client.stub().*method)(&context, request, &response)));
-  return response;
+  return client.Call<Response>(method, request, options.timeout());
 }
 
 std::string_view LevelName(v1::AccessLevel level) { return AccessName(static_cast<Access>(level)); }
@@ -102,8 +93,8 @@ Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
   permissions->set_tenant_field(key.tenant_field);
   if (!key.tenant_value.empty()) permissions->set_tenant_text(key.tenant_value);
   if (key.tenant_integer.has_value()) permissions->set_tenant_integer(*key.tenant_integer);
-  VECTRON_ASSIGN_OR_RETURN(const v1::CreateApiKeyResponse response,
-                           CallKeyMethod(options, &v1::Vectron::Stub::CreateApiKey, request));
+  VECTRON_ASSIGN_OR_RETURN(const auto response, CallKeyMethod<v1::CreateApiKeyResponse>(
+                                                    options, "CreateApiKey", request));
   if (!options.json) {
     fmt::print(stderr, "Created API key '{}'. Its secret cannot be shown again.\n", key.name);
     fmt::print("{}\n", response.secret());
@@ -120,8 +111,8 @@ Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
 
 Status ListKeys(const AdminOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(
-      const v1::ListApiKeysResponse response,
-      CallKeyMethod(options, &v1::Vectron::Stub::ListApiKeys, v1::ListApiKeysRequest()));
+      const auto response,
+      CallKeyMethod<v1::ListApiKeysResponse>(options, "ListApiKeys", v1::ListApiKeysRequest()));
   if (options.json) {
     JsonWriter json;
     json.BeginArray("keys");
@@ -147,8 +138,8 @@ Status ListKeys(const AdminOptions& options) {
 Status RevokeKey(const AdminOptions& options, const std::string& name) {
   v1::RevokeApiKeyRequest request;
   request.set_name(name);
-  VECTRON_ASSIGN_OR_RETURN(const v1::RevokeApiKeyResponse response,
-                           CallKeyMethod(options, &v1::Vectron::Stub::RevokeApiKey, request));
+  VECTRON_ASSIGN_OR_RETURN(const auto response, CallKeyMethod<v1::RevokeApiKeyResponse>(
+                                                    options, "RevokeApiKey", request));
   JsonWriter json;
   json.Field("map_version", uint64_t{response.map_version()});
   fmt::print("{}", options.json ? json.Finish() : fmt::format("Revoked API key '{}'.\n", name));

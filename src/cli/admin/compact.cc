@@ -9,7 +9,6 @@
 #include "cli/json_writer.h"
 #include "cli/table.h"
 #include "model/collection.h"
-#include "net/grpc/status.h"
 
 namespace vectron::cli {
 namespace {
@@ -22,17 +21,15 @@ v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::Gro
   v1::CompactShardRequest request;
   request.set_collection(shard.collection());
   request.set_shard_id(shard.shard_id());
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
+  const auto result =
+      client->Call<v1::CompactShardResponse>("CompactShard", request, options.timeout());
+  if (result.ok()) return *result;
   v1::CompactShardResponse response;
-  const Status status =
-      net::FromGrpcStatus(client->stub().CompactShard(&context, request, &response));
-  if (status.ok()) return response;
   for (const auto& replica : shard.replicas()) {
     v1::CompactShardResponse::Replica* failed = response.add_replicas();
     failed->set_node_id(replica.node_id());
     failed->set_replica_id(replica.replica_id());
-    failed->set_failure(status.ToString(absl::StatusToStringMode::kWithNoExtraData));
+    failed->set_failure(result.status().ToString(absl::StatusToStringMode::kWithNoExtraData));
   }
   return response;
 }

@@ -8,7 +8,6 @@
 #include "cli/json_writer.h"
 #include "cli/table.h"
 #include "model/collection.h"
-#include "net/grpc/status.h"
 
 namespace vectron::cli {
 namespace {
@@ -52,12 +51,7 @@ StatusOr<v1::VerifyShardResponse> CallVerifyShard(const AdminOptions& options,
   v1::VerifyShardRequest request;
   request.set_collection(collection);
   request.set_shard_id(shard);
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
-  v1::VerifyShardResponse response;
-  VECTRON_RETURN_IF_ERROR(
-      net::FromGrpcStatus(client->stub().VerifyShard(&context, request, &response)));
-  return response;
+  return client->Call<v1::VerifyShardResponse>("VerifyShard", request, options.timeout());
 }
 
 size_t CountWithOutcome(const std::vector<ShardComparison>& shards, Outcome outcome) {

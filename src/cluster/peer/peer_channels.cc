@@ -32,16 +32,16 @@ Status UnknownOutcome(std::string_view cause) {
 Status ToStatus(const net::CallOutcome& outcome, const PeerCallOptions& options) {
   Status status = net::FromGrpcStatus(outcome.status);
   if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
-  const std::string& cause = outcome.status.error_message();
+  const std::string& cause = outcome.status.message;
   if (options.is_mutation) {
     return outcome.maybe_processed ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
   }
-  switch (outcome.status.error_code()) {
-    case grpc::StatusCode::DEADLINE_EXCEEDED:
+  switch (outcome.status.code) {
+    case absl::StatusCode::kDeadlineExceeded:
       return MakeError(Reason::kDeadlineExceeded, cause);
-    case grpc::StatusCode::CANCELLED:
+    case absl::StatusCode::kCancelled:
       return MakeError(Reason::kCancelled, cause);
-    case grpc::StatusCode::RESOURCE_EXHAUSTED:
+    case absl::StatusCode::kResourceExhausted:
       return MakeError(Reason::kResponseTooLarge, cause);
     default:
       return MakeError(Reason::kUnavailable, cause);
@@ -116,7 +116,7 @@ void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions&
     const Duration left = options.deadline - SystemClock().Now();
     if (left <= Duration::zero()) {
       return done(ToStatus(
-          {{grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
+          {{absl::StatusCode::kDeadlineExceeded, "the deadline expired before the call started"},
            /*maybe_processed=*/false},
           options));
     }

@@ -53,7 +53,7 @@ void IncomingCall::OnWritten(bool ok) {
   FinishIfIdle();
 }
 
-void IncomingCall::End(const grpc::Status& status) {
+void IncomingCall::End(const net::GrpcStatus& status) {
   // Finishing the call may release the last reference to this handler.
   const auto self = shared_from_this();
   MutexLock lock(mutex_);

@@ -1,13 +1,12 @@
 #pragma once
 
-#include <grpcpp/support/status.h>
-
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "base/mutex.h"
 #include "net/grpc/server_call.h"
+#include "net/grpc/status.h"
 
 namespace vectron::cluster {
 
@@ -16,7 +15,7 @@ namespace vectron::cluster {
 class IncomingCall : public net::CallHandler, public std::enable_shared_from_this<IncomingCall> {
  public:
   // Finishes the stream. Nothing more is sent or received. Idempotent.
-  void End(const grpc::Status& status);
+  void End(const net::GrpcStatus& status);
 
  protected:
   // Called for each message. The next one is delivered after ReadNext.
@@ -43,7 +42,7 @@ class IncomingCall : public net::CallHandler, public std::enable_shared_from_thi
   bool is_writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool peer_closed_ ABSL_GUARDED_BY(mutex_) = false;
-  grpc::Status status_ ABSL_GUARDED_BY(mutex_);
+  net::GrpcStatus status_ ABSL_GUARDED_BY(mutex_);
   std::optional<std::string> queued_response_ ABSL_GUARDED_BY(mutex_);
   std::string message_;  // Destination of the pending read.
 };

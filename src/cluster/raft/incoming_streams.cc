@@ -32,7 +32,7 @@ class IncomingMessages final : public IncomingCall {
     ReportStreamEnd();
   }
   void OnPeerClosed() override {
-    End(grpc::Status::OK);
+    End(net::GrpcStatus::Ok());
     ReportStreamEnd();
   }
 
@@ -90,7 +90,7 @@ class IncomingSnapshot final : public IncomingCall {
         [this, receiver, message = std::move(message)] { return Write(receiver, message); });
   }
   void OnPeerClosed() override {
-    End({grpc::StatusCode::ABORTED, "the stream ended before the snapshot was complete"});
+    End({absl::StatusCode::kAborted, "the stream ended before the snapshot was complete"});
   }
 
   // Runs `step` on the receiver thread. Ends the stream if the step fails or completes the
@@ -100,7 +100,7 @@ class IncomingSnapshot final : public IncomingCall {
     const bool submitted = receiver->Run([self = shared_from_this(), this, step = std::move(step)] {
       const StatusOr<bool> is_complete = step();
       if (!is_complete.ok()) return End(net::ToGrpcStatus(is_complete.status()));
-      *is_complete ? End(grpc::Status::OK) : ReadNext();
+      *is_complete ? End(net::GrpcStatus::Ok()) : ReadNext();
     });
     if (!submitted)
       End(net::ToGrpcStatus(MakeError(Reason::kOverloaded, "too many incoming snapshots")));

@@ -72,7 +72,7 @@ void RaftTransport::Stop() {
     std::swap(links, links_);
     std::swap(incoming, incoming_streams_);
   }
-  const grpc::Status cause =
+  const net::GrpcStatus cause =
       net::ToGrpcStatus(MakeError(Reason::kShuttingDown, "the process is shutting down"));
   for (const auto& [stream, from] : incoming) stream->End(cause);
   for (const auto& [node, link] : links) link->Close();
@@ -199,7 +199,7 @@ Status RaftTransport::AcceptStream(const std::shared_ptr<IncomingCall>& stream,
   // reported as lost.
   if (previous != nullptr) {
     OnStreamBroken(previous, hello.from.node);
-    previous->End({grpc::StatusCode::UNAVAILABLE, "replaced by a newer stream"});
+    previous->End({absl::StatusCode::kUnavailable, "replaced by a newer stream"});
   }
   dispatcher_.OnStreamOpened(hello.from.node);
   if (!hello.address.empty() &&

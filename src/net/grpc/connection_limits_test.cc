@@ -12,9 +12,9 @@
 #include <sstream>
 
 #include "base/testing/eventually.h"
-#include "net/grpc/channel.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/status.h"
+#include "net/testing/grpcpp_client.h"
 #include "net/testing/http2_peer.h"
 #include "net/testing/raw_connection.h"
 
@@ -49,7 +49,7 @@ size_t OpenFileCount() {
 grpc::Status Check(const std::shared_ptr<grpc::Channel>& channel) {
   grpc::GenericStub stub(channel);
   grpc::ClientContext context;
-  SetDeadline(SystemClock().Now() + seconds(10), SystemClock(), &context);
+  SetTimeout(seconds(10), &context);
   grpc::CompletionQueue queue;
   const grpc::Slice empty;
   const grpc::ByteBuffer request(&empty, 1);
@@ -74,9 +74,7 @@ TEST(GrpcServerTest, CallsOnExcessConnectionsFailWithTooManyConnections) {
                          .authenticate_peer = [](const CallMetadata&) { return OkStatus(); }},
                         {});
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto connect = [&] {
-    return MakeChannel((*server)->address(), {.dedicated_connection = true});
-  };
+  const auto connect = [&] { return MakeGrpcppChannel((*server)->address()); };
   auto first = connect();
   auto second = connect();
   EXPECT_TRUE(Check(first).ok());
@@ -143,11 +141,11 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   peer.Receive(ReadAll(fd.get()));
   sender.Join();
   EXPECT_TRUE(peer.goaway_received());
-  EXPECT_TRUE(Check(MakeChannel(server->address(), {.dedicated_connection = true})).ok());
+  EXPECT_TRUE(Check(MakeGrpcppChannel(server->address())).ok());
   const std::vector<ServerCall*> calls = service.TakeCalls();
   // The server limits a connection's unfinished calls to twice `streams_per_connection_max`.
   EXPECT_EQ(calls.size(), 16u);
-  for (ServerCall* call : calls) call->Finish(grpc::Status::OK);
+  for (ServerCall* call : calls) call->Finish(GrpcStatus::Ok());
 }
 
 TEST(GrpcServerTest, HealthChecksSucceedWhileTheirAddressHoldsItsShareOfCalls) {
@@ -163,10 +161,10 @@ TEST(GrpcServerTest, HealthChecksSucceedWhileTheirAddressHoldsItsShareOfCalls) {
     for (ServerCall* call : service.TakeCalls()) calls.push_back(call);
     return calls.size() >= 20;
   }));
-  EXPECT_TRUE(Check(MakeChannel(server->address(), {.dedicated_connection = true})).ok());
+  EXPECT_TRUE(Check(MakeGrpcppChannel(server->address())).ok());
   for (ServerCall* call : service.TakeCalls()) calls.push_back(call);
   EXPECT_EQ(calls.size(), 20u);
-  for (ServerCall* call : calls) call->Finish(grpc::Status::OK);
+  for (ServerCall* call : calls) call->Finish(GrpcStatus::Ok());
 }
 
 TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerAddressBeforeAnyMessage) {
@@ -187,21 +185,19 @@ TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerAddressBeforeAnyMessage) {
   getsockname(fd.get(), reinterpret_cast<sockaddr*>(&local), &length);
   EXPECT_EQ(calls[0]->metadata().peer_address,
             "127.0.0.1:" + std::to_string(ntohs(local.sin_port)));
-  calls[0]->Finish(grpc::Status::OK);
+  calls[0]->Finish(GrpcStatus::Ok());
   fd = OwnedFd();
 }
 
 TEST(GrpcServerTest, ConnectionChurnLeaksNoFileDescriptors) {
   auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .connections_max = 64}, {});
   ASSERT_TRUE(server.ok()) << server.status();
-  EXPECT_TRUE(Check(MakeChannel((*server)->address(), {.dedicated_connection = true})).ok());
+  EXPECT_TRUE(Check(MakeGrpcppChannel((*server)->address())).ok());
   const uint16_t port = PortOf((*server)->address());
   const size_t files_before = OpenFileCount();
   for (int i = 0; i < 3000; ++i) ASSERT_TRUE(Connect(port));
   EXPECT_TRUE(Eventually([&] { return OpenFileCount() <= files_before; }));
-  EXPECT_TRUE(Eventually([&] {
-    return Check(MakeChannel((*server)->address(), {.dedicated_connection = true})).ok();
-  }));
+  EXPECT_TRUE(Eventually([&] { return Check(MakeGrpcppChannel((*server)->address())).ok(); }));
 }
 
 TEST(GrpcServerTest, RedirectsGrpcLogOutput) {
@@ -228,7 +224,7 @@ TEST(GrpcServerTest, ClosesConnectionAfterHandshakeTimeout) {
 TEST(GrpcServerTest, ClosesConnectionAfterIdleTimeout) {
   auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .idle_timeout = milliseconds(300)}, {});
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto channel = MakeChannel((*server)->address(), {.dedicated_connection = true});
+  const auto channel = MakeGrpcppChannel((*server)->address());
   ASSERT_TRUE(Check(channel).ok());
   EXPECT_TRUE(Eventually(
       [&] { return channel->GetState(false) != grpc_connectivity_state::GRPC_CHANNEL_READY; }));

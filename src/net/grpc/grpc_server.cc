@@ -11,6 +11,7 @@
 #include "net/event_loop.h"
 #include "net/grpc/call_dispatcher.h"
 #include "net/grpc/http2_connection.h"
+#include "net/grpc/status.h"
 #include "net/listener.h"
 
 namespace vectron::net {
@@ -133,7 +134,7 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
     loop->ForEachConnection([](Connection& connection) { connection.Drain(); });
   }
   if (!call_state_.in_flight.WaitUntilDrained(grace)) {
-    const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server is shutting down");
+    const GrpcStatus cause{absl::StatusCode::kUnavailable, "the server is shutting down"};
     for (const auto& loop : loops_) {
       loop->ForEachConnection([&](Connection& connection) {
         static_cast<Http2Connection&>(connection).AbortCalls(cause);

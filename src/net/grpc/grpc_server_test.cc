@@ -15,7 +15,7 @@
 #include "base/thread.h"
 #include "grpc/health/v1/health.pb.h"
 #include "grpc/reflection/v1/reflection.pb.h"
-#include "net/grpc/channel.h"
+#include "net/testing/grpcpp_client.h"
 #include "net/testing/http2_peer.h"
 #include "net/testing/raw_connection.h"
 
@@ -49,7 +49,7 @@ class EchoService final : public Service {
   EchoService() : Service("test.Echo") {
     AddUnary<HealthCheckRequest, HealthCheckRequest>("Echo", [this](Call* call) {
       call->response()->set_service(call->request().service());
-      if (call->request().service() != "held") return call->Finish(grpc::Status::OK);
+      if (call->request().service() != "held") return call->Finish(GrpcStatus::Ok());
       MutexLock lock(mutex_);
       held_call_ = call;
       changed_.NotifyAll();
@@ -68,7 +68,7 @@ class EchoService final : public Service {
   }
   void Release() {
     MutexLock lock(mutex_);
-    held_call_->Finish(grpc::Status::OK);
+    held_call_->Finish(GrpcStatus::Ok());
     held_call_ = nullptr;
   }
 
@@ -88,7 +88,7 @@ class EchoServerTest : public ::testing::Test {
                                     {&echo_});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
-    channel_ = MakeChannel(server_->address(), {.dedicated_connection = true});
+    channel_ = MakeGrpcppChannel(server_->address());
   }
 
   template <typename Response, typename Request>
@@ -244,7 +244,7 @@ TEST(GrpcServerTest, CancelsCallWhoseRequestDoesNotArriveInTime) {
   const auto server =
       GrpcServer::Start({.listen = "127.0.0.1:0", .request_timeout = milliseconds(200)}, {&echo});
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto channel = MakeChannel((*server)->address(), {.dedicated_connection = true});
+  const auto channel = MakeGrpcppChannel((*server)->address());
   grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRequest> stub(channel);
   grpc::CompletionQueue queue;
   const auto next = [&queue] { return Next(&queue); };

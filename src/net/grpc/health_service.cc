@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "grpc/health/v1/health.pb.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 namespace {
@@ -35,7 +36,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
 
   void OnReadDone(bool ok) override {
     if (!ok) {
-      return Finish({grpc::StatusCode::INVALID_ARGUMENT, "the call has no request message"});
+      return Finish({absl::StatusCode::kInvalidArgument, "the call has no request message"});
     }
     {
       MutexLock lock(mutex_);
@@ -88,7 +89,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     }
     if (!finish) return StartWrite(response);
     service_.Remove(this);
-    Finish({grpc::StatusCode::CANCELLED, "the server is shutting down"});
+    Finish({absl::StatusCode::kCancelled, "the server is shutting down"});
   }
 
  private:
@@ -108,11 +109,11 @@ HealthService::HealthService(const std::vector<std::string>& services)
   AddUnary<HealthRequest, HealthResponse>(
       "Check", [this](UnaryCall<HealthRequest, HealthResponse>* call) {
         if (!HasService(call->request().service())) {
-          return call->Finish({grpc::StatusCode::NOT_FOUND,
+          return call->Finish({absl::StatusCode::kNotFound,
                                fmt::format("unknown service '{}'", call->request().service())});
         }
         call->response()->set_status(StatusOf(IsServing()));
-        call->Finish(grpc::Status::OK);
+        call->Finish(GrpcStatus::Ok());
       });
   AddMethod("Watch", [this] { return std::make_shared<Watcher>(this); });
 }

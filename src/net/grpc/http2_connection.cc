@@ -159,7 +159,7 @@ void Http2Connection::Drain() {
   WithSession([](Http2Session& session) { session.GoAway(); });
 }
 
-void Http2Connection::AbortCalls(const grpc::Status& status) {
+void Http2Connection::AbortCalls(const GrpcStatus& status) {
   WithSession([&](Http2Session& session) { session.AbortAll(status); });
 }
 

@@ -13,6 +13,7 @@
 #include "net/grpc/http2_session.h"
 #include "net/grpc/http2_transport.h"
 #include "net/grpc/server_call.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 
@@ -45,7 +46,7 @@ class Http2Connection final : public Http2Transport {
 
   void Start();
   void Drain() override;
-  void AbortCalls(const grpc::Status& status);
+  void AbortCalls(const GrpcStatus& status);
 
   // Used by ServerCall -----------------------------------------------------
 

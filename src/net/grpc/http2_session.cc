@@ -224,7 +224,7 @@ void Http2Session::OnRequestHeaders(int32_t id) {
   }
   if (timeout == Duration::zero()) {
     return SubmitStatus(
-        id, {grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
+        id, {absl::StatusCode::kDeadlineExceeded, "the deadline expired before the call started"},
         false);
   }
   Http2Stream* const stream =
@@ -378,7 +378,7 @@ void Http2Session::Write(Http2Stream* stream, std::string message) {
 }
 
 void Http2Session::WriteAndFinish(Http2Stream* stream, std::string message) {
-  if (stream->input_error_.has_value()) return Finish(stream, grpc::Status::OK);
+  if (stream->input_error_.has_value()) return Finish(stream, GrpcStatus::Ok());
   if (!stream->is_open_) return;
   StopInput(stream);
   stream->is_finishing_ = true;
@@ -401,7 +401,7 @@ void Http2Session::SubmitResponse(Http2Stream* stream, std::string message) {
   nghttp2_submit_response(http_.get(), stream->id_, headers.data(), headers.size(), &provider);
 }
 
-void Http2Session::Finish(Http2Stream* stream, grpc::Status status) {
+void Http2Session::Finish(Http2Stream* stream, GrpcStatus status) {
   if (!stream->is_open_) return;
   StopInput(stream);
   stream->is_finishing_ = true;
@@ -413,13 +413,13 @@ void Http2Session::Finish(Http2Stream* stream, grpc::Status status) {
   }
 }
 
-void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer) {
-  const std::string code = std::to_string(static_cast<int>(status.error_code()));
-  const std::string message = EncodeStatusMessage(
-      std::string_view(status.error_message()).substr(0, kStatusMessageBytesMax));
+void Http2Session::SubmitStatus(int32_t id, const GrpcStatus& status, bool is_trailer) {
+  const std::string code = std::to_string(static_cast<int>(status.code));
+  const std::string message =
+      EncodeStatusMessage(std::string_view(status.message).substr(0, kStatusMessageBytesMax));
   std::string details;
-  if (status.error_details().size() <= kStatusDetailsBytesMax) {
-    details = EncodeBinaryHeader(status.error_details());
+  if (status.details.size() <= kStatusDetailsBytesMax) {
+    details = EncodeBinaryHeader(status.details);
   }
   absl::InlinedVector<nghttp2_nv, 6> headers;
   if (!is_trailer) {
@@ -427,7 +427,7 @@ void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_
     headers.push_back(Header("content-type", "application/grpc"));
   }
   // The error may be an unsupported compression, so list the accepted encodings.
-  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+  if (status.code == absl::StatusCode::kUnimplemented) {
     headers.push_back(Header("grpc-accept-encoding", "identity,deflate,gzip"));
   }
   headers.push_back(Header("grpc-status", code));
@@ -466,7 +466,7 @@ ssize_t Http2Session::ProvideResponseData(int32_t id, uint8_t* out, size_t bytes
   return static_cast<ssize_t>(bytes);
 }
 
-void Http2Session::SubmitTrailers(int32_t id, const grpc::Status& status, uint32_t* flags) {
+void Http2Session::SubmitTrailers(int32_t id, const GrpcStatus& status, uint32_t* flags) {
   *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
   SubmitStatus(id, status, /*is_trailer=*/true);
 }
@@ -499,7 +499,7 @@ void Http2Session::Detach(Http2Stream* stream) {
   Emit(stream->end_stream_sent_ ? CallEvent::Kind::kClosed : CallEvent::Kind::kAborted, stream);
 }
 
-void Http2Session::Abort(Http2Stream* stream, const grpc::Status& status) {
+void Http2Session::Abort(Http2Stream* stream, const GrpcStatus& status) {
   if (!stream->is_open_) return;
   const int32_t id = stream->id_;
   nghttp2_session_set_stream_user_data(http_.get(), id, nullptr);
@@ -530,12 +530,12 @@ void Http2Session::AbortTimedOut(TimePoint now, Duration request_timeout) {
       timed_out.push_back(stream);
   }
   if (timed_out.empty()) return;
-  const grpc::Status expired(grpc::StatusCode::DEADLINE_EXCEEDED, "deadline exceeded");
-  const grpc::Status stalled(grpc::StatusCode::CANCELLED, "the request took too long to arrive");
+  const GrpcStatus expired{absl::StatusCode::kDeadlineExceeded, "deadline exceeded"};
+  const GrpcStatus stalled{absl::StatusCode::kCancelled, "the request took too long to arrive"};
   for (Http2Stream* stream : timed_out) Abort(stream, is_expired(stream) ? expired : stalled);
 }
 
-void Http2Session::AbortAll(const grpc::Status& status) {
+void Http2Session::AbortAll(const GrpcStatus& status) {
   const std::vector<Http2Stream*> all(streams_.begin(), streams_.end());
   for (Http2Stream* stream : all) Abort(stream, status);
 }
@@ -546,7 +546,7 @@ void Http2Session::Ping() {
 
 void Http2Session::GoAway() {
   if (http_ == nullptr || std::exchange(goaway_sent_, true)) return;
-  const std::string reason = refusal_.has_value() ? refusal_->error_message() : "";
+  const std::string reason = refusal_.has_value() ? refusal_->message : "";
   nghttp2_submit_goaway(http_.get(), NGHTTP2_FLAG_NONE,
                         nghttp2_session_get_last_proc_stream_id(http_.get()),
                         refusal_.has_value() ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_NO_ERROR,

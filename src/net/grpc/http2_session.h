@@ -3,7 +3,6 @@
 #include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>
 #include <absl/container/inlined_vector.h>
-#include <grpcpp/support/status.h>
 
 #include <cstdint>
 #include <functional>
@@ -18,6 +17,7 @@
 #include "base/fair_share.h"
 #include "net/grpc/grpc_wire.h"
 #include "net/grpc/http2_common.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 
@@ -80,7 +80,7 @@ class Http2Stream {
   size_t buffered_bytes() const { return assembler_.received_bytes() + pending().size(); }
 
   // An error in the request stream. It overrides the status that the handler returns.
-  std::optional<grpc::Status> input_error_;
+  std::optional<GrpcStatus> input_error_;
 
   // Response state.
   bool response_started_ = false;  // The response headers have been submitted.
@@ -88,7 +88,7 @@ class Http2Stream {
   bool is_finishing_ = false;
   bool end_stream_sent_ = false;  // END_STREAM has been sent.
   OutgoingMessage message_;
-  grpc::Status status_;
+  GrpcStatus status_;
 
   const TimePoint opened_at_;
   Deadline deadline_ = kNoDeadline;
@@ -155,7 +155,7 @@ class Http2Session {
   // Stream operations. See the ServerCall methods of the same names.
   void Read(Http2Stream* stream, std::string* message);
   void Write(Http2Stream* stream, std::string message);
-  void Finish(Http2Stream* stream, grpc::Status status);
+  void Finish(Http2Stream* stream, GrpcStatus status);
   void WriteAndFinish(Http2Stream* stream, std::string message);
   // Discards the rest of the request. `input_error` overrides the status that the handler returns.
   void Fail(Http2Stream* stream, const Status& input_error);
@@ -163,14 +163,14 @@ class Http2Session {
   // Aborts calls that are past their deadline. Also aborts calls that have waited for
   // `request_timeout` to receive their first message, or the rest of a later message.
   void AbortTimedOut(TimePoint now, Duration request_timeout);
-  void AbortAll(const grpc::Status& status);
+  void AbortAll(const GrpcStatus& status);
   void Ping();
   // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
   // Refuses the connection: waits for a request, fails it with `status`, and then sends GOAWAY. If
   // only GOAWAY were sent, gRPC clients would reconnect in a loop until the call's deadline and
   // never report the reason.
-  void Refuse(grpc::Status status) { refusal_ = std::move(status); }
+  void Refuse(GrpcStatus status) { refusal_ = std::move(status); }
   // Called when the connection is gone. Detaches all streams.
   void Close();
 
@@ -222,11 +222,11 @@ class Http2Session {
   static void UpdateBufferedBytes(Http2Stream* stream);
   void StopInput(Http2Stream* stream);
   void SubmitResponse(Http2Stream* stream, std::string message);
-  void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);
+  void SubmitStatus(int32_t id, const GrpcStatus& status, bool is_trailer);
   // Submits the trailers after the last message. Called from ProvideResponseData.
-  void SubmitTrailers(int32_t id, const grpc::Status& status, uint32_t* flags);
+  void SubmitTrailers(int32_t id, const GrpcStatus& status, uint32_t* flags);
   // Aborts the stream. Sends `status`, or RST_STREAM if a message was partially sent.
-  void Abort(Http2Stream* stream, const grpc::Status& status);
+  void Abort(Http2Stream* stream, const GrpcStatus& status);
   // Detaches the stream from the nghttp2 session and emits its final event.
   void Detach(Http2Stream* stream);
   void Emit(CallEvent::Kind kind, Http2Stream* stream) { events_.push_back({kind, stream->call_}); }
@@ -239,14 +239,14 @@ class Http2Session {
   bool may_send_preface_ = false;
   bool settings_received_ = false;
   bool is_high_priority_ = false;
-  std::optional<grpc::Status> refusal_;
+  std::optional<GrpcStatus> refusal_;
   bool refusal_sent_ = false;
   bool goaway_sent_ = false;
   bool is_failed_ = false;
   RequestHeaders headers_;
   absl::flat_hash_set<Http2Stream*> streams_;  // Open streams.
   // The statuses of aborted streams whose trailers have not been sent yet.
-  absl::flat_hash_map<int32_t, grpc::Status> pending_trailers_;
+  absl::flat_hash_map<int32_t, GrpcStatus> pending_trailers_;
   CallEvents events_;
 };
 

@@ -140,7 +140,7 @@ TEST_F(Http2SessionTest, StreamsMessagesBothWays) {
   EXPECT_EQ(call.events.back(), Kind::kReadFailed);
   session_.Write(&call.stream, "two");
   Exchange();
-  session_.Finish(&call.stream, {grpc::StatusCode::ABORTED, "enough \xc3\xa9"});
+  session_.Finish(&call.stream, {absl::StatusCode::kAborted, "enough \xc3\xa9"});
   Exchange();
   EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix("one") + WithGrpcPrefix("two"));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "10");
@@ -152,7 +152,7 @@ TEST_F(Http2SessionTest, CallCanFinishBeforeRequestEnds) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("1"), true);
   Exchange();
   Call& call = AcceptedCall();
-  session_.Finish(&call.stream, {grpc::StatusCode::NOT_FOUND, "not found"});
+  session_.Finish(&call.stream, {absl::StatusCode::kNotFound, "not found"});
   Exchange();
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "5");
   EXPECT_EQ(call.events.back(), Kind::kClosed);
@@ -193,7 +193,7 @@ TEST_F(Http2SessionTest, ReportsInvalidMessages) {
     session_.Read(&call.stream, &call.message);
     CollectEvents();
     EXPECT_EQ(call.events.back(), Kind::kReadFailed);
-    session_.Finish(&call.stream, {grpc::StatusCode::OK, ""});
+    session_.Finish(&call.stream, {absl::StatusCode::kOk, ""});
     Exchange();
     const auto& headers = peer_.response(id).headers;
     return headers.at("grpc-status") + " " + headers.at("grpc-message");
@@ -264,7 +264,7 @@ TEST_F(Http2SessionTest, BoundsTotalBufferedRequestBytes) {
     Call& call = AcceptedCall(static_cast<size_t>(i));
     session_.Read(&call.stream, &call.message);
     CollectEvents();
-    session_.Finish(&call.stream, grpc::Status::OK);
+    session_.Finish(&call.stream, GrpcStatus::Ok());
     Exchange();
     const std::string& status =
         peer_.response(ids[static_cast<size_t>(i)]).headers.at("grpc-status");
@@ -292,7 +292,7 @@ TEST_F(Http2SessionTest, NotifiesCallOfClientCancellation) {
   // The handler must call Finish even after a cancellation. Until it does, reads and writes fail.
   session_.Write(&call.stream, "x");
   session_.Read(&call.stream, &call.message);
-  session_.Finish(&call.stream, grpc::Status::OK);
+  session_.Finish(&call.stream, GrpcStatus::Ok());
   Exchange();
   EXPECT_THAT(call.events, ::testing::IsSupersetOf({Kind::kWriteFailed, Kind::kReadFailed}));
 }
@@ -304,7 +304,7 @@ TEST_F(Http2SessionTest, CloseAbortsInFlightCall) {
   CollectEvents();
   EXPECT_EQ(AcceptedCall().events.back(), Kind::kAborted);
   EXPECT_TRUE(session_.IsFinished());
-  session_.Finish(&AcceptedCall().stream, grpc::Status::OK);
+  session_.Finish(&AcceptedCall().stream, GrpcStatus::Ok());
   session_.Ping();
   session_.GoAway();
   std::string out;
@@ -421,7 +421,7 @@ TEST_F(Http2SessionTest, AbortedStreamSendsStatusAfterMessages) {
   EXPECT_EQ(Read(&AcceptedCall()), "1");
   session_.Write(&AcceptedCall().stream, "one");
   Exchange();
-  session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stopping"});
+  session_.AbortAll({absl::StatusCode::kUnavailable, "stopping"});
   Exchange();
   EXPECT_EQ(peer_.response(id).body, WithGrpcPrefix("one"));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "14");
@@ -449,7 +449,7 @@ TEST_F(Http2SessionTest, ValidatesTimeoutHeader) {
 TEST_F(Http2SessionTest, TruncatesLongStatus) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"));
   Exchange();
-  session_.Finish(&AcceptedCall().stream, {grpc::StatusCode::ABORTED, std::string(100'000, '%'),
+  session_.Finish(&AcceptedCall().stream, {absl::StatusCode::kAborted, std::string(100'000, '%'),
                                            std::string(100'000, 'd')});
   Exchange();
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "10");
@@ -530,7 +530,7 @@ TEST_F(SmallWindowHttp2SessionTest, AbortResetsPartiallySentResponse) {
   Call& call = AcceptedCall();
   session_.WriteAndFinish(&call.stream, std::string(3'000, 'y'));
   Exchange();
-  session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stopping"});
+  session_.AbortAll({absl::StatusCode::kUnavailable, "stopping"});
   Exchange();
   EXPECT_EQ(call.events.back(), Kind::kAborted);
   EXPECT_TRUE(peer_.response(id).closed);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "grpc/reflection/v1/reflection.pb.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 namespace {
@@ -28,7 +29,7 @@ void AddWithImports(const FileDescriptor& file, std::set<const FileDescriptor*>*
 }
 
 void SetNotFoundError(std::string message, Response* out) {
-  out->mutable_error_response()->set_error_code(grpc::StatusCode::NOT_FOUND);
+  out->mutable_error_response()->set_error_code(static_cast<int>(absl::StatusCode::kNotFound));
   out->mutable_error_response()->set_error_message(std::move(message));
 }
 
@@ -48,7 +49,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
   void OnBegin() override { StartRead(&request_); }
 
   void OnReadDone(bool ok) override {
-    if (!ok) return Finish(grpc::Status::OK);
+    if (!ok) return Finish(GrpcStatus::Ok());
     Response response;
     response.set_valid_host(request_.host());
     *response.mutable_original_request() = request_;
@@ -57,7 +58,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
   }
 
   void OnWritten(bool ok) override {
-    if (!ok) return Finish(grpc::Status::OK);
+    if (!ok) return Finish(GrpcStatus::Ok());
     request_.Clear();
     StartRead(&request_);
   }
@@ -89,7 +90,8 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
       case Request::kFileContainingExtension:
         return SetNotFoundError("there are no extensions", out);
       case Request::MESSAGE_REQUEST_NOT_SET:
-        out->mutable_error_response()->set_error_code(grpc::StatusCode::INVALID_ARGUMENT);
+        out->mutable_error_response()->set_error_code(
+            static_cast<int>(absl::StatusCode::kInvalidArgument));
         out->mutable_error_response()->set_error_message("the reflection request is empty");
         return;
     }

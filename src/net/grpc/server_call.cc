@@ -103,7 +103,7 @@ void ServerCall::Write(std::string message) {
   });
 }
 
-void ServerCall::Finish(const grpc::Status& status) {
+void ServerCall::Finish(const GrpcStatus& status) {
   VECTRON_CHECK(!finished_.exchange(true));
   connection_->loop().Dispatch([this, status] {
     connection_->WithSession([&](Http2Session& session) { session.Finish(&stream_, status); });

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <grpcpp/support/status.h>
-
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -12,6 +10,7 @@
 #include "base/fair_share.h"
 #include "base/mutex.h"
 #include "net/grpc/http2_session.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 
@@ -130,7 +129,7 @@ class ServerCall {
 
   void Read(std::string* message);
   void Write(std::string message);
-  void Finish(const grpc::Status& status);
+  void Finish(const GrpcStatus& status);
   // Sends `message` and finishes the call with OK. If the message is large and the client has
   // left too much unread, finishes the call with OVERLOADED instead.
   void WriteAndFinish(std::string message);

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <google/protobuf/arena.h>
-#include <grpcpp/support/status.h>
 
 #include <atomic>
 #include <functional>
@@ -21,9 +20,9 @@ namespace vectron::net {
 
 // Returns INTERNAL for a message of 2 GiB or more.
 template <typename Message>
-grpc::Status Encode(const Message& message, std::string* bytes) {
-  if (message.SerializeToString(bytes)) return grpc::Status::OK;
-  return {grpc::StatusCode::INTERNAL, "the response is too large to serialize"};
+GrpcStatus Encode(const Message& message, std::string* bytes) {
+  if (message.SerializeToString(bytes)) return GrpcStatus::Ok();
+  return {absl::StatusCode::kInternal, "the response is too large to serialize"};
 }
 
 inline Status MalformedMessage() {
@@ -84,10 +83,10 @@ class UnaryCall final : public CallHandler {
   std::shared_ptr<MemoryCharge>& request_memory() { return request_memory_; }
 
   // Sends the response if `status` is OK, and the error otherwise. Call exactly once.
-  void Finish(const grpc::Status& status) {
+  void Finish(const GrpcStatus& status) {
     if (!status.ok()) return call_->Finish(status);
     std::string bytes;
-    const grpc::Status encoded = Encode(*response(), &bytes);
+    const GrpcStatus encoded = Encode(*response(), &bytes);
     if (!encoded.ok()) return call_->Finish(encoded);
     call_->WriteAndFinish(std::move(bytes));
   }
@@ -169,11 +168,11 @@ class StreamCall : public CallHandler {
   void StartWrite(const Response& response) {
     std::string bytes;
     // Streamed responses are bounded far below the serialization limit.
-    const grpc::Status encoded = Encode(response, &bytes);
+    const GrpcStatus encoded = Encode(response, &bytes);
     VECTRON_CHECK(encoded.ok());
     call_->Write(std::move(bytes));
   }
-  void Finish(const grpc::Status& status) { call_->Finish(status); }
+  void Finish(const GrpcStatus& status) { call_->Finish(status); }
   // See ServerCall::Identify. Only for OnBegin.
   Status Identify(ClientId client) { return call_->Identify(client); }
   const CallMetadata& metadata() const { return call_->metadata(); }

@@ -25,9 +25,8 @@ std::string TruncateUtf8(std::string_view text, size_t bytes_max) {
 
 }  // namespace
 
-grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message* detail_message) {
-  if (status.ok()) return grpc::Status::OK;
-  const auto code = static_cast<grpc::StatusCode>(status.raw_code());
+GrpcStatus ToGrpcStatus(const Status& status, const google::protobuf::Message* detail_message) {
+  if (status.ok()) return GrpcStatus::Ok();
   const std::string message =
       TruncateUtf8({status.message().data(), status.message().size()}, kMessageBytesMax);
 
@@ -46,32 +45,23 @@ grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message*
   while (rpc_status.details_size() > 0 && rpc_status.ByteSizeLong() > kDetailsBytesMax) {
     rpc_status.mutable_details()->RemoveLast();
   }
-  return grpc::Status(code, message, rpc_status.SerializeAsString());
+  return {status.code(), message, rpc_status.SerializeAsString()};
 }
 
-Status FromGrpcStatus(const grpc::Status& status) {
+Status FromGrpcStatus(const GrpcStatus& status) {
   if (status.ok()) return OkStatus();
   google::rpc::Status rpc_status;
-  if (rpc_status.ParseFromString(status.error_details())) {
+  if (rpc_status.ParseFromString(status.details)) {
     for (const google::protobuf::Any& detail : rpc_status.details()) {
       google::rpc::ErrorInfo info;
       if (!detail.UnpackTo(&info) || info.domain() != kDomain) continue;
       const Reason reason = ReasonFromName(info.reason());
       if (reason == Reason::kNone) continue;
       const ErrorDetails details(info.metadata().begin(), info.metadata().end());
-      return MakeError(reason, status.error_message(), details);
+      return MakeError(reason, status.message, details);
     }
   }
-  return Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message());
-}
-
-bool FindDetail(const grpc::Status& status, google::protobuf::Message* detail_message) {
-  google::rpc::Status rpc_status;
-  if (!rpc_status.ParseFromString(status.error_details())) return false;
-  for (const google::protobuf::Any& detail : rpc_status.details()) {
-    if (detail.UnpackTo(detail_message)) return true;
-  }
-  return false;
+  return Status(status.code, status.message);
 }
 
 }  // namespace vectron::net

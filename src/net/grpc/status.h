@@ -1,6 +1,6 @@
 #pragma once
 
-#include <grpcpp/support/status.h>
+#include <string>
 
 #include "base/error.h"
 
@@ -8,23 +8,27 @@ namespace google::protobuf {
 class Message;
 }
 
-// Conversion between Status and grpc::Status. An error is sent as its code, its message, and a
-// google.rpc.ErrorInfo detail (domain "vectron") with the reason and metadata.
-
 namespace vectron::net {
 
-// If `detail_message` is not null, it is packed into the status details next to the ErrorInfo.
-// Clients accept only 8 KiB of trailers, so the error text is truncated to 1,024 bytes and details
-// that do not fit are dropped.
-grpc::Status ToGrpcStatus(const Status& status,
-                          const google::protobuf::Message* detail_message = nullptr);
+// The status of a call as its trailers carry it. Abseil's status codes are those of gRPC.
+struct GrpcStatus {
+  absl::StatusCode code = absl::StatusCode::kOk;
+  std::string message;
+  std::string details;  // A serialized google.rpc.Status, or empty.
+
+  static GrpcStatus Ok() { return {}; }
+  bool ok() const { return code == absl::StatusCode::kOk; }
+};
+
+// The details of an error are a google.rpc.ErrorInfo (domain "vectron") with its reason and
+// metadata. If `detail_message` is not null, it is packed into the status details next to the
+// ErrorInfo. Clients accept only 8 KiB of trailers, so the error text is truncated to 1,024 bytes
+// and details that do not fit are dropped.
+GrpcStatus ToGrpcStatus(const Status& status,
+                        const google::protobuf::Message* detail_message = nullptr);
 
 // Converts a status received from a peer. Without a Vectron ErrorInfo, as in errors from a proxy or
 // the transport, the result has only the code and message, and its reason is kNone.
-Status FromGrpcStatus(const grpc::Status& status);
-
-// Looks for a status detail of the same type as `detail_message`, and unpacks it into that message.
-// Returns false if there is none.
-bool FindDetail(const grpc::Status& status, google::protobuf::Message* detail_message);
+Status FromGrpcStatus(const GrpcStatus& status);
 
 }  // namespace vectron::net

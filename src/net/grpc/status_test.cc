@@ -3,7 +3,6 @@
 #include <google/rpc/error_details.pb.h>
 #include <gtest/gtest.h>
 
-#include "net/grpc/channel.h"
 #include "net/grpc/grpc_server.h"
 
 namespace vectron::net {
@@ -11,11 +10,14 @@ namespace {
 
 TEST(GrpcStatusTest, KeepsReasonMessageAndDetails) {
   const Status status = MakeError(Reason::kOverloaded, "too many", {{"retry_after_ms", "50"}});
-  const grpc::Status wire = ToGrpcStatus(status);
-  EXPECT_EQ(wire.error_code(), grpc::StatusCode::RESOURCE_EXHAUSTED);
-  EXPECT_EQ(wire.error_message(), "too many");
+  const GrpcStatus wire = ToGrpcStatus(status);
+  EXPECT_EQ(wire.code, absl::StatusCode::kResourceExhausted);
+  EXPECT_EQ(wire.message, "too many");
   google::rpc::ErrorInfo info;
-  ASSERT_TRUE(FindDetail(wire, &info));
+  google::rpc::Status details;
+  ASSERT_TRUE(details.ParseFromString(wire.details));
+  ASSERT_EQ(details.details_size(), 1);
+  ASSERT_TRUE(details.details(0).UnpackTo(&info));
   EXPECT_EQ(info.reason(), "OVERLOADED");
   EXPECT_EQ(info.domain(), "vectron");
 
@@ -24,7 +26,7 @@ TEST(GrpcStatusTest, KeepsReasonMessageAndDetails) {
   EXPECT_EQ(decoded.message(), "too many");
   EXPECT_EQ(DetailsOf(decoded), (ErrorDetails{{"retry_after_ms", "50"}}));
   EXPECT_TRUE(ToGrpcStatus(OkStatus()).ok());
-  EXPECT_TRUE(FromGrpcStatus(grpc::Status::OK).ok());
+  EXPECT_TRUE(FromGrpcStatus(GrpcStatus::Ok()).ok());
 }
 
 TEST(GrpcStatusTest, EveryReasonRoundTrips) {
@@ -35,22 +37,22 @@ TEST(GrpcStatusTest, EveryReasonRoundTrips) {
 }
 
 TEST(GrpcStatusTest, ConvertsStatusWithoutErrorInfo) {
-  const Status plain = FromGrpcStatus({grpc::StatusCode::UNAVAILABLE, "connection lost"});
+  const Status plain = FromGrpcStatus({absl::StatusCode::kUnavailable, "connection lost"});
   EXPECT_EQ(plain.code(), absl::StatusCode::kUnavailable);
   EXPECT_EQ(ReasonOf(plain), Reason::kNone);
-  EXPECT_EQ(FromGrpcStatus({grpc::StatusCode::INTERNAL, "m", "\xff garbage"}).code(),
+  EXPECT_EQ(FromGrpcStatus({absl::StatusCode::kInternal, "m", "\xff garbage"}).code(),
             absl::StatusCode::kInternal);
 }
 
 TEST(GrpcStatusTest, FitsTrailerSizeLimit) {
   std::string text(2000, 'x');
   text.replace(1023, 2, "\xc3\xa9");  // A UTF-8 character that crosses the 1,024-byte limit.
-  const grpc::Status truncated = ToGrpcStatus(InvalidArgument(text));
-  EXPECT_EQ(truncated.error_message(), std::string(1023, 'x') + "...");
-  const grpc::Status large =
+  const GrpcStatus truncated = ToGrpcStatus(InvalidArgument(text));
+  EXPECT_EQ(truncated.message, std::string(1023, 'x') + "...");
+  const GrpcStatus large =
       ToGrpcStatus(MakeError(Reason::kInternal, "m", {{"k", std::string(10'000, 'x')}}));
-  EXPECT_LT(large.error_details().size(), 5000u);
-  EXPECT_EQ(large.error_code(), grpc::StatusCode::INTERNAL);
+  EXPECT_LT(large.details.size(), 5000u);
+  EXPECT_EQ(large.code, absl::StatusCode::kInternal);
 }
 
 TEST(GrpcServerTest, ListenErrorIncludesAddress) {

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "net/grpc/grpc_server.h"
+#include "net/grpc/status.h"
 #include "net/testing/certificates.h"
 
 namespace vectron::net {
@@ -21,7 +22,7 @@ namespace {
 struct CallState {
   size_t received_bytes = 0;
   std::deque<std::string> responses;
-  grpc::Status status;
+  GrpcStatus status;
 };
 // Called with each request message, and with null at the end of the request stream.
 using RespondFunction = std::function<void(const std::string* request, CallState* state)>;
@@ -79,7 +80,7 @@ class InteropService final : public Service {
     // The request is one byte with the status code, followed by the error message.
     Add("Fail", [](const std::string* request, CallState* state) {
       if (request == nullptr) return;
-      state->status = {static_cast<grpc::StatusCode>(request->at(0)), request->substr(1)};
+      state->status = {static_cast<absl::StatusCode>(request->at(0)), request->substr(1)};
     });
     Add("CancelledCount", [](const std::string* request, CallState* state) {
       if (request != nullptr) state->responses.push_back(std::to_string(cancelled_count));

@@ -8,12 +8,12 @@ void ClientCall::Resume() {
   if (has_connection_.load(std::memory_order_acquire)) connection_->Resume(id_);
 }
 
-std::optional<grpc::Status> ClientCall::CheckExpired(TimePoint now) const {
+std::optional<GrpcStatus> ClientCall::CheckExpired(TimePoint now) const {
   if (options_.cancelled != nullptr && options_.cancelled->load(std::memory_order_relaxed)) {
-    return grpc::Status(grpc::StatusCode::CANCELLED, "cancelled by the caller");
+    return GrpcStatus{absl::StatusCode::kCancelled, "cancelled by the caller"};
   }
   if (now < options_.deadline) return std::nullopt;
-  return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED, "no response before the deadline");
+  return GrpcStatus{absl::StatusCode::kDeadlineExceeded, "no response before the deadline"};
 }
 
 }  // namespace vectron::net

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <grpcpp/support/status.h>
-
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -11,6 +9,7 @@
 
 #include "base/clock.h"
 #include "net/grpc/grpc_wire.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 
@@ -19,7 +18,7 @@ class ClientConnection;
 // The outcome of a client call.
 struct CallOutcome {
   // The server's status, or a transport error.
-  grpc::Status status;
+  GrpcStatus status;
   // False if the server definitely did not process the call, because it never received the full
   // request.
   bool maybe_processed = true;
@@ -82,7 +81,7 @@ class ClientCall {
     return options_.deadline != kNoDeadline || options_.cancelled != nullptr;
   }
   // Returns the error if the call was cancelled or is past its deadline.
-  std::optional<grpc::Status> CheckExpired(TimePoint now) const;
+  std::optional<GrpcStatus> CheckExpired(TimePoint now) const;
 
   const Options options_;
 
@@ -97,7 +96,7 @@ class ClientCall {
   bool request_sent_ = false;   // The whole request has been sent.
   MessageAssembler assembler_;
   int http_status_ = 0;
-  std::optional<grpc::StatusCode> code_;
+  std::optional<absl::StatusCode> code_;
   std::string error_;
   std::string details_;
 };

@@ -20,7 +20,8 @@ constexpr std::chrono::milliseconds kDialStagger{50};
 
 // Returns the outcome of a call that was never sent.
 CallOutcome NotSent(const Status& cause) {
-  return {{grpc::StatusCode::UNAVAILABLE, std::string(cause.message())}, /*maybe_processed=*/false};
+  return {{absl::StatusCode::kUnavailable, std::string(cause.message())},
+          /*maybe_processed=*/false};
 }
 
 Status ShuttingDown() { return MakeError(Reason::kUnavailable, "the process is shutting down"); }
@@ -79,6 +80,12 @@ bool ClientChannel::CheckHealth() {
     if (is_closed_ || !is_retry_due || std::exchange(is_connecting_, true)) return false;
   }
   PostConnect();
+  return false;
+}
+
+StatusOr<bool> ClientChannel::PollConnected() {
+  if (connection_ != nullptr) return true;
+  VECTRON_RETURN_IF_ERROR(ConnectForCall());
   return false;
 }
 
@@ -218,14 +225,14 @@ void ClientChannel::OnFailed(const Status& cause) {
 void ClientChannel::SweepWaitingCalls() {
   AdvanceAttempt();
   const TimePoint now = SystemClock().Now();
-  std::vector<std::pair<std::shared_ptr<ClientCall>, grpc::Status>> expired;
+  std::vector<std::pair<std::shared_ptr<ClientCall>, GrpcStatus>> expired;
   {
     MutexLock lock(mutex_);
     is_sweeping_ = is_connecting_;
   }
   if (!is_sweeping_) return;
   std::erase_if(waiting_calls_, [&](const std::shared_ptr<ClientCall>& call) {
-    std::optional<grpc::Status> cause = call->CheckExpired(now);
+    std::optional<GrpcStatus> cause = call->CheckExpired(now);
     if (!cause.has_value()) return false;
     expired.emplace_back(call, *std::move(cause));
     return true;

@@ -58,6 +58,9 @@ class ClientChannel final : public ClientConnection::Owner,
   // Returns false after a failed connect or keepalive, until the next successful connect. When it
   // returns false, it also starts a reconnect in the background.
   bool CheckHealth();
+  // Returns true if there is a connection. Otherwise connects in the background, as a call would,
+  // and returns false, or the error of a recent attempt. Loop thread only.
+  StatusOr<bool> PollConnected();
   // Closes the connection, fails its calls, and rejects new calls.
   void Close();
 

@@ -13,6 +13,7 @@
 #include "net/grpc/client/client_loop.h"
 #include "net/grpc/client/unary_client_call.h"
 #include "net/grpc/grpc_server.h"
+#include "net/grpc/status.h"
 #include "net/testing/certificates.h"
 #include "net/testing/tcp_proxy.h"
 
@@ -39,7 +40,7 @@ class Echo final : public CallHandler {
     call_->Read(&message_);
   }
   void OnRead(bool ok, bool /*may_run_inline*/) override {
-    if (!ok) return Finish(grpc::Status::OK);
+    if (!ok) return Finish(GrpcStatus::Ok());
     if (message_ == "hold") {
       ++held_count_;
       return;
@@ -50,16 +51,16 @@ class Echo final : public CallHandler {
     call_->Write(std::move(message_));
   }
   void OnWritten(bool ok) override {
-    if (!ok) return Finish(grpc::Status::OK);
+    if (!ok) return Finish(GrpcStatus::Ok());
     call_->Read(&message_);
   }
   void OnCancelled() override {
     ++cancelled_count_;
-    Finish(grpc::Status::OK);
+    Finish(GrpcStatus::Ok());
   }
 
  private:
-  void Finish(const grpc::Status& status) {
+  void Finish(const GrpcStatus& status) {
     if (!is_finished_.exchange(true)) call_->Finish(status);
   }
 
@@ -143,7 +144,7 @@ TEST_F(ClientChannelTest, CompletesSmallAndLargeCallsFromManyThreads) {
       const size_t bytes = i % 10 == 0 ? 3'000'000 : static_cast<size_t>(i);
       const std::string text(bytes, static_cast<char>('a' + caller));
       const CallResult result = Call(channel, text);
-      ASSERT_TRUE(result.outcome.status.ok()) << result.outcome.status.error_message();
+      ASSERT_TRUE(result.outcome.status.ok()) << result.outcome.status.message;
       ASSERT_TRUE(result.response == text);
     }
   });
@@ -175,14 +176,14 @@ TEST_F(ClientChannelTest, PropagatesErrorDetails) {
   const CallResult result = Call(channel, "fail");
   EXPECT_EQ(LeaderHint(FromGrpcStatus(result.outcome.status)), NodeId(3));
   const CallResult too_large = Call(channel, "x", {.message_bytes_max = 0});
-  EXPECT_THAT(too_large.outcome.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
+  EXPECT_THAT(too_large.outcome.status.message, HasSubstr("1 bytes, the limit is 0"));
 }
 
 TEST_F(ClientChannelTest, ResolvesHostNames) {
   const auto channel = MakeChannel("localhost:" + std::to_string(PortOf(address_)));
   EXPECT_EQ(Call(channel, "by name").response, "by name");
   const CallResult unresolved = Call(MakeChannel("no-such-host.invalid:1"), "x");
-  EXPECT_THAT(unresolved.outcome.status.error_message(), HasSubstr("no-such-host.invalid"));
+  EXPECT_THAT(unresolved.outcome.status.message, HasSubstr("no-such-host.invalid"));
   EXPECT_FALSE(unresolved.outcome.maybe_processed);
 }
 
@@ -190,13 +191,13 @@ TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   const auto channel = MakeChannel(address_);
   const TimePoint begin = SystemClock().Now();
   CallResult result = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
-  EXPECT_EQ(result.outcome.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  EXPECT_EQ(result.outcome.status.code, absl::StatusCode::kDeadlineExceeded);
   EXPECT_TRUE(result.outcome.maybe_processed);
   EXPECT_GE(SystemClock().Now() - begin, milliseconds(30));
 
   const std::atomic<bool> cancelled{true};
   result = Call(channel, "hold", {.cancelled = &cancelled});
-  EXPECT_EQ(result.outcome.status.error_code(), grpc::StatusCode::CANCELLED);
+  EXPECT_EQ(result.outcome.status.code, absl::StatusCode::kCancelled);
   // Wait until the server has seen the cancellation of every "hold" call that it received.
   while (echo_.cancelled_count_ < echo_.held_count_) Call(channel, "another");
 }
@@ -214,20 +215,20 @@ TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenProcessed) {
     breaker.Join();
     return result;
   }();
-  EXPECT_EQ(broken.outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_EQ(broken.outcome.status.code, absl::StatusCode::kUnavailable);
   EXPECT_TRUE(broken.outcome.maybe_processed);
 
   // The connection breaks before the whole request is sent.
   Call(channel, "connects");
   proxy.DropConnectionsAfter(1 << 20);
   const CallResult interrupted = Call(channel, std::string(32 << 20, 'x'));
-  EXPECT_EQ(interrupted.outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_EQ(interrupted.outcome.status.code, absl::StatusCode::kUnavailable);
   EXPECT_FALSE(interrupted.outcome.maybe_processed);
 
   server_.reset();
   const CallResult refused = Call(MakeChannel(address_), "x");
-  EXPECT_EQ(refused.outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_THAT(refused.outcome.status.error_message(), HasSubstr(address_));
+  EXPECT_EQ(refused.outcome.status.code, absl::StatusCode::kUnavailable);
+  EXPECT_THAT(refused.outcome.status.message, HasSubstr(address_));
   EXPECT_FALSE(refused.outcome.maybe_processed);
 }
 
@@ -257,20 +258,20 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   EXPECT_TRUE(Call(channel, "one").outcome.status.ok());
   proxy.Stall();
   const CallResult timed_out = Call(channel, "two");
-  EXPECT_THAT(timed_out.outcome.status.error_message(), HasSubstr("keepalive timed out"));
+  EXPECT_THAT(timed_out.outcome.status.message, HasSubstr("keepalive timed out"));
   EXPECT_TRUE(timed_out.outcome.maybe_processed);
   // The next call fails without waiting for a new connection.
   const CallResult next = Call(channel, "three");
-  EXPECT_THAT(next.outcome.status.error_message(), HasSubstr("keepalive timed out"));
+  EXPECT_THAT(next.outcome.status.message, HasSubstr("keepalive timed out"));
   EXPECT_FALSE(next.outcome.maybe_processed);
   // The server accepts connections but never responds.
   const CallResult stalled = Call(MakeChannel(proxy.address(), options), "four");
-  EXPECT_THAT(stalled.outcome.status.error_message(), HasSubstr("timed out while connecting"));
+  EXPECT_THAT(stalled.outcome.status.message, HasSubstr("timed out while connecting"));
   EXPECT_FALSE(stalled.outcome.maybe_processed);
   // A call that waits for a connection still observes its own deadline.
   const CallResult late =
       Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
-  EXPECT_EQ(late.outcome.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  EXPECT_EQ(late.outcome.status.code, absl::StatusCode::kDeadlineExceeded);
 
   proxy.Unstall();
   const TimePoint resumed_at = SystemClock().Now();
@@ -333,9 +334,9 @@ TEST_P(HighPriorityClientTest, DoesNotQueueBehindOtherCalls) {
   const auto priority_channel = MakeChannel(server->address(), high_priority_options);
   EXPECT_EQ(Call(priority_channel, "now").response, "now");
   // The high-priority thread serves only the high-priority services.
-  EXPECT_EQ(Call(priority_channel, "x", {.method = "/test.BlockingService/Work"})
-                .outcome.status.error_code(),
-            grpc::StatusCode::UNIMPLEMENTED);
+  EXPECT_EQ(
+      Call(priority_channel, "x", {.method = "/test.BlockingService/Work"}).outcome.status.code,
+      absl::StatusCode::kUnimplemented);
   {
     MutexLock lock(mutex);
     is_finished = true;
@@ -362,9 +363,9 @@ class TlsChannelTest : public ClientChannelTest {
   // Returns the error of a call that must fail before it is sent.
   static std::string ExpectRejected(const std::shared_ptr<ClientChannel>& channel) {
     const CallOutcome outcome = Call(channel, "x").outcome;
-    EXPECT_EQ(outcome.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+    EXPECT_EQ(outcome.status.code, absl::StatusCode::kUnavailable);
     EXPECT_FALSE(outcome.maybe_processed);
-    return outcome.status.error_message();
+    return outcome.status.message;
   }
 
   const CertificateAuthority trusted_ca_;
@@ -379,11 +380,11 @@ TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
     for (const size_t bytes : {0, 10, 20'000, 5'000'000}) {
       const std::string text(bytes, static_cast<char>('a' + caller));
       const CallResult result = Call(channel, text);
-      ASSERT_TRUE(result.outcome.status.ok()) << result.outcome.status.error_message();
+      ASSERT_TRUE(result.outcome.status.ok()) << result.outcome.status.message;
       ASSERT_TRUE(result.response == text);
     }
   });
-  EXPECT_THAT(Call(MakeChannel(server_->address()), "x").outcome.status.error_message(),
+  EXPECT_THAT(Call(MakeChannel(server_->address()), "x").outcome.status.message,
               HasSubstr("this port requires TLS"));
 }
 
@@ -456,7 +457,7 @@ class StreamingCall final : public ClientCall {
     while (received_.size() < count) changed_.Wait(mutex_);
     return received_;
   }
-  grpc::Status WaitForEnd() {
+  GrpcStatus WaitForEnd() {
     MutexLock lock(mutex_);
     while (!outcome_.has_value()) changed_.Wait(mutex_);
     return outcome_->status;
@@ -513,7 +514,7 @@ TEST_F(ClientChannelTest, CloseEndsInFlightCalls) {
   stream->WaitFor(1);
   channel->Close();
   EXPECT_FALSE(stream->WaitForEnd().ok());
-  EXPECT_THAT(Call(channel, "x").outcome.status.error_message(), HasSubstr("closed"));
+  EXPECT_THAT(Call(channel, "x").outcome.status.message, HasSubstr("closed"));
 }
 
 TEST_F(ClientChannelTest, CanBeClosedWhileConnecting) {

@@ -157,7 +157,7 @@ void ClientConnection::OnClosed(std::string_view cause) {
   is_closed_.store(true);
   close_reason_ = cause;
   const std::string message = fmt::format("{}: {}", options_.address, cause);
-  session_.Close({grpc::StatusCode::UNAVAILABLE, message});
+  session_.Close({absl::StatusCode::kUnavailable, message});
   if (const auto owner = owner_.lock()) {
     owner->OnClosed(SharedFromThis(this), MakeError(Reason::kUnavailable, message));
   }

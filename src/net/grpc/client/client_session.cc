@@ -203,8 +203,9 @@ void ClientSession::OnHeader(int32_t id, std::string_view name, std::string_view
     call->http_status_ = number();
   } else if (name == "grpc-status") {
     const int code = number();
-    const bool is_valid_code = code >= 0 && code <= grpc::StatusCode::UNAUTHENTICATED;
-    call->code_ = is_valid_code ? static_cast<grpc::StatusCode>(code) : grpc::StatusCode::UNKNOWN;
+    const bool is_valid_code =
+        code >= 0 && code <= static_cast<int>(absl::StatusCode::kUnauthenticated);
+    call->code_ = is_valid_code ? static_cast<absl::StatusCode>(code) : absl::StatusCode::kUnknown;
   } else if (name == "grpc-message") {
     call->error_ = DecodeStatusMessage(value);
   } else if (name == "grpc-status-details-bin") {
@@ -226,13 +227,13 @@ void ClientSession::OnData(int32_t id, std::string_view bytes) {
         events_.push_back({found->second, assembler.Take()});
         break;
       case State::kTooLarge:
-        return Abort(id, {grpc::StatusCode::RESOURCE_EXHAUSTED,
+        return Abort(id, {absl::StatusCode::kResourceExhausted,
                           fmt::format("the response has {} bytes, the limit is {}",
                                       assembler.message_bytes(),
                                       found->second->options_.message_bytes_max)});
       case State::kCompressed:
-        return Abort(
-            id, {grpc::StatusCode::INTERNAL, "the response is compressed, which is not supported"});
+        return Abort(id, {absl::StatusCode::kInternal,
+                          "the response is compressed, which is not supported"});
     }
   }
 }
@@ -244,13 +245,13 @@ void ClientSession::OnResponseEnd(int32_t id) {
   CallOutcome outcome;
   if (!call->code_.has_value()) {
     outcome.status = {
-        grpc::StatusCode::UNAVAILABLE,
+        absl::StatusCode::kUnavailable,
         fmt::format("{} returned HTTP {} without a gRPC status; it is not a Vectron gRPC server",
                     authority_, call->http_status_)};
-  } else if (*call->code_ != grpc::StatusCode::OK) {
+  } else if (*call->code_ != absl::StatusCode::kOk) {
     outcome.status = {*call->code_, call->error_, call->details_};
   } else if (!call->assembler_.is_empty()) {
-    outcome.status = {grpc::StatusCode::INTERNAL, "the response ends in the middle of a message"};
+    outcome.status = {absl::StatusCode::kInternal, "the response ends in the middle of a message"};
   }
   if (nghttp2_session_get_stream_local_close(http_.get(), id) == 0) {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
@@ -262,14 +263,14 @@ void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
   const ClientCall* const call = Find(id);
   if (call == nullptr) return;
   const bool maybe_processed = call->request_sent_ && error != NGHTTP2_REFUSED_STREAM;
-  End(id, {{grpc::StatusCode::UNAVAILABLE,
+  End(id, {{absl::StatusCode::kUnavailable,
             fmt::format("{} reset the stream: {}", authority_, nghttp2_http2_strerror(error))},
            maybe_processed});
 }
 
 // Call termination -----------------------------------------------------------
 
-void ClientSession::Abort(int32_t id, grpc::Status cause) {
+void ClientSession::Abort(int32_t id, GrpcStatus cause) {
   const bool maybe_processed = Find(id)->request_sent_;
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
   End(id, {std::move(cause), maybe_processed});
@@ -283,9 +284,9 @@ void ClientSession::End(int32_t id, CallOutcome outcome) {
 
 bool ClientSession::AbortExpiredCalls(TimePoint now) {
   bool needs_polling = false;
-  std::vector<std::pair<int32_t, grpc::Status>> expired;
+  std::vector<std::pair<int32_t, GrpcStatus>> expired;
   for (const auto& [id, call] : calls_) {
-    std::optional<grpc::Status> cause = call->CheckExpired(now);
+    std::optional<GrpcStatus> cause = call->CheckExpired(now);
     needs_polling |= !cause.has_value() && call->NeedsPolling();
     if (cause.has_value()) expired.emplace_back(id, *std::move(cause));
   }
@@ -293,7 +294,7 @@ bool ClientSession::AbortExpiredCalls(TimePoint now) {
   return needs_polling;
 }
 
-void ClientSession::Close(const grpc::Status& cause) {
+void ClientSession::Close(const GrpcStatus& cause) {
   while (!calls_.empty()) {
     const auto& [id, call] = *calls_.begin();
     End(id, {cause, call->request_sent_});

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "net/grpc/client/client_call.h"
 #include "net/grpc/http2_common.h"
+#include "net/grpc/status.h"
 
 namespace vectron::net {
 
@@ -60,7 +61,7 @@ class ClientSession {
   bool AbortExpiredCalls(TimePoint now);
   void Ping();
   // Called when the connection is gone. Fails all calls.
-  void Close(const grpc::Status& cause);
+  void Close(const GrpcStatus& cause);
 
   // Returns true once the server's SETTINGS frame has arrived.
   bool settings_received() const { return settings_received_; }
@@ -82,7 +83,7 @@ class ClientSession {
   static bool TakeNextMessage(ClientCall* call);
 
   // Aborts the call from the client side with RST_STREAM.
-  void Abort(int32_t id, grpc::Status cause);
+  void Abort(int32_t id, GrpcStatus cause);
   void End(int32_t id, CallOutcome outcome);
 
   const std::string authority_;

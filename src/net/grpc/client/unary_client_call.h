@@ -29,7 +29,7 @@ class UnaryClientCall final : public ClientCall {
   }
   void OnEnd(CallOutcome outcome) override {
     if (outcome.status.ok() && !has_response_) {
-      outcome.status = {grpc::StatusCode::INTERNAL,
+      outcome.status = {absl::StatusCode::kInternal,
                         "the call succeeded without a response message"};
     }
     done_(std::move(outcome), std::move(response_));
