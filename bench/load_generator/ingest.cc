@@ -12,6 +12,7 @@
 #include "base/mutex.h"
 #include "base/random.h"
 #include "cli/client.h"
+#include "cli/json_output.h"
 #include "progress.h"
 #include "texmex.h"
 #include "vectron/v1/vectron.pb.h"
@@ -292,31 +293,31 @@ Status RunIngest(const IngestOptions& options) {
     return std::chrono::duration<double>(SystemClock().Now() - start).count();
   };
   const double acked_seconds = seconds_since_start();
-  cli::JsonWriter json;
-  json.Field("collection", options.collection.name);
-  json.Field("input", options.input_path);
-  json.Field("dimension", file.dimension());
-  json.Field("points", ingester.row_count());
-  json.Field("acked_points", ingester.acked_count());
-  json.Field("acked_seconds", acked_seconds);
-  json.Field("acked_points_per_second",
-             static_cast<double>(ingester.acked_count()) / acked_seconds);
-  json.Field("retries", ingester.retry_count());
-  json.Field("batch_size", options.batch_size);
-  json.BeginObject("batches");
+  cli::JsonOutput json;
+  json.Key("collection").Value(options.collection.name);
+  json.Key("input").Value(options.input_path);
+  json.Key("dimension").Value(file.dimension());
+  json.Key("points").Value(ingester.row_count());
+  json.Key("acked_points").Value(ingester.acked_count());
+  json.Key("acked_seconds").Value(acked_seconds);
+  json.Key("acked_points_per_second")
+      .Value(static_cast<double>(ingester.acked_count()) / acked_seconds);
+  json.Key("retries").Value(ingester.retry_count());
+  json.Key("batch_size").Value(options.batch_size);
+  json.Key("batches").Begin('{');
   WriteLoadResult(load, result, &json);
-  json.End();
+  json.End('}');
   Status status = result.ErrorSummary();
   if (options.wait_indexed && status.ok()) {
     const auto stats = WaitIndexed(options, &client);
     if (stats.ok()) {
       const double indexed_seconds = seconds_since_start();
-      json.Field("indexed_seconds", indexed_seconds);
-      json.Field("indexed_points_per_second",
-                 static_cast<double>(ingester.acked_count()) / indexed_seconds);
-      json.Field("point_count", uint64_t{stats->point_count()});
-      json.Field("index_bytes", uint64_t{stats->index_bytes()});
-      json.Field("store_bytes", uint64_t{stats->store_bytes()});
+      json.Key("indexed_seconds").Value(indexed_seconds);
+      json.Key("indexed_points_per_second")
+          .Value(static_cast<double>(ingester.acked_count()) / indexed_seconds);
+      json.Key("point_count").Value(stats->point_count());
+      json.Key("index_bytes").Value(stats->index_bytes());
+      json.Key("store_bytes").Value(stats->store_bytes());
     } else {
       status = stats.status();
     }

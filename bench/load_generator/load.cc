@@ -148,35 +148,35 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   return result;
 }
 
-void WriteLoadResult(const LoadOptions& options, const LoadResult& result, cli::JsonWriter* json) {
-  json->Field("clients", options.client_count);
-  if (options.ops_per_second > 0) json->Field("target_per_second", options.ops_per_second);
-  json->Field("ok", result.ok_count);
-  json->Field("failed", result.errors.total());
-  json->Field("seconds", Seconds(result.elapsed));
-  json->Field("per_second", result.OpsPerSecond());
-  json->BeginObject("latency_ms");
-  json->Field("mean", Milliseconds(result.latency.Mean()));
-  json->Field("p50", Milliseconds(result.latency.Quantile(0.5)));
-  json->Field("p95", Milliseconds(result.latency.Quantile(0.95)));
-  json->Field("p99", Milliseconds(result.latency.Quantile(0.99)));
-  json->Field("p999", Milliseconds(result.latency.Quantile(0.999)));
-  json->Field("max", Milliseconds(result.latency.max()));
-  json->End();
+void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonWriter* json) {
+  json->Key("clients").Value(options.client_count);
+  if (options.ops_per_second > 0) json->Key("target_per_second").Value(options.ops_per_second);
+  json->Key("ok").Value(result.ok_count);
+  json->Key("failed").Value(result.errors.total());
+  json->Key("seconds").Value(Seconds(result.elapsed));
+  json->Key("per_second").Value(result.OpsPerSecond());
+  json->Key("latency_ms").Begin('{');
+  json->Key("mean").Value(Milliseconds(result.latency.Mean()));
+  json->Key("p50").Value(Milliseconds(result.latency.Quantile(0.5)));
+  json->Key("p95").Value(Milliseconds(result.latency.Quantile(0.95)));
+  json->Key("p99").Value(Milliseconds(result.latency.Quantile(0.99)));
+  json->Key("p999").Value(Milliseconds(result.latency.Quantile(0.999)));
+  json->Key("max").Value(Milliseconds(result.latency.max()));
+  json->End('}');
   const double ops = std::max(1.0, static_cast<double>(result.ok_count));
   if (result.server_cpu.has_value()) {
-    json->Field("server_cpu_us_per_op", Milliseconds(*result.server_cpu) * 1000 / ops);
-    json->Field("server_cpu_seconds", Seconds(*result.server_cpu));
+    json->Key("server_cpu_us_per_op").Value(Milliseconds(*result.server_cpu) * 1000 / ops);
+    json->Key("server_cpu_seconds").Value(Seconds(*result.server_cpu));
   }
-  json->Field("client_cpu_us_per_op", Milliseconds(result.client_cpu) * 1000 / ops);
-  json->BeginObject("errors");
+  json->Key("client_cpu_us_per_op").Value(Milliseconds(result.client_cpu) * 1000 / ops);
+  json->Key("errors").Begin('{');
   for (const auto& [code, entry] : result.errors.by_code) {
-    json->BeginObject(code);
-    json->Field("count", entry.count);
-    json->Field("first_message", entry.first_message);
-    json->End();
+    json->Key(code).Begin('{');
+    json->Key("count").Value(entry.count);
+    json->Key("first_message").Value(entry.first_message);
+    json->End('}');
   }
-  json->End();
+  json->End('}');
 }
 
 }  // namespace vectron::bench

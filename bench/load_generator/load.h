@@ -8,8 +8,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/json_writer.h"
 #include "latency_histogram.h"
+#include "model/payload/json_writer.h"
 
 namespace vectron::bench {
 
@@ -57,6 +57,6 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
                              const std::function<Status(int client, uint64_t index)>& operation);
 
 // Writes the fields of `result` into the JSON object that is currently open in `json`.
-void WriteLoadResult(const LoadOptions& options, const LoadResult& result, cli::JsonWriter* json);
+void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonWriter* json);
 
 }  // namespace vectron::bench

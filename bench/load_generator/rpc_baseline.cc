@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cli/client.h"
+#include "cli/json_output.h"
 #include "grpc/health/v1/health.pb.h"
 
 namespace vectron::bench {
@@ -30,8 +31,8 @@ Status RunRpcBaseline(const RpcBaselineOptions& options) {
                                                           &response);
   };
   VECTRON_ASSIGN_OR_RETURN(const LoadResult result, RunLoad(options.load, call));
-  cli::JsonWriter json;
-  json.Field("method", kHealthCheck);
+  cli::JsonOutput json;
+  json.Key("method").Value(kHealthCheck);
   WriteLoadResult(options.load, result, &json);
   fmt::print("{}", json.Finish());
   return result.ErrorSummary();

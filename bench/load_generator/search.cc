@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/json_object.h"
 #include "cli/client.h"
+#include "cli/json_output.h"
 #include "model/limits.h"
 #include "progress.h"
 #include "texmex.h"
@@ -211,10 +212,10 @@ Status WriteDump(const std::string& path, const std::vector<QueryResult>& query_
 }
 
 void WriteMeasurement(const SearchOptions& options, const Measurement& measurement,
-                      cli::JsonWriter* json) {
-  json->Field("ef", measurement.ef);
+                      JsonWriter* json) {
+  json->Key("ef").Value(measurement.ef);
   if (measurement.recall.has_value()) {
-    json->Field(fmt::format("recall_at_{}", options.k), *measurement.recall);
+    json->Key(fmt::format("recall_at_{}", options.k)).Value(*measurement.recall);
   }
   WriteLoadResult(measurement.load, measurement.result, json);
 }
@@ -243,23 +244,23 @@ Status RunSearch(const SearchOptions& options) {
     warm_up.op_count = options.warm_up_count;
     VECTRON_RETURN_IF_ERROR(searcher.Measure(efs.front(), warm_up, "warm-up").status());
   }
-  cli::JsonWriter json;
-  json.Field("collection", options.collection);
-  json.Field("queries", searcher.query_count());
-  json.Field("k", options.k);
-  json.Field("exact", options.exact);
-  json.BeginArray("runs");
+  cli::JsonOutput json;
+  json.Key("collection").Value(options.collection);
+  json.Key("queries").Value(searcher.query_count());
+  json.Key("k").Value(options.k);
+  json.Key("exact").Value(options.exact);
+  json.Key("runs").Begin('[');
   Status status;
   for (uint32_t ef : efs) {
     VECTRON_ASSIGN_OR_RETURN(
         const Measurement measurement,
         searcher.Measure(ef, options.load, options.exact ? "exact" : fmt::format("ef {}", ef)));
-    json.BeginElement();
+    json.Begin('{');
     WriteMeasurement(options, measurement, &json);
-    json.End();
+    json.End('}');
     if (status.ok()) status = measurement.result.ErrorSummary();
   }
-  json.End();
+  json.End(']');
   fmt::print("{}", json.Finish());
   if (!options.dump_path.empty()) {
     VECTRON_RETURN_IF_ERROR(WriteDump(options.dump_path, searcher.query_results()));

@@ -10,7 +10,7 @@
 #include "ack_log.h"
 #include "base/random.h"
 #include "cli/client.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "ingest.h"
 #include "progress.h"
 #include "texmex.h"
@@ -201,19 +201,19 @@ Status RunVerify(const VerifyOptions& options) {
   VerifyResults results;
   VECTRON_RETURN_IF_ERROR(Verifier(options, file, log).Run(&results));
   const Status verdict = CheckResults(results);
-  cli::JsonWriter json;
-  json.Field("ok", verdict.ok());
-  json.Field("points", results.read);
-  json.Field("counted", results.counted);
-  json.Field("acknowledged", results.acked);
-  json.Field("unacknowledged_present", results.unacked_present);
-  json.Field("missing", results.missing);
-  json.Field("never_sent", results.never_sent);
-  json.Field("wrong_vector", results.wrong_vector);
-  json.Field("wrong_payload", results.wrong_payload);
-  json.Field("searched", results.searched);
-  json.Field("found_exact", results.found_exact);
-  json.Field("found_graph", results.found_graph);
+  cli::JsonOutput json;
+  json.Key("ok").Value(verdict.ok());
+  json.Key("points").Value(results.read);
+  json.Key("counted").Value(results.counted);
+  json.Key("acknowledged").Value(results.acked);
+  json.Key("unacknowledged_present").Value(results.unacked_present);
+  json.Key("missing").Value(results.missing);
+  json.Key("never_sent").Value(results.never_sent);
+  json.Key("wrong_vector").Value(results.wrong_vector);
+  json.Key("wrong_payload").Value(results.wrong_payload);
+  json.Key("searched").Value(results.searched);
+  json.Key("found_exact").Value(results.found_exact);
+  json.Key("found_graph").Value(results.found_graph);
   fmt::print("{}", json.Finish());
   return verdict;
 }

@@ -18,7 +18,7 @@ vectron_library(vectron_cli
     cert.cc
     client.cc
     exit_codes.cc
-    json_writer.cc
+    json_output.cc
     serve.cc
     table.cc
   DEPS vectron_net vectron_proto_v1 vectron_server
@@ -39,5 +39,6 @@ vectron_test(cli_test
     admin/cluster_report_test.cc
     admin/decommission_test.cc
     admin/operation_progress_test.cc
+    json_output_test.cc
     table_test.cc
   DEPS vectron_cli)

@@ -9,7 +9,7 @@
 #include "cli/backup/backup_command.h"
 #include "cli/cert.h"
 #include "cli/exit_codes.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/serve.h"
 #include "server/version.h"
 
@@ -23,11 +23,11 @@ std::string VersionText() {
 }
 
 std::string VersionJson() {
-  JsonWriter json;
-  json.Field("version", server::Version());
-  json.Field("revision", server::Revision());
-  json.Field("build", server::BuildDescription());
-  json.Field("vector_instructions", server::SimdInstructionSet());
+  JsonOutput json;
+  json.Key("version").Value(server::Version());
+  json.Key("revision").Value(server::Revision());
+  json.Key("build").Value(server::BuildDescription());
+  json.Key("vector_instructions").Value(server::SimdInstructionSet());
   return json.Finish();
 }
 

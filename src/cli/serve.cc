@@ -13,7 +13,7 @@
 #include "base/logging.h"
 #include "base/thread.h"
 #include "cli/exit_codes.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "server/config.h"
 #include "server/data_dir.h"
 #include "server/housekeeper.h"
@@ -93,11 +93,11 @@ class StopSignals {
 };
 
 std::string PortsJson(const server::Node& node) {
-  JsonWriter json;
-  json.Field("pid", int64_t{getpid()});
-  json.Field("http", node.http_address());
-  json.Field("grpc", node.grpc_address());
-  if (!node.internal_address().empty()) json.Field("internal", node.internal_address());
+  JsonOutput json;
+  json.Key("pid").Value(getpid());
+  json.Key("http").Value(node.http_address());
+  json.Key("grpc").Value(node.grpc_address());
+  if (!node.internal_address().empty()) json.Key("internal").Value(node.internal_address());
   return json.Finish();
 }
 

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "base/clock.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/api_key.h"
 
@@ -32,22 +32,23 @@ std::map<std::string, v1::AccessLevel> SortedGrants(const v1::ApiKeyPermissions&
 // Writes the same JSON members as the REST API's ApiKey object.
 void WriteKeyFields(const v1::ApiKeyInfo& key, JsonWriter* json) {
   const v1::ApiKeyPermissions& permissions = key.permissions();
-  json->Field("name", key.name());
-  json->Field("global", LevelName(permissions.global()));
-  json->BeginObject("collections");
-  for (const auto& [name, level] : SortedGrants(permissions)) json->Field(name, LevelName(level));
-  json->End();
+  json->Key("name").Value(key.name());
+  json->Key("global").Value(LevelName(permissions.global()));
+  json->Key("collections").Begin('{');
+  for (const auto& [name, level] : SortedGrants(permissions))
+    json->Key(name).Value(LevelName(level));
+  json->End('}');
   if (!permissions.tenant_field().empty()) {
-    json->BeginObject("tenant");
-    json->Field("field", permissions.tenant_field());
-    permissions.has_tenant_text() ? json->Field("value", permissions.tenant_text())
-                                  : json->Field("value", int64_t{permissions.tenant_integer()});
-    json->End();
+    json->Key("tenant").Begin('{');
+    json->Key("field").Value(permissions.tenant_field());
+    permissions.has_tenant_text() ? json->Key("value").Value(permissions.tenant_text())
+                                  : json->Key("value").Value(permissions.tenant_integer());
+    json->End('}');
   }
-  json->Field("created_at_ms", int64_t{key.created_at_ms()});
-  if (key.expires_at_ms() != 0) json->Field("expires_at_ms", int64_t{key.expires_at_ms()});
+  json->Key("created_at_ms").Value(key.created_at_ms());
+  if (key.expires_at_ms() != 0) json->Key("expires_at_ms").Value(key.expires_at_ms());
   if (key.requests_per_minute_max() != 0) {
-    json->Field("requests_per_minute_max", uint32_t{key.requests_per_minute_max()});
+    json->Key("requests_per_minute_max").Value(key.requests_per_minute_max());
   }
 }
 
@@ -100,11 +101,11 @@ Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
     fmt::print("{}\n", response.secret());
     return OkStatus();
   }
-  JsonWriter json;
-  json.BeginObject("key");
+  JsonOutput json;
+  json.Key("key").Begin('{');
   WriteKeyFields(response.key(), &json);
-  json.End();
-  json.Field("secret", response.secret());
+  json.End('}');
+  json.Key("secret").Value(response.secret());
   fmt::print("{}", json.Finish());
   return OkStatus();
 }
@@ -114,14 +115,14 @@ Status ListKeys(const AdminOptions& options) {
       const auto response,
       CallKeyMethod<v1::ListApiKeysResponse>(options, "ListApiKeys", v1::ListApiKeysRequest()));
   if (options.json) {
-    JsonWriter json;
-    json.BeginArray("keys");
+    JsonOutput json;
+    json.Key("keys").Begin('[');
     for (const v1::ApiKeyInfo& key : response.keys()) {
-      json.BeginElement();
+      json.Begin('{');
       WriteKeyFields(key, &json);
-      json.End();
+      json.End('}');
     }
-    json.End();
+    json.End(']');
     fmt::print("{}", json.Finish());
     return OkStatus();
   }
@@ -140,8 +141,8 @@ Status RevokeKey(const AdminOptions& options, const std::string& name) {
   request.set_name(name);
   VECTRON_ASSIGN_OR_RETURN(const auto response, CallKeyMethod<v1::RevokeApiKeyResponse>(
                                                     options, "RevokeApiKey", request));
-  JsonWriter json;
-  json.Field("map_version", uint64_t{response.map_version()});
+  JsonOutput json;
+  json.Key("map_version").Value(response.map_version());
   fmt::print("{}", options.json ? json.Finish() : fmt::format("Revoked API key '{}'.\n", name));
   return OkStatus();
 }

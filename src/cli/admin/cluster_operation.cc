@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "cli/admin/operation_progress.h"
 #include "cli/admin/status_line.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 
 namespace vectron::cli {
 namespace {
@@ -62,9 +62,9 @@ std::string ProgressText(const ClusterOperation& operation, size_t remaining, si
 void PrintOutcome(const AdminOptions& options, const ClusterOperation& operation,
                   uint64_t map_version, bool is_done) {
   if (options.json) {
-    JsonWriter json;
-    json.Field("done", is_done);
-    json.Field("map_version", map_version);
+    JsonOutput json;
+    json.Key("done").Value(is_done);
+    json.Key("map_version").Value(map_version);
     fmt::print("{}", json.Finish());
   } else if (is_done) {
     fmt::print("{}\n", operation.success_message);

@@ -9,7 +9,7 @@
 
 #include "cli/admin/collection_report.h"
 #include "cli/admin/group_health.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/cluster_version.h"
 #include "model/collection.h"
@@ -181,90 +181,90 @@ std::string PlacementText(const v1::GroupStatus& group) {
 void WriteGroup(const GroupWithHealth& entry, JsonWriter* json) {
   const v1::GroupStatus& group = *entry.group;
   if (!group.collection().empty()) {
-    json->Field("shard_id", uint64_t{group.shard_id()});
-    json->Field("collection", group.collection());
+    json->Key("shard_id").Value(group.shard_id());
+    json->Key("collection").Value(group.collection());
     // Written as strings because many JSON parsers keep only 53 bits of a number.
-    json->Field("hash_first", fmt::format("{:016x}", group.hash_first()));
-    json->Field("hash_last", fmt::format("{:016x}", group.hash_last()));
+    json->Key("hash_first").Value(fmt::format("{:016x}", group.hash_first()));
+    json->Key("hash_last").Value(fmt::format("{:016x}", group.hash_last()));
   }
-  json->Field("condition", ConditionName(entry.health.condition));
-  if (!entry.health.text.empty()) json->Field("details", entry.health.text);
-  if (!group.blocked_reason().empty()) json->Field("blocked_reason", group.blocked_reason());
-  if (group.has_leader_node_id()) json->Field("leader_node_id", uint64_t{group.leader_node_id()});
-  json->Field("term", uint64_t{group.term()});
-  json->BeginObject("epoch");
-  json->Field("version", uint64_t{group.epoch().version()});
-  json->Field("conf_version", uint64_t{group.epoch().conf_version()});
-  json->End();
-  json->Field("replica_count", uint32_t{group.replica_count()});
-  json->BeginArray("replicas");
+  json->Key("condition").Value(ConditionName(entry.health.condition));
+  if (!entry.health.text.empty()) json->Key("details").Value(entry.health.text);
+  if (!group.blocked_reason().empty()) json->Key("blocked_reason").Value(group.blocked_reason());
+  if (group.has_leader_node_id()) json->Key("leader_node_id").Value(group.leader_node_id());
+  json->Key("term").Value(group.term());
+  json->Key("epoch").Begin('{');
+  json->Key("version").Value(group.epoch().version());
+  json->Key("conf_version").Value(group.epoch().conf_version());
+  json->End('}');
+  json->Key("replica_count").Value(group.replica_count());
+  json->Key("replicas").Begin('[');
   for (const v1::GroupStatus::Replica& replica : group.replicas()) {
-    json->BeginElement();
-    json->Field("node_id", uint64_t{replica.node_id()});
-    json->Field("replica_id", uint64_t{replica.replica_id()});
-    json->Field("state", StateName(replica.state()));
-    json->Field("leader", IsLeader(replica, group));
-    json->Field("live", replica.live());
+    json->Begin('{');
+    json->Key("node_id").Value(replica.node_id());
+    json->Key("replica_id").Value(replica.replica_id());
+    json->Key("state").Value(StateName(replica.state()));
+    json->Key("leader").Value(IsLeader(replica, group));
+    json->Key("live").Value(replica.live());
     if (replica.applied_index() != 0) {
-      json->Field("applied_index", uint64_t{replica.applied_index()});
+      json->Key("applied_index").Value(replica.applied_index());
     }
     if (!group.collection().empty()) {
-      json->Field("lag", uint64_t{replica.lag()});
-      json->Field("points", uint64_t{replica.point_count()});
-      json->Field("store_bytes", uint64_t{replica.store_bytes()});
+      json->Key("lag").Value(replica.lag());
+      json->Key("points").Value(replica.point_count());
+      json->Key("store_bytes").Value(replica.store_bytes());
     }
-    if (!replica.failure().empty()) json->Field("failure", replica.failure());
-    json->End();
+    if (!replica.failure().empty()) json->Key("failure").Value(replica.failure());
+    json->End('}');
   }
-  json->End();
+  json->End(']');
 }
 
 void WriteShards(const std::vector<GroupWithHealth>& shards, JsonWriter* json) {
-  json->BeginArray("shards");
+  json->Key("shards").Begin('[');
   for (const GroupWithHealth& entry : shards) {
-    json->BeginElement();
+    json->Begin('{');
     WriteGroup(entry, json);
-    json->End();
+    json->End('}');
   }
-  json->End();
+  json->End(']');
 }
 
 void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* json) {
-  json->Field("node_id", uint64_t{node.node_id()});
-  json->Field("internal_address", node.internal_address());
-  json->Field("http_address", node.http_address());
-  json->Field("grpc_address", node.grpc_address());
-  json->BeginObject("roles");
+  json->Key("node_id").Value(node.node_id());
+  json->Key("internal_address").Value(node.internal_address());
+  json->Key("http_address").Value(node.http_address());
+  json->Key("grpc_address").Value(node.grpc_address());
+  json->Key("roles").Begin('{');
   for (const int role : {v1::ROLE_PLACEMENT, v1::ROLE_WORKER, v1::ROLE_GATEWAY}) {
     const bool has_role =
         std::find(node.roles().begin(), node.roles().end(), role) != node.roles().end();
-    json->Field(RoleName(role), has_role);
+    json->Key(RoleName(role)).Value(has_role);
   }
-  json->End();
-  json->Field("state", StateName(node));
-  json->Field("version_min", uint32_t{node.version_min()});
-  json->Field("version_max", uint32_t{node.version_max()});
-  json->Field("alive", node.alive());
+  json->End('}');
+  json->Key("state").Value(StateName(node));
+  json->Key("version_min").Value(node.version_min());
+  json->Key("version_max").Value(node.version_max());
+  json->Key("alive").Value(node.alive());
   if (node.has_last_heartbeat_ms_ago()) {
-    json->Field("last_heartbeat_ms_ago", int64_t{node.last_heartbeat_ms_ago()});
+    json->Key("last_heartbeat_ms_ago").Value(node.last_heartbeat_ms_ago());
   }
-  json->Field("leader_count", leader_count);
-  json->BeginObject("labels");
-  for (const auto& [key, value] : node.labels()) json->Field(key, value);
-  json->End();
-  json->BeginArray("replicas");
+  json->Key("leader_count").Value(leader_count);
+  json->Key("labels").Begin('{');
+  for (const auto& [key, value] : node.labels()) json->Key(key).Value(value);
+  json->End('}');
+  json->Key("replicas").Begin('[');
   for (const v1::ReplicaStatus& replica : node.replicas()) {
-    json->BeginElement();
-    json->Field("shard_id", uint64_t{replica.shard_id()});
-    json->Field("replica_id", uint64_t{replica.replica_id()});
-    json->Field("leader", replica.is_leader());
-    json->Field("term", uint64_t{replica.term()});
-    json->Field("applied_index", uint64_t{replica.applied_index()});
+    json->Begin('{');
+    json->Key("shard_id").Value(replica.shard_id());
+    json->Key("replica_id").Value(replica.replica_id());
+    json->Key("leader").Value(replica.is_leader());
+    json->Key("term").Value(replica.term());
+    json->Key("applied_index").Value(replica.applied_index());
     WriteStats(replica.stats(), json);
-    if (!replica.failure().empty()) json->Field("failure", replica.failure());
-    json->End();
+    if (!replica.failure().empty()) json->Key("failure").Value(replica.failure());
+    json->End('}');
   }
-  json->End();
+  json->End(']');
 }
 
 }  // namespace
@@ -286,28 +286,28 @@ std::string StatusText(const v1::ClusterStatusResponse& status) {
 }
 
 std::string StatusJson(const v1::ClusterStatusResponse& status) {
-  JsonWriter json;
-  json.Field("cluster_id", status.cluster_id());
-  json.Field("map_version", uint64_t{status.map_version()});
-  json.Field("cluster_version", uint32_t{status.cluster_version()});
+  JsonOutput json;
+  json.Key("cluster_id").Value(status.cluster_id());
+  json.Key("map_version").Value(status.map_version());
+  json.Key("cluster_version").Value(status.cluster_version());
   if (status.has_placement_leader_node_id()) {
-    json.Field("placement_leader_node_id", uint64_t{status.placement_leader_node_id()});
+    json.Key("placement_leader_node_id").Value(status.placement_leader_node_id());
   }
   if (!status.placement_error().empty()) {
-    json.Field("placement_error", status.placement_error());
+    json.Key("placement_error").Value(status.placement_error());
   }
   std::map<uint64_t, uint64_t> leader_counts = CountLeaders(status);
-  json.BeginArray("workers");
+  json.Key("workers").Begin('[');
   for (const v1::WorkerStatus& node : status.workers()) {
-    json.BeginElement();
+    json.Begin('{');
     WriteNode(node, leader_counts[node.node_id()], &json);
-    json.End();
+    json.End('}');
   }
-  json.End();
+  json.End(']');
   if (status.groups_size() > 0) {
-    json.BeginObject("placement");
+    json.Key("placement").Begin('{');
     WriteGroup({&status.groups(0), HealthOf(status.groups(0))}, &json);
-    json.End();
+    json.End('}');
   }
   WriteShards(ShardsOf(status, ""), &json);
   return json.Finish();
@@ -360,7 +360,7 @@ StatusOr<std::string> ShardsJson(const v1::ClusterStatusResponse& status,
                                  const std::string& collection) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<GroupWithHealth> shards,
                            FindShards(status, collection));
-  JsonWriter json;
+  JsonOutput json;
   WriteShards(shards, &json);
   return json.Finish();
 }

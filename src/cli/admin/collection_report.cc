@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/collection.h"
 
@@ -36,42 +37,42 @@ std::string VectorsText(const v1::CollectionConfig& config) {
 }  // namespace
 
 void WriteStats(const v1::Stats& stats, JsonWriter* json) {
-  json->Field("points", uint64_t{stats.point_count()});
-  json->Field("indexed_vectors", uint64_t{stats.indexed_vector_count()});
-  json->Field("pending_vectors", uint64_t{stats.unindexed_vector_count()});
-  json->Field("index_bytes", uint64_t{stats.index_bytes()});
-  json->Field("store_bytes", uint64_t{stats.store_bytes()});
+  json->Key("points").Value(stats.point_count());
+  json->Key("indexed_vectors").Value(stats.indexed_vector_count());
+  json->Key("pending_vectors").Value(stats.unindexed_vector_count());
+  json->Key("index_bytes").Value(stats.index_bytes());
+  json->Key("store_bytes").Value(stats.store_bytes());
 }
 
 std::string CollectionsJson(const std::vector<CollectionWithStats>& rows) {
-  JsonWriter json;
-  json.BeginArray("collections");
+  JsonOutput json;
+  json.Key("collections").Begin('[');
   for (const CollectionWithStats& row : rows) {
     const v1::CollectionConfig& config = row.collection.config();
-    json.BeginElement();
-    json.Field("name", config.name());
-    json.Field("id", uint64_t{row.collection.id()});
-    json.Field("created_at_ms", int64_t{row.collection.created_at_ms()});
-    json.Field("shards", row.collection.shards_size());
-    json.Field("replication_factor", uint32_t{config.replication_factor()});
-    json.BeginArray("vectors");
+    json.Begin('{');
+    json.Key("name").Value(config.name());
+    json.Key("id").Value(row.collection.id());
+    json.Key("created_at_ms").Value(row.collection.created_at_ms());
+    json.Key("shards").Value(row.collection.shards_size());
+    json.Key("replication_factor").Value(config.replication_factor());
+    json.Key("vectors").Begin('[');
     for (const v1::VectorConfig& vector : config.vectors()) {
-      json.BeginElement();
-      json.Field("name", vector.name());
-      json.Field("dimension", uint32_t{vector.dimension()});
-      json.Field("metric", MetricText(vector.metric()));
-      json.Field("quantization",
-                 QuantizationName(static_cast<Quantization>(vector.quantization())));
-      json.Field("m", uint32_t{vector.hnsw().m()});
-      json.Field("ef_construction", uint32_t{vector.hnsw().ef_construction()});
-      json.Field("ef_search", uint32_t{vector.hnsw().ef_search()});
-      json.End();
+      json.Begin('{');
+      json.Key("name").Value(vector.name());
+      json.Key("dimension").Value(vector.dimension());
+      json.Key("metric").Value(MetricText(vector.metric()));
+      json.Key("quantization")
+          .Value(QuantizationName(static_cast<Quantization>(vector.quantization())));
+      json.Key("m").Value(vector.hnsw().m());
+      json.Key("ef_construction").Value(vector.hnsw().ef_construction());
+      json.Key("ef_search").Value(vector.hnsw().ef_search());
+      json.End('}');
     }
-    json.End();
+    json.End(']');
     WriteStats(row.stats, &json);
-    json.End();
+    json.End('}');
   }
-  json.End();
+  json.End(']');
   return json.Finish();
 }
 

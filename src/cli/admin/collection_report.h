@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "cli/admin/cluster_client.h"
-#include "cli/json_writer.h"
+#include "model/payload/json_writer.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::cli {

@@ -6,7 +6,7 @@
 #include <map>
 
 #include "cli/admin/status_line.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/collection.h"
 
@@ -47,23 +47,23 @@ std::string ToText(const Outcomes& outcomes) {
 }
 
 std::string ToJson(const Outcomes& outcomes) {
-  JsonWriter json;
-  json.BeginArray("replicas");
+  JsonOutput json;
+  json.Key("replicas").Begin('[');
   for (const auto& [shard, response] : outcomes) {
     for (const auto& replica : response.replicas()) {
-      json.BeginElement();
-      json.Field("shard_id", shard);
-      json.Field("node_id", uint64_t{replica.node_id()});
-      json.Field("replica_id", uint64_t{replica.replica_id()});
+      json.Begin('{');
+      json.Key("shard_id").Value(shard);
+      json.Key("node_id").Value(replica.node_id());
+      json.Key("replica_id").Value(replica.replica_id());
       if (replica.failure().empty()) {
-        json.Field("store_bytes", uint64_t{replica.store_bytes()});
+        json.Key("store_bytes").Value(replica.store_bytes());
       } else {
-        json.Field("failure", replica.failure());
+        json.Key("failure").Value(replica.failure());
       }
-      json.End();
+      json.End('}');
     }
   }
-  json.End();
+  json.End(']');
   return json.Finish();
 }
 

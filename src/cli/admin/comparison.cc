@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "cli/admin/status_line.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/collection.h"
 
@@ -132,32 +132,32 @@ std::string ComparisonText(const std::vector<ShardComparison>& shards) {
 }
 
 std::string ComparisonJson(const std::vector<ShardComparison>& shards) {
-  JsonWriter json;
-  json.BeginArray("shards");
+  JsonOutput json;
+  json.Key("shards").Begin('[');
   for (const ShardComparison& shard : shards) {
-    json.BeginElement();
-    json.Field("shard_id", shard.shard);
-    json.Field("collection", shard.collection);
-    json.Field("log_index", uint64_t{shard.response.log_index()});
-    json.Field("equal", shard.response.equal());
-    if (!shard.failure.empty()) json.Field("failure", shard.failure);
-    json.BeginArray("replicas");
+    json.Begin('{');
+    json.Key("shard_id").Value(shard.shard);
+    json.Key("collection").Value(shard.collection);
+    json.Key("log_index").Value(shard.response.log_index());
+    json.Key("equal").Value(shard.response.equal());
+    if (!shard.failure.empty()) json.Key("failure").Value(shard.failure);
+    json.Key("replicas").Begin('[');
     for (const VerifiedReplica& replica : shard.response.replicas()) {
-      json.BeginElement();
-      json.Field("node_id", uint64_t{replica.node_id()});
-      json.Field("replica_id", uint64_t{replica.replica_id()});
+      json.Begin('{');
+      json.Key("node_id").Value(replica.node_id());
+      json.Key("replica_id").Value(replica.replica_id());
       if (replica.failure().empty()) {
-        json.Field("points", uint64_t{replica.point_count()});
-        json.Field("content_hash", replica.content_hash());
+        json.Key("points").Value(replica.point_count());
+        json.Key("content_hash").Value(replica.content_hash());
       } else {
-        json.Field("failure", replica.failure());
+        json.Key("failure").Value(replica.failure());
       }
-      json.End();
+      json.End('}');
     }
-    json.End();
-    json.End();
+    json.End(']');
+    json.End('}');
   }
-  json.End();
+  json.End(']');
   return json.Finish();
 }
 

@@ -12,7 +12,7 @@
 #include "cli/admin/cluster_operation.h"
 #include "cli/admin/group_health.h"
 #include "cli/admin/status_line.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 
 namespace vectron::cli {
 namespace {
@@ -93,8 +93,8 @@ Status WaitUntilStopped(const AdminOptions& admin, uint64_t id, Client* client) 
 
 void PrintSummary(const AdminOptions& admin, const std::set<uint64_t>& nodes, const char* action) {
   if (admin.json) {
-    JsonWriter json;
-    json.Field(action, uint64_t{nodes.size()});
+    JsonOutput json;
+    json.Key(action).Value(nodes.size());
     fmt::print("{}", json.Finish());
   } else if (nodes.empty()) {
     fmt::print("No nodes to decommission.\n");

@@ -112,7 +112,7 @@ std::string BackupPath(const BackupArguments& arguments) {
 
 Status CreateBackup(const BackupArguments& arguments) {
   std::string body;
-  vectron::JsonWriter json(&body);
+  JsonWriter json(&body);
   json.Begin('{').Key("name").Value(arguments.name).Key("label").Value(arguments.label);
   json.Key("api_keys").Value(arguments.api_keys);
   json.Key("keep").Value(arguments.keep_count).Key("collections").Begin('[');
@@ -123,7 +123,7 @@ Status CreateBackup(const BackupArguments& arguments) {
 
 Status RestoreBackup(const BackupArguments& arguments) {
   std::string body;
-  vectron::JsonWriter json(&body);
+  JsonWriter json(&body);
   json.Begin('{').Key("collection").Value(arguments.collection);
   json.Key("new_name").Value(arguments.new_name).Key("replace").Value(arguments.replace);
   json.Key("api_keys").Value(arguments.api_keys);
