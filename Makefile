@@ -126,14 +126,14 @@ COMPARE_RUN = PYTHON="$(COMPARE_TOOLS)/venv/bin/python" scripts/run-tool
 compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; see docs/comparison.md
 	@scripts/install-deps compare
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
+	@$(COMPARE_RUN) bench.compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
 	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(INTERIM)),--profile interim) \
 	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
 	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
 
 compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) compare.report $(RESULTS) $(if $(filter 1,$(MERGE)),--merge)
+	@$(COMPARE_RUN) bench.compare.report $(RESULTS) $(if $(filter 1,$(MERGE)),--merge)
 
 .PHONY: vectordbbench
 vectordbbench: $(if $(VECTRON),,build) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>

@@ -4,6 +4,7 @@ Also converts Fashion-MNIST to .bvecs. Used by the demo and the benchmarks.
 """
 
 import gzip
+import mmap
 import os
 import pathlib
 import struct
@@ -132,22 +133,19 @@ class VectorReader:
     """Thread-safe random access to the rows of a .bvecs or .fvecs file."""
 
     def __init__(self, path):
-        self.path = pathlib.Path(path)
-        self.is_bytes = self.path.suffix == ".bvecs"
-        self.file = open(path, "rb")
-        header = self.file.read(4)
-        if len(header) != 4:
+        is_bytes = pathlib.Path(path).suffix == ".bvecs"
+        if os.path.getsize(path) < 4:
             raise DataError(f"{path}: no record")
-        self.dimension = struct.unpack("<i", header)[0]
-        self.record_bytes = 4 + self.dimension * (1 if self.is_bytes else 4)
-        self.count = self.path.stat().st_size // self.record_bytes
+        with open(path, "rb") as file:
+            self._data = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+        (self.dimension,) = struct.unpack_from("<i", self._data)
+        if self.dimension <= 0:
+            raise DataError(f"{path}: invalid dimension {self.dimension}")
+        self._record = struct.Struct(f"<4x{self.dimension}{'B' if is_bytes else 'f'}")
+        self.count = len(self._data) // self._record.size
 
     def row(self, number):
-        data = os.pread(self.file.fileno(), self.record_bytes - 4, number * self.record_bytes + 4)
-        return list(data) if self.is_bytes else list(struct.unpack(f"<{self.dimension}f", data))
-
-    def close(self):
-        self.file.close()
+        return list(self._record.unpack_from(self._data, number * self._record.size))
 
 
 def read_ivecs_row(path, number):

@@ -6,6 +6,7 @@ import pathlib
 import signal
 import ssl
 import subprocess
+import time
 import urllib.error
 import urllib.request
 
@@ -30,6 +31,17 @@ def bench_binary(binary):
         if (path := directory.resolve() / "vectron-bench").exists():
             return path
     raise ServerFailed("vectron-bench is missing; run `scripts/build release vectron-bench`")
+
+
+def flags(**values):
+    """Converts keywords to command-line flags: first_row=5, quiet=True to --first-row=5 --quiet."""
+    names = {name: "--" + name.replace("_", "-") for name in values}
+    return [names[name] if v is True else f"{names[name]}={v}" for name, v in values.items()]
+
+
+def cpu_seconds(pid):
+    """Returns the CPU time of a process, to the nanosecond. Raises OSError if it has exited."""
+    return time.clock_gettime((~pid << 3) | 2)  # the clock id that clock_getcpuclockid() returns
 
 
 class Server:
@@ -64,7 +76,11 @@ class Server:
     @property
     def http_url(self):
         scheme = "https" if "VECTRON_CA_CERT" in self.env else "http"
-        return f"{scheme}://{self.host}:{self.http_port}"
+        return f"{scheme}://{self.http_address}"
+
+    @property
+    def http_address(self):
+        return f"{self.host}:{self.http_port}"
 
     @property
     def http_port(self):
@@ -171,6 +187,12 @@ class Server:
             self.process.send_signal(signal.SIGTERM)
         return self.wait_exit(timeout_s)
 
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
     def restart(self, timeout_s=60):
         self.stop()
         return self.start(timeout_s)
@@ -207,6 +229,13 @@ class Server:
             with error:
                 return error.code, _decode(error)
 
+    def call(self, method, path, body=None, timeout_s=600):
+        """Returns the "result" of a REST request. Raises ServerFailed unless the status is 200."""
+        status, response = self.http(method, path, body, timeout_s)
+        if status != 200:
+            raise ServerFailed(f"{method} {path}: {status} {response}")
+        return response["result"]
+
     def _open(self, request, timeout_s):
         # The CA bundle is read every time, because it changes during a certificate rotation.
         ca_cert = self.env.get("VECTRON_CA_CERT")
@@ -221,9 +250,9 @@ class Server:
         """Runs `vectron-bench ARGS` against this server and returns the CompletedProcess."""
         return self._run(bench_binary(self.binary), *args, **kwargs)
 
-    def _run(self, program, *args, timeout_s=600, check=True, progress=False):
-        """If `progress` is true, the program's stderr is shown instead of captured."""
-        command = [str(program), *map(str, args), "--server", self.grpc_address]
+    def _run(self, program, *args, timeout_s=600, check=True, progress=False, **values):
+        """Passes `values` as flags. With `progress`, stderr is shown instead of captured."""
+        command = [str(program), *map(str, args), *flags(**values, server=self.grpc_address)]
         completed = subprocess.run(
             command,
             env=os.environ | {k: v for k, v in self.env.items() if k in CLIENT_VARIABLES},
@@ -270,9 +299,7 @@ class Server:
         raise ServerFailed(f"no write_bytes of pid {self.pid}")
 
     def cpu_seconds(self):
-        fields = (pathlib.Path("/proc") / str(self.pid) / "stat").read_text().rpartition(")")[2]
-        user, system = fields.split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        return cpu_seconds(self.pid)
 
     def _wait(self, condition, what, timeout_s, ignore):
         """Like wait_until, but raises ServerFailed on a timeout or as soon as the server exits."""

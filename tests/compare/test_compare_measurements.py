@@ -13,22 +13,23 @@ import psutil
 import pytest
 
 from vectron_tools import texmex
-from vectron_tools.compare import CompareError, RequestError, dataset, plan
-from vectron_tools.compare.experiments import faults, operations, search
-from vectron_tools.compare.load import Load, Sample, summarize
-from vectron_tools.compare.results import Results, merge
-from vectron_tools.compare.usage import CORES, Usage, generator_limited
+from vectron_tools.bench import BenchError, RequestError, dataset, measures
+from vectron_tools.bench.compare import plan
+from vectron_tools.bench.compare.experiments import faults, operations
+from vectron_tools.bench.compare.results import Results, merge
+from vectron_tools.bench.load import Load, Sample, summarize
+from vectron_tools.bench.usage import CORES, Usage, generator_limited
 
 
 def test_open_loop_latency_includes_queueing_behind_a_stall():
     load = Load(lambda i: time.sleep(0.3 if i == 0 else 0), 1, 10, rate=100, queue_timeout_s=600)
-    samples = load.run("test")
+    samples = load.run()
     assert np.diff([s.scheduled for s in samples]) == pytest.approx([0.01] * 9, abs=1e-6)
     assert all(s.latency_s >= 0.2 and not s.error for s in samples)
 
 
 def test_requests_that_time_out_in_the_queue_fail_without_being_sent():
-    samples = Load(lambda _: time.sleep(0.3), 1, 5, rate=100, queue_timeout_s=0.1).run("test")
+    samples = Load(lambda _: time.sleep(0.3), 1, 5, rate=100, queue_timeout_s=0.1).run()
     assert [bool(s.error) for s in samples[1:]] == [True] * 4
 
 
@@ -41,7 +42,7 @@ def test_closed_loop_uses_all_clients_and_records_request_errors():
             raise RequestError("rejected")
         return index
 
-    samples = Load(send, 4, 8).run("test")
+    samples = Load(send, 4, 8).run()
     assert [s.error or s.response for s in samples] == [0, 1, 2, 3, 4, "rejected", 6, 7]
 
 
@@ -57,7 +58,7 @@ def test_completed_samples_stop_at_the_first_request_in_flight():
 
 def test_an_unexpected_exception_is_not_counted_as_a_failed_request():
     with pytest.raises(ZeroDivisionError):
-        Load(lambda index: 1 / index, 2, 10).run("test")
+        Load(lambda index: 1 / index, 2, 10).run()
 
 
 def test_fast_failures_do_not_improve_percentiles():
@@ -145,11 +146,11 @@ def test_workload_detects_stale_reads_and_lost_writes():
 
 @pytest.mark.parametrize("needed", [10, 11, 16, 37, 900])
 def test_smallest_ef_is_within_ten_percent_of_the_true_minimum(needed):
-    assert needed <= search.smallest_ef(lambda ef: ef / needed, 1) <= 1.1 * needed
+    assert needed <= measures.smallest_ef(lambda ef: ef / needed, 1) <= 1.1 * needed
 
 
 def test_smallest_ef_is_none_if_the_target_recall_cannot_be_reached():
-    assert search.smallest_ef(lambda ef: 0.9, 0.95) is None
+    assert measures.smallest_ef(lambda ef: 0.9, 0.95) is None
 
 
 def test_ground_truth_is_recomputed_for_a_prefix_of_the_base_vectors(tmp_path):
@@ -200,7 +201,7 @@ def test_results_of_different_settings_are_never_mixed(tmp_path):
     path, cell = tmp_path / "results.json", plan.Cell("search", "vectron")
     Results(path, {"data": "a"}, resume=False).record([cell], "ok")
     assert Results(path, {"data": "a"}, resume=True).status(cell) == "ok"
-    with pytest.raises(CompareError, match="data was a, not b"):
+    with pytest.raises(BenchError, match="data was a, not b"):
         Results(path, {"data": "b"}, resume=True)
     assert Results(path, {"data": "b"}, resume=False).status(cell) == "pending"
     assert cell.key in next(tmp_path.glob("results.*.json")).read_text()
@@ -238,9 +239,9 @@ def test_merged_results_compare_systems_only_within_one_run(tmp_path):
 
 def test_merge_rejects_different_data_sets_and_unfinished_runs(tmp_path):
     older = make_run(tmp_path, "old", {1: "ok ok"})
-    with pytest.raises(CompareError, match="data was a, not b"):
+    with pytest.raises(BenchError, match="data was a, not b"):
         merge(older, make_run(tmp_path, "new", {1: "ok ok"}, data="b"))
-    with pytest.raises(CompareError, match="nothing to merge"):
+    with pytest.raises(BenchError, match="nothing to merge"):
         merge(older, make_run(tmp_path, "new", {1: "ok pending"}))
 
 

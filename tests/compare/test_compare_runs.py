@@ -16,8 +16,8 @@ import psutil
 import pytest
 
 from vectron_tools import ROOT
-from vectron_tools.compare import report
-from vectron_tools.compare.util import wait_for
+from vectron_tools.bench.compare import report
+from vectron_tools.bench.compare.util import wait_for
 
 TINY_RUN_FLAGS = (
     "--size=200 --fault-size=100 --queries=10 --rate-seconds=0.02 --grid=none --repetitions=1 "
@@ -28,7 +28,7 @@ TINY_RUN_FLAGS = (
 
 @contextlib.contextmanager
 def start_harness(binary, out, *flags):
-    command = [ROOT / "scripts" / "run-tool", "compare", "--no-isolation", *TINY_RUN_FLAGS]
+    command = [ROOT / "scripts" / "run-tool", "bench.compare", "--no-isolation", *TINY_RUN_FLAGS]
     command += [f"--binary=vectron={binary}", f"--out={out}", *flags]
     with subprocess.Popen(command, env=os.environ | {"PYTHON": sys.executable}) as process:
         try:

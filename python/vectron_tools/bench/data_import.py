@@ -3,7 +3,6 @@
 Each measurement uses a new server. The two commands run in alternating order from round to round.
 """
 
-import argparse
 import json
 import os
 import pathlib
@@ -16,18 +15,16 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from vectron_tools import vectron_process
-from vectron_tools.bench import reporting
+from vectron_tools.bench import BenchError, dataset, measures
+from vectron_tools.bench.reporting import Row, at_least, make_parser, print_status, report
 
 TARGET_RATIO = 0.7  # the minimum for the import's throughput divided by that of vectron-bench
 
 
 def write_parquet(source, row_count, path):
     """Converts up to `row_count` rows of a .fvecs or .bvecs file. Returns the actual row count."""
-    dimension = int(np.fromfile(source, "<i4", 1)[0])
-    component = "u1" if source.suffix == ".bvecs" else "<f4"
-    rows = np.memmap(source, [("size", "<i4"), ("values", component, (dimension,))], "r")
-    matrix = rows["values"][:row_count].astype(np.float32)
-    vectors = pa.FixedSizeListArray.from_arrays(matrix.ravel(), dimension)
+    matrix = dataset.read_vectors(source)[:row_count].astype(np.float32)
+    vectors = pa.FixedSizeListArray.from_arrays(matrix.ravel(), matrix.shape[1])
     pq.write_table(pa.table({"id": np.arange(len(matrix)), "vector": vectors}), path)
     return len(matrix)
 
@@ -37,8 +34,8 @@ def measure(args, directory):
     row_count = write_parquet(args.vectors, args.rows, parquet)
 
     def run_ingest(server):
-        flags = ["--input", args.vectors, "--rows", row_count, "--create", "--quiet"]
-        return server.bench("ingest", *flags)["acked_seconds"]
+        result = server.bench("ingest", input=args.vectors, rows=row_count, create=True, quiet=True)
+        return result["acked_seconds"]
 
     def run_import(server):
         command = [sys.executable, "-m", "vectron", "import", "bench", parquet]
@@ -51,17 +48,16 @@ def measure(args, directory):
     rounds, contenders = [], [("ingest", run_ingest), ("import", run_import)]
     for number in range(args.rounds):
         rates = {}
-        for name, run in contenders[:: -1 if number % 2 else 1]:
+        for name, run in measures.alternating(contenders, number):
             data = directory / f"{name}-{number}"
             server = vectron_process.Server(args.binary, data, directory / "server.log")
             try:
                 rates[name] = row_count / run(server.start())
-                _, response = server.http("POST", "/collections/bench/points/count", {})
-                if response["result"]["count"] != row_count:
-                    raise reporting.BenchFailed(f"{name} did not store {row_count} points")
+                if server.call("POST", "/collections/bench/points/count", {})["count"] != row_count:
+                    raise BenchError(f"{name} did not store {row_count} points")
             finally:
                 server.kill9()
-            reporting.print_status(f"round {number + 1}: {name}: {rates[name]:,.0f} points/s")
+            print_status(f"round {number + 1}: {name}: {rates[name]:,.0f} points/s")
         rounds.append(rates)
     return {"row_count": row_count, "rounds": rounds}
 
@@ -71,21 +67,19 @@ def table_rows(result):
     ratio = statistics.median(each["import"] / each["ingest"] for each in rounds)
     return [
         *(
-            (label, f"{statistics.median(each[name] for each in rounds):,.0f} points/s", "", None)
-            for name, label in (("ingest", "bench ingest"), ("import", "Parquet import"))
+            Row(label, f"{statistics.median(each[name] for each in rounds):,.0f} points/s")
+            for name, label in (("ingest", "vectron-bench ingest"), ("import", "Parquet import"))
         ),
-        ("median ratio", f"{ratio:.2f}", f">= {TARGET_RATIO}", ratio >= TARGET_RATIO),
+        at_least("median ratio", ratio, TARGET_RATIO),
     ]
 
 
 def main(argv=None):
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = make_parser("import", __doc__)
     parser.add_argument("vectors", type=pathlib.Path, help="a .fvecs or .bvecs file")
     parser.add_argument("--rows", type=int, default=200_000)
     parser.add_argument("--rounds", type=int, default=3)
-    reporting.add_common_arguments(parser, "import")
-    args = parser.parse_args(argv)
-    reporting.report("import", args.out, lambda directory: measure(args, directory), table_rows)
+    report(parser.parse_args(argv), measure, table_rows)
 
 
 if __name__ == "__main__":

@@ -16,9 +16,9 @@ import sys
 import numpy
 
 from vectron_tools import texmex
+from vectron_tools.bench.dataset import exact_neighbors, write_vectors
 
 NEIGHBORS = 100
-QUERY_BATCH_SIZE = 500
 
 
 def read_images(name):
@@ -27,26 +27,6 @@ def read_images(name):
         raise texmex.DataError(f"{path} is missing: apt-get install dataset-fashion-mnist")
     (count, rows, columns), pixels = texmex.read_idx(path, 3)
     return numpy.frombuffer(pixels, numpy.uint8).reshape(count, rows * columns).astype(float)
-
-
-def write_records(path, rows):
-    """Writes rows of 4-byte numbers in TEXMEX format: each row is prefixed with its length."""
-    records = numpy.empty((rows.shape[0], rows.shape[1] + 1), dtype="<i4")
-    records[:, 0] = rows.shape[1]
-    records[:, 1:] = rows.view("<i4")
-    records.tofile(path)
-
-
-def nearest(base, queries):
-    """Yields the nearest rows of `base` for each batch of queries. Ties are ordered by row."""
-    squares = (base * base).sum(axis=1)
-    for first in range(0, len(queries), QUERY_BATCH_SIZE):
-        batch = queries[first : first + QUERY_BATCH_SIZE]
-        # The query's squared norm is constant and does not affect the order.
-        distances = squares - 2 * (batch @ base.T)
-        best = numpy.sort(numpy.argpartition(distances, NEIGHBORS, axis=1)[:, :NEIGHBORS])
-        order = numpy.argsort(numpy.take_along_axis(distances, best, axis=1), kind="stable")
-        yield numpy.take_along_axis(best, order, axis=1)
 
 
 def main():
@@ -63,10 +43,10 @@ def main():
     base = ((train - mean) @ kept).astype("<f4")
     queries = ((test - mean) @ kept).astype("<f4")
     arguments.directory.mkdir(parents=True, exist_ok=True)
-    write_records(arguments.directory / "base.fvecs", base)
-    write_records(arguments.directory / "query.fvecs", queries)
-    truth = numpy.concatenate(list(nearest(base.astype(float), queries.astype(float))))
-    write_records(arguments.directory / "groundtruth.ivecs", truth.astype("<i4"))
+    write_vectors(arguments.directory / "base.fvecs", base)
+    write_vectors(arguments.directory / "query.fvecs", queries)
+    truth = exact_neighbors(base, queries, NEIGHBORS)
+    write_vectors(arguments.directory / "groundtruth.ivecs", truth)
     explained = variances[::-1][: arguments.dimension].sum() / variances.sum()
     print(
         f"{len(base)} vectors, {len(queries)} queries, {arguments.dimension} dimensions "

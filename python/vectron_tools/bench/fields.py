@@ -1,12 +1,11 @@
 """Measures the cost of five payload indexes on a large collection; part of bench/queries.sh."""
 
 import statistics
-import threading
 import time
 
 from vectron_tools import texmex
-from vectron_tools.bench.reporting import BenchFailed, print_status
-from vectron_tools.bench.rest import Connection, store_points
+from vectron_tools.bench import BenchError, K, load, rest
+from vectron_tools.bench.reporting import Row, at_most, print_status
 
 COLLECTION = "/collections/points"
 FIELDS = {
@@ -39,33 +38,6 @@ def payload(row):
     }
 
 
-class BackgroundSearcher(threading.Thread):
-    """A client that searches at a steady rate and records the latencies."""
-
-    def __init__(self, server, vectors, pause_s=0.005):
-        super().__init__(daemon=True)
-        self.samples = []  # (begin, seconds)
-        self._client = Connection(server)
-        self._vectors = vectors
-        self._pause_s = pause_s
-        self._stopped = threading.Event()
-
-    def run(self):
-        while not self._stopped.wait(self._pause_s):
-            begin = time.monotonic()
-            vector = self._vectors[len(self.samples) % len(self._vectors)]
-            self._client.call("POST", COLLECTION + "/points/query", {"query": vector, "limit": 10})
-            self.samples.append((begin, time.monotonic() - begin))
-
-    def stop(self):
-        self._stopped.set()
-        self.join(60)
-
-    def p99_ms(self, begin, end):
-        latencies = sorted(seconds for started, seconds in self.samples if begin <= started <= end)
-        return 1000 * latencies[int(0.99 * len(latencies))] if latencies else None
-
-
 class PayloadIndexBench:
     """Loads the same vectors twice: without payloads, and with indexed payload fields."""
 
@@ -75,47 +47,40 @@ class PayloadIndexBench:
         self.count = min(count or self.base.count, self.base.count)
         reader = texmex.VectorReader(self.data.queries)
         self.queries = [reader.row(row) for row in range(min(1000, reader.count))]
-        reader.close()
         self.settle_s = settle_s
         self.make_server = make_server
 
     def run(self):
         result = {"data": self.data.name, "points": self.count}
         for name in ("without", "with"):
-            server = self.make_server(name)
-            try:
+            with self.make_server(name) as server:
                 server.start()
                 result[name] = self.measure_ingest(server, with_fields=name == "with")
                 if name == "with":
                     result["new_index"] = self.measure_index_build(server)
                     result["restart"] = self.measure_restart(server)
-                server.stop()
-            finally:
-                server.close()
         return result
 
     def measure_ingest(self, server, with_fields):
         print_status(
             f"fields: storing {self.count:,} points {'with' if with_fields else 'without'} indexes"
         )
-        Connection(server).call(
-            "PUT",
-            COLLECTION,
-            {"vectors": {"size": self.base.dimension, "distance": "Euclid"}, "shard_number": 1},
-        )
+        settings = {
+            "vectors": {"size": self.base.dimension, "distance": "Euclid"},
+            "shard_number": 1,
+        }
+        server.call("PUT", COLLECTION, settings)
         for field, kind in FIELDS.items() if with_fields else ():
-            Connection(server).call(
-                "PUT", COLLECTION + "/index", {"field_name": field, "field_schema": kind}
-            )
+            server.call("PUT", COLLECTION + "/index", {"field_name": field, "field_schema": kind})
 
         def point(row):
             record = {"id": row, "vector": self.base.row(row)}
             return record | {"payload": payload(row)} if with_fields else record
 
         begin = time.monotonic()
-        store_points(server, COLLECTION, self.count, BATCH, point)
+        rest.store_points(server, COLLECTION, self.count, BATCH, point)
         result = {"acked_s": time.monotonic() - begin, "acked_cpu_s": server.cpu_seconds()}
-        Connection(server).wait_until_indexed(COLLECTION)
+        rest.wait_indexed(server, COLLECTION)
         result |= {"indexed_s": time.monotonic() - begin, "indexed_cpu_s": server.cpu_seconds()}
         if with_fields:  # force the indexes to be loaded, so that their memory is counted
             for field in FIELDS:
@@ -124,41 +89,45 @@ class PayloadIndexBench:
         return result | {"resident_bytes": server.memory_bytes()}
 
     def count_matches(self, server, condition):
-        return Connection(server).call("POST", COLLECTION + "/points/count", {"filter": condition})[
-            "result"
-        ]["count"]
+        return server.call("POST", COLLECTION + "/points/count", {"filter": condition})["count"]
 
     def measure_index_build(self, server):
         """Measures the time to create a payload index and query it once, while searches run."""
         print_status(f"fields: indexing {LATE_FIELD} during searches")
-        searches = BackgroundSearcher(server, self.queries)
-        searches.start()
-        time.sleep(self.settle_s)
-        begin = time.monotonic()
-        Connection(server).call(
-            "PUT",
-            COLLECTION + "/index?wait=true",
-            {"field_name": LATE_FIELD, "field_schema": "keyword"},
-        )
-        found = self.count_matches(
-            server, {"must": [{"key": LATE_FIELD, "match": {"value": "owner 7"}}]}
-        )
-        end = time.monotonic()
-        time.sleep(1)  # collect enough samples even if the index is built instantly
-        searches.stop()
+
+        def search(index):
+            body = {"query": self.queries[index % len(self.queries)], "limit": K}
+            rest.http("POST", server.http_address, COLLECTION + "/points/query", body, 600)
+
+        def p99_ms(first, last):
+            samples = load.check(searches.completed())
+            return load.percentile_ms(
+                [s.latency_s for s in samples if first <= s.scheduled <= last], 99
+            )
+
+        with load.Load(search, 1, pause_s=lambda: 0.005) as searches:
+            time.sleep(self.settle_s)
+            begin = time.monotonic()
+            index = {"field_name": LATE_FIELD, "field_schema": "keyword"}
+            server.call("PUT", COLLECTION + "/index?wait=true", index)
+            found = self.count_matches(
+                server, {"must": [{"key": LATE_FIELD, "match": {"value": "owner 7"}}]}
+            )
+            end = time.monotonic()
+            time.sleep(1)  # collect enough samples even if the index is built instantly
         if found != sum(payload(row)[LATE_FIELD] == "owner 7" for row in range(self.count)):
-            raise BenchFailed(f"the new index returned a wrong count: {found}")
+            raise BenchError(f"the new index returned a wrong count: {found}")
         return {
             "seconds": end - begin,
-            "p99_before_ms": searches.p99_ms(0, begin),
-            "p99_during_ms": searches.p99_ms(begin, end + 1),
+            "p99_before_ms": p99_ms(0, begin),
+            "p99_during_ms": p99_ms(begin, end + 1),
         }
 
     def measure_restart(self, server):
         """Measures the time from a restart after kill -9 to the first correct filtered search."""
         print_status("fields: kill -9 and restart")
-        query = {"query": self.queries[0], "limit": 10, "filter": FILTER, "params": {"exact": True}}
-        expected = Connection(server).call("POST", COLLECTION + "/points/query", query)["result"]
+        query = {"query": self.queries[0], "limit": K, "filter": FILTER, "params": {"exact": True}}
+        expected = server.call("POST", COLLECTION + "/points/query", query)
         # A long-running server would have saved its vector index to disk by the time it crashes.
         # Restart cleanly once, so that this server saves its index too.
         server.restart(timeout_s=600)
@@ -168,11 +137,8 @@ class PayloadIndexBench:
             begin = time.monotonic()
             server.start(timeout_s=600)
             ready.append(time.monotonic() - begin)
-            if (
-                Connection(server).call("POST", COLLECTION + "/points/query", query)["result"]
-                != expected
-            ):
-                raise BenchFailed("search results changed after the restart")
+            if server.call("POST", COLLECTION + "/points/query", query) != expected:
+                raise BenchError("search results changed after the restart")
             searchable.append(time.monotonic() - begin)
         return {
             "ready_s": statistics.median(ready),
@@ -182,53 +148,27 @@ class PayloadIndexBench:
 
 
 def table_rows(result):
-    """Returns one (description, measured value, target, target met) row per measurement."""
     without, with_fields, index = result["without"], result["with"], result["new_index"]
     restart = result["restart"]
-    acked, indexed = (with_fields[key] / without[key] for key in ("acked_cpu_s", "indexed_cpu_s"))
     extra_bytes = (with_fields["resident_bytes"] - without["resident_bytes"]) / result["points"]
-    slowdown = index["p99_during_ms"] / index["p99_before_ms"]
+    during_ms, before_ms = index["p99_during_ms"], index["p99_before_ms"]
 
     def times(key):
         return f"{with_fields[key]:.1f} s vs. {without[key]:.1f} s"
 
+    def cpu(what, stage, limit):
+        ratio = with_fields[f"{stage}_cpu_s"] / without[f"{stage}_cpu_s"]
+        measured = f"{ratio:.2f}x ({times(f'{stage}_cpu_s')}; wall {times(f'{stage}_s')})"
+        return at_most(what, ratio, limit, "x", measured)
+
     points = f"{result['points']:,} points"
     return [
-        (
-            f"{points} with 5 indexed fields: server CPU until acknowledged",
-            f"{acked:.2f}x ({times('acked_cpu_s')}; wall {times('acked_s')})",
-            "1.3x",
-            acked <= 1.3,
-        ),
-        (
-            "with indexed fields: server CPU until the vectors are indexed",
-            f"{indexed:.2f}x ({times('indexed_cpu_s')}; wall {times('indexed_s')})",
-            "1.2x",
-            indexed <= 1.2,
-        ),
-        (
-            "with indexed fields: memory",
-            f"{extra_bytes:+.0f} bytes per point",
-            "+150",
-            extra_bytes <= 150,
-        ),
-        (
-            "building a keyword index during searches",
-            f"{index['seconds']:.2f} s",
-            "10 s",
-            index["seconds"] <= 10,
-        ),
-        (
-            "search p99 during the build",
-            f"{slowdown:.2f}x ({index['p99_during_ms']:.1f} vs. {index['p99_before_ms']:.1f} ms)",
-            "2x",
-            slowdown <= 2,
-        ),
-        (
-            "kill -9 to first correct filtered search",
-            f"{restart['first_search_s']:.2f} s (ready after {restart['ready_s']:.2f} s; "
-            f"server CPU {restart['cpu_s']:.1f} s)",
-            "2 s",
-            restart["first_search_s"] <= 2,
-        ),
+        cpu(f"{points} with 5 indexed fields: server CPU until acknowledged", "acked", 1.3),
+        cpu("with indexed fields: server CPU until the vectors are indexed", "indexed", 1.2),
+        at_most("with indexed fields: extra memory", extra_bytes, 150, " bytes per point"),
+        at_most("building a keyword index during searches", index["seconds"], 10, " s"),
+        at_most("search p99 during the build", during_ms / before_ms, 2, "x"),
+        Row("  during and before", f"{during_ms:.1f} vs. {before_ms:.1f} ms"),
+        at_most("kill -9 to first correct filtered search", restart["first_search_s"], 2, " s"),
+        Row("  ready after", f"{restart['ready_s']:.2f} s; server CPU {restart['cpu_s']:.1f} s"),
     ]

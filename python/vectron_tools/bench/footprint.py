@@ -3,7 +3,6 @@
 The vectors are synthetic, so the results do not measure recall.
 """
 
-import argparse
 import contextlib
 import json
 import os
@@ -13,7 +12,8 @@ import time
 import numpy as np
 
 from vectron_tools import vectron_process
-from vectron_tools.bench import reporting, rest
+from vectron_tools.bench import BenchError, dataset, measures
+from vectron_tools.bench.reporting import Row, make_parser, print_status, report
 
 COLLECTION = "/collections/bench"
 CHUNK_ROWS = 100_000  # Vectors generated at a time, to bound this script's memory use.
@@ -25,12 +25,9 @@ def write_vectors(path, count, dimension, seed):
     """Appends random vectors to an .fvecs file. Like embeddings, they lie near a subspace."""
     basis = np.random.default_rng(0).standard_normal((LATENT_DIMENSION, dimension), np.float32)
     random = np.random.default_rng([1, seed])
-    rows = np.empty(count, [("size", "<i4"), ("values", "<f4", (dimension,))])
-    rows["size"] = dimension
-    rows["values"] = random.standard_normal((count, dimension), np.float32)
-    rows["values"] += random.standard_normal((count, LATENT_DIMENSION), np.float32) @ basis
-    with open(path, "ab") as file:
-        rows.tofile(file)
+    rows = random.standard_normal((count, dimension), np.float32)
+    rows += random.standard_normal((count, LATENT_DIMENSION), np.float32) @ basis
+    dataset.write_vectors(path, rows, "ab")
 
 
 @contextlib.contextmanager
@@ -50,12 +47,8 @@ def memory_cgroup(mib):
         group.rmdir()
 
 
-def files_in(directory):
-    return [path for path in directory.rglob("*") if path.is_file()]
-
-
 def evict_from_page_cache(directory):
-    for path in files_in(directory):
+    for path in filter(pathlib.Path.is_file, directory.rglob("*")):
         with open(path, "rb") as file:
             os.fdatasync(file.fileno())
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
@@ -67,14 +60,21 @@ def load(server, args, directory):
     config = {"vectors": vectors, "shard_number": 1}
     if args.quantization:
         config["quantization_config"] = args.quantization
-    rest.Connection(server).call("PUT", COLLECTION, config)
+    server.call("PUT", COLLECTION, config)
     path = directory / "base.fvecs"
     for first in range(0, args.count, CHUNK_ROWS):
         write_vectors(path, min(CHUNK_ROWS, args.count - first), args.dimension, 1 + first)
-    reporting.print_status(f"loading and indexing {args.count:,} vectors")
-    flags = ["--input", path, "--batch", 100, "--retry-seconds", 600]
+    print_status(f"loading and indexing {args.count:,} vectors")
     begin = time.monotonic()
-    server.bench("ingest", *flags, "--wait-indexed", "--quiet", timeout_s=TIMEOUT_S)
+    server.bench(
+        "ingest",
+        input=path,
+        batch=100,
+        retry_seconds=600,
+        wait_indexed=True,
+        quiet=True,
+        timeout_s=TIMEOUT_S,
+    )
     seconds = time.monotonic() - begin
     path.unlink()
     return seconds
@@ -84,7 +84,7 @@ def search(server, args, directory, seed):
     """Runs `vectron-bench search` with newly generated queries and returns its result."""
     path = directory / f"queries-{seed}.fvecs"
     write_vectors(path, args.queries, args.dimension, args.count + seed)
-    return server.bench("search", "--queries", path, "--quiet", timeout_s=TIMEOUT_S)["runs"][0]
+    return server.bench("search", queries=path, quiet=True, timeout_s=TIMEOUT_S)["runs"][0]
 
 
 def measure(args, directory):
@@ -101,15 +101,15 @@ def measure(args, directory):
             # Compact to reach the steady state: a checkpoint and a truncated Raft log.
             server.client("admin", "compact", "--collection", "bench", timeout_s=TIMEOUT_S)
             server.stop(TIMEOUT_S)
-            result["disk_bytes"] = sum(path.stat().st_blocks * 512 for path in files_in(data))
+            result["disk_bytes"] = measures.disk_bytes(data)
             evict_from_page_cache(data)
 
             begin = time.monotonic()
             server.start(TIMEOUT_S)
-            _, response = server.http("POST", COLLECTION + "/points/count", {})
+            response = server.call("POST", COLLECTION + "/points/count", {})
             result["restart_s"] = time.monotonic() - begin
-            if response.get("result") != {"count": args.count}:
-                raise reporting.BenchFailed(f"after the restart, counting returned {response}")
+            if response != {"count": args.count}:
+                raise BenchError(f"after the restart, counting returned {response}")
             result["restart_written_bytes"] = server.written_bytes()
             result["memory_bytes"] = server.memory_bytes("RssAnon") - empty_bytes
             result["first_searches"] = search(server, args, directory, 1)
@@ -133,20 +133,18 @@ def table_rows(result):
         latency = result[f"{name}_searches"]["latency_ms"]
         value = f"{latency['p50']:.1f} / {latency['p99']:.1f} ms"
         rows.append((f"{name} searches, p50 / p99", value))
-    return [(label, value, "", None) for label, value in rows]
+    return [Row(*row) for row in rows]
 
 
 def main(argv=None):
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = make_parser("footprint", __doc__)
     parser.add_argument("--count", type=int, default=100_000)
     parser.add_argument("--dimension", type=int, default=1536)
     parser.add_argument("--queries", type=int, default=1000)
     parser.add_argument("--quantization", type=json.loads, help="a quantization_config, as JSON")
     parser.add_argument("--in-memory", action="store_true", help="keep the full vectors in memory")
     parser.add_argument("--cgroup-mib", type=int, help="limit the server's memory; needs root")
-    reporting.add_common_arguments(parser, "footprint")
-    args = parser.parse_args(argv)
-    reporting.report("footprint", args.out, lambda directory: measure(args, directory), table_rows)
+    report(parser.parse_args(argv), measure, table_rows)
 
 
 if __name__ == "__main__":

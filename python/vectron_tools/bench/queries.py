@@ -8,24 +8,36 @@ The benchmark has three parts, which --only selects:
 In the results, a "factor" is a search's server CPU time divided by that of unfiltered dense search.
 """
 
-import argparse
 import collections
 import json
 import pathlib
 import statistics
-import sys
+import time
 
 from vectron_tools import vectron_process
-from vectron_tools.bench import fields
-from vectron_tools.bench.reporting import add_common_arguments, print_status, report
-from vectron_tools.bench.rest import Connection, encode, store_points
+from vectron_tools.bench import K, fields, rest
+from vectron_tools.bench.reporting import Row, at_least, at_most, make_parser, print_status, report
 from vectron_tools.bench.texts import TextDataset, matches_filter, recall
 
 COLLECTION = "/collections/texts"
 PARTS = ["filters", "words", "fields"]
-K = 10
 BATCH = 500
 QUERY_PATH = COLLECTION + "/points/query"
+# Delay before reading the server's CPU clock. The kernel updates a thread's CPU time when the
+# thread sleeps, which is shortly after it has sent the response.
+CPU_CLOCK_DELAY_SECONDS = 0.0003
+
+
+def send_query(server, body):
+    return rest.http("POST", server.http_address, QUERY_PATH, body, rest.TIMEOUT_SECONDS)
+
+
+def server_cpu_us(server, encoded):
+    """Returns the server CPU time of one query, in microseconds."""
+    begin = server.cpu_seconds()
+    send_query(server, encoded)
+    time.sleep(CPU_CLOCK_DELAY_SECONDS)
+    return 1e6 * (server.cpu_seconds() - begin)
 
 
 class Bench:
@@ -58,31 +70,26 @@ class Bench:
         )
 
     def measure_texts(self, parts):
-        server = self.server(self.arguments.keep or self.directory, "texts")
-        try:
+        with self.server(self.arguments.keep or self.directory, "texts") as server:
             server.start(timeout_s=600)
             self.store_texts(server)
-            client = Connection(server)
             print_status("waiting for the index")
-            client.wait_until_indexed(COLLECTION)
+            rest.wait_indexed(server, COLLECTION)
             for part in parts:
                 print_status(f"{part} ...")
                 measure = {"filters": self.measure_filters, "words": self.measure_bm25}[part]
-                self.result[part] = measure(client)
+                self.result[part] = measure(server)
             server.stop()
-        finally:
-            server.close()
 
     def store_texts(self, server):
         """Stores a dense and a BM25 vector for each text, unless an earlier run already did."""
-        client = Connection(server)
         base, payloads = self.texts.base, self.texts.payloads
-        if client.call("GET", COLLECTION + "/exists")["result"]["exists"]:
-            if client.call("GET", COLLECTION)["result"]["points_count"] == base.count:
+        if server.call("GET", COLLECTION + "/exists")["exists"]:
+            if server.call("GET", COLLECTION)["points_count"] == base.count:
                 return
-            client.call("DELETE", COLLECTION)
+            server.call("DELETE", COLLECTION)
         print_status(f"storing {base.count:,} texts")
-        client.call(
+        server.call(
             "PUT",
             COLLECTION,
             {
@@ -92,7 +99,7 @@ class Bench:
             },
         )
         for field, kind in self.filtered_fields().items():
-            client.call("PUT", COLLECTION + "/index", {"field_name": field, "field_schema": kind})
+            server.call("PUT", COLLECTION + "/index", {"field_name": field, "field_schema": kind})
 
         def point(row):
             return {
@@ -104,7 +111,7 @@ class Bench:
                 },
             }
 
-        store_points(server, COLLECTION, base.count, BATCH, point)
+        rest.store_points(server, COLLECTION, base.count, BATCH, point)
 
     def filtered_fields(self):
         kinds = {}
@@ -122,7 +129,7 @@ class Bench:
 
     # BM25 and hybrid search ---------------------------------------------------
 
-    def measure_bm25(self, client):
+    def measure_bm25(self, server):
         """Measures dense ("meaning"), BM25 ("words") and hybrid ("both") searches, interleaved."""
         requests = {"meaning": [], "words": [], "both": []}
         for query in self.texts.queries:
@@ -134,13 +141,13 @@ class Bench:
             }
             hybrid = {"prefetch": [dense, bm25], "query": {"fusion": "rrf"}, "limit": K}
             for kind, body in (("meaning", dense), ("words", bm25), ("both", hybrid)):
-                requests[kind].append((encode(body), []))
+                requests[kind].append((rest.encode(body), []))
         for number in range(self.arguments.rounds + 1):
             for variants in zip(*requests.values()):
                 for body, costs in variants:
-                    server_cpu_us = client.server_cpu_us(QUERY_PATH, body)
+                    cost = server_cpu_us(server, body)
                     if number:  # round 0 warms the caches
-                        costs.append(server_cpu_us)
+                        costs.append(cost)
         minimum = {kind: [min(costs) for _, costs in bodies] for kind, bodies in requests.items()}
         return {kind + "_us": statistics.median(costs) for kind, costs in minimum.items()} | {
             "words_worst_us": max(minimum["words"]),
@@ -151,23 +158,23 @@ class Bench:
 
     # Filters ----------------------------------------------------------------
 
-    def measure_filters(self, client):
+    def measure_filters(self, server):
         """Measures every query with and without its filter, interleaved."""
         queries = self.texts.queries
         bodies = [{"query": query["vector"], "using": "meaning", "limit": K} for query in queries]
-        plain = [encode(body) for body in bodies]
+        plain = [rest.encode(body) for body in bodies]
         filtered = [
-            encode(body | {"filter": query["filter"]}) for body, query in zip(bodies, queries)
+            rest.encode(body | {"filter": query["filter"]}) for body, query in zip(bodies, queries)
         ]
         # Check the results before timing the queries. This first pass also makes the server load
         # the payload indexes, so the timed rounds exclude that one-time cost.
         measured = [
-            self.evaluate_query(client, body, query) for body, query in zip(bodies, queries)
+            self.evaluate_query(server, body, query) for body, query in zip(bodies, queries)
         ]
         for _ in range(self.arguments.rounds):
             for row, costs in enumerate(measured):
-                costs["plain"].append(client.server_cpu_us(QUERY_PATH, plain[row]))
-                costs["filtered"].append(client.server_cpu_us(QUERY_PATH, filtered[row]))
+                costs["plain"].append(server_cpu_us(server, plain[row]))
+                costs["filtered"].append(server_cpu_us(server, filtered[row]))
         # Use the minimum over the rounds, to exclude the server's background work.
         plain_us = statistics.median(min(costs["plain"]) for costs in measured)
         by_filter = collections.defaultdict(list)
@@ -205,10 +212,10 @@ class Bench:
             "each": measured,
         }
 
-    def evaluate_query(self, client, body, query):
+    def evaluate_query(self, server, body, query):
         """Returns the recall and the plan of a filtered query."""
-        response = client.call(
-            "POST", QUERY_PATH, body | {"filter": query["filter"], "explain": True}
+        response = json.loads(
+            send_query(server, body | {"filter": query["filter"], "explain": True})
         )
         points, (explained, *_) = response["result"]["points"], response["explanations"]
         return {
@@ -240,69 +247,38 @@ class Bench:
 
 
 def table_rows(result):
-    """Returns the table rows; see reporting.report."""
     rows = []
-
-    def row(label, text, goal="", met=None):
-        rows.append((label, text, goal, met))
-
-    if "filters" in result:
-        stats = result["filters"]
-        row("search without a filter, server CPU", f"{stats['plain_us']:.0f} us")
-        row(
-            "with a filter: median",
-            f"{stats['factor_median']:.2f}x",
-            "1.2x",
-            stats["factor_median"] <= 1.2,
-        )
-        row(
-            "with a filter: worst filter",
-            f"{stats['factor_worst_filter']:.2f}x",
-            "4x",
-            stats["factor_worst_filter"] <= 4,
-        )
-        for plan, group in stats["by_plan"].items():
-            row(
-                f"  {plan}: {group['queries']} queries",
-                f"median {group['factor_median']:.2f}x, max "
-                f"{group['factor_max']:.2f}x, recall {group['recall']:.4f}",
-            )
-        row(f"recall@{K}, all queries", f"{stats['recall']:.4f}", "0.97", stats["recall"] >= 0.97)
-        row(
-            "queries with recall below 0.5",
-            f"{stats['recall_under_half']} of {stats['queries']}",
-            "3 of 1,000",
-            stats["recall_under_half"] * 1000 <= 3 * stats["queries"],
-        )
-        row(
-            "results that violate their filter",
-            f"{stats['filter_violations']}",
-            "0",
-            stats["filter_violations"] == 0,
-        )
-    if "words" in result:
-        stats = result["words"]
-        row(
-            "BM25 over descriptions, top 10, server CPU",
-            f"median {stats['words_us']:.0f} us, worst {stats['words_worst_us']:.0f} us",
-            "500 us",
-            stats["words_us"] <= 500,
-        )
-        row(
-            "hybrid search (RRF) relative to dense search",
-            f"{stats['both_factor']:.2f}x",
-            "3x",
-            stats["both_factor"] <= 3,
-        )
+    if stats := result.get("filters"):
+        low_count, violations = stats["recall_under_half"], stats["filter_violations"]
+        rows += [
+            Row("search without a filter, server CPU", f"{stats['plain_us']:.0f} us"),
+            at_most("with a filter: median", stats["factor_median"], 1.2, "x"),
+            at_most("with a filter: worst filter", stats["factor_worst_filter"], 4, "x"),
+            *(
+                Row(
+                    f"  {plan}: {group['queries']} queries",
+                    f"median {group['factor_median']:.2f}x, max "
+                    f"{group['factor_max']:.2f}x, recall {group['recall']:.4f}",
+                )
+                for plan, group in stats["by_plan"].items()
+            ),
+            at_least(f"recall@{K}, all queries", stats["recall"], 0.97, f"{stats['recall']:.4f}"),
+            at_most("queries with recall below 0.5", 100 * low_count / stats["queries"], 0.3, "%"),
+            at_most("results that violate their filter", violations, 0, measured=str(violations)),
+        ]
+    if stats := result.get("words"):
+        rows += [
+            at_most("BM25 over descriptions, top 10, server CPU", stats["words_us"], 500, " us"),
+            Row("  worst query", f"{stats['words_worst_us']:.0f} us"),
+            at_most("hybrid search (RRF) relative to dense search", stats["both_factor"], 3, "x"),
+        ]
     if "fields" in result:
         rows += fields.table_rows(result["fields"])
     return rows
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(
-        prog="bench/queries.sh", description="Measure the cost of filtered, BM25 and hybrid search."
-    )
+    parser = make_parser("queries", __doc__)
     parser.add_argument(
         "texts", type=pathlib.Path, help="directory with vectors, payloads.jsonl and queries.jsonl"
     )
@@ -326,7 +302,6 @@ def parse_arguments():
     )
     parser.add_argument("--rounds", type=int, default=5, help="repetitions of each search")
     parser.add_argument("--quick", action="store_true", help="smoke test with few queries")
-    add_common_arguments(parser, "queries")
     arguments = parser.parse_args()
     arguments.only = arguments.only or [
         part for part in PARTS if part != "fields" or arguments.vectors
@@ -340,12 +315,5 @@ def parse_arguments():
     return arguments
 
 
-def main():
-    arguments = parse_arguments()
-    report(
-        "queries", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows
-    )
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    report(parse_arguments(), lambda *setup: Bench(*setup).run(), table_rows)

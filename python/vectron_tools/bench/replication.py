@@ -10,10 +10,12 @@ import time
 from typing import NamedTuple
 
 from vectron_tools import local_cluster
-from vectron_tools.bench import rest, texts
+from vectron_tools.bench import load, measures, rest, texts
 from vectron_tools.bench.reporting import (
     DEFAULT_BINARY,
-    add_out_argument,
+    Row,
+    at_most,
+    make_parser,
     print_status,
     report,
 )
@@ -48,7 +50,7 @@ class Layout(NamedTuple):
 
 
 def cpu_seconds(cluster):
-    return sum(time.clock_gettime(rest.cpu_clock(node)) for node in cluster.nodes)
+    return sum(node.cpu_seconds() for node in cluster.nodes)
 
 
 def wait_idle(cluster):
@@ -136,8 +138,9 @@ class Bench:
                 for cluster in clusters:  # The first filter on a field builds its payload index.
                     rest.send_all(cluster.nodes[0], requests[:300], self.arguments.clients)
                 for number in range(self.arguments.rounds):
-                    cluster_rounds = list(zip(clusters, result[name]))
-                    for cluster, rounds in cluster_rounds[:: -1 if number % 2 else 1]:
+                    for cluster, rounds in measures.alternating(
+                        zip(clusters, result[name]), number
+                    ):
                         rounds.append(self.measure(cluster, requests, until_idle=name == UPSERT))
                 print_status(f"{layout}: {name}: {describe(result[name])}")
             return result
@@ -149,11 +152,11 @@ class Bench:
             "shard_number": layout.shards,
             "replication_factor": replicas,
         }
-        rest.Connection(cluster.nodes[0]).call("PUT", COLLECTION, settings)
+        cluster.nodes[0].call("PUT", COLLECTION, settings)
         cluster.wait_healthy(replicas)
         cpu, begin = cpu_seconds(cluster), time.monotonic()
         latencies = rest.send_all(cluster.nodes[0], self.uploads, clients=2)
-        rest.Connection(cluster.nodes[0]).wait_until_indexed(COLLECTION)
+        rest.wait_indexed(cluster.nodes[0], COLLECTION)
         wait_idle(cluster)
         return summary(self.rows, cpu_seconds(cluster) - cpu, time.monotonic() - begin, latencies)
 
@@ -174,7 +177,7 @@ def summary(count, cpu_s, wall_s, latencies_s):
     return {
         "cpu_us": 1e6 * cpu_s / count,
         "per_second": count / wall_s,
-        "p99_ms": 1e3 * sorted(latencies_s)[len(latencies_s) * 99 // 100],
+        "p99_ms": load.percentile_ms(latencies_s, 99),
     }
 
 
@@ -202,13 +205,12 @@ def describe(rounds_by_binary):
 
 
 def table_rows(result):
-    """Returns the table rows; see reporting.report."""
 
     def search_costs(layout):
         return medians(result["layouts"][str(layout)][SEARCH], "cpu_us")
 
     rows = [
-        (f"{layout}: {name}", describe(rounds_by_binary), "", None)
+        Row(f"{layout}: {name}", describe(rounds_by_binary))
         for layout, workloads in result["layouts"].items()
         for name, rounds_by_binary in workloads.items()
     ]
@@ -218,14 +220,9 @@ def table_rows(result):
             continue
         pairs = zip(search_costs(layout), search_costs(single_node))
         ratios = [replicated / single for replicated, single in pairs]
-        rows.append(
-            (
-                f"{layout} / {single_node}: {SEARCH}",
-                " | ".join(f"{ratio:.2f}" for ratio in ratios),
-                str(REPLICATED_RATIO_MAX),
-                ratios[-1] <= REPLICATED_RATIO_MAX,
-            )
-        )
+        measured = " | ".join(f"{ratio:.2f}" for ratio in ratios)
+        what = f"{layout} / {single_node}: {SEARCH}"
+        rows.append(at_most(what, ratios[-1], REPLICATED_RATIO_MAX, measured=measured))
     return rows
 
 
@@ -237,10 +234,7 @@ def parse_layout(text):
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(
-        prog="bench/replication.sh",
-        description="Measure server CPU time per search and per write for several cluster sizes.",
-    )
+    parser = make_parser("replication", __doc__)
     parser.add_argument("texts", type=pathlib.Path, help="text data set (see bench/README.md)")
     parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
     parser.add_argument(
@@ -256,22 +250,11 @@ def parse_arguments():
         "--ef", type=int, default=24, help="hnsw_ef of the searches; 0: the default"
     )
     parser.add_argument("--quick", action="store_true", help="fewer points and shorter rounds")
-    add_out_argument(parser, "replication")
     parser.set_defaults(**(QUICK if parser.parse_args().quick else FULL))
     arguments = parser.parse_args()
     arguments.binary = arguments.binary or [DEFAULT_BINARY]
     return arguments
 
 
-def main():
-    arguments = parse_arguments()
-    report(
-        "replication",
-        arguments.out,
-        lambda directory: Bench(arguments, directory).run(),
-        table_rows,
-    )
-
-
 if __name__ == "__main__":
-    main()
+    report(parse_arguments(), lambda *setup: Bench(*setup).run(), table_rows)

@@ -1,5 +1,7 @@
 """Runs a benchmark in a temporary directory and reports the results as a table and as JSON."""
 
+import argparse
+import contextlib
 import json
 import pathlib
 import shutil
@@ -7,75 +9,91 @@ import signal
 import subprocess
 import sys
 import tempfile
+from typing import NamedTuple
 
 from vectron_tools import BUILD_DIR, texmex, vectron_process
+from vectron_tools.bench import BenchError
 
 DEFAULT_BINARY = BUILD_DIR / "release" / "vectron"
+EXPECTED_ERRORS = (
+    BenchError,
+    texmex.DataError,
+    vectron_process.ServerFailed,
+    OSError,
+    subprocess.SubprocessError,
+)
 
 
-class BenchFailed(Exception):
-    """A measurement could not be taken, or the server lost data."""
+class Row(NamedTuple):
+    """A row of the results table. `met` is None if the row has no target."""
+
+    what: str
+    measured: str
+    target: str = ""
+    met: bool | None = None
 
 
-def add_common_arguments(parser, name):
-    """Adds --binary and --out to the parser of the benchmark `name`."""
+def at_most(what, value, limit, unit="", measured=None):
+    """Returns a row that compares `value` with a limit. `measured` replaces the value's text."""
+    target = f"<= {limit:g}{unit}" if limit else "0"
+    return Row(what, measured or f"{value:.2f}{unit}", target, value <= limit)
+
+
+def at_least(what, value, limit, measured=None):
+    return Row(what, measured or f"{value:.2f}", f">= {limit:g}", value >= limit)
+
+
+def make_parser(name, description, **options):
+    """Returns a parser with --binary and --out. A benchmark may redefine them."""
+    parser = argparse.ArgumentParser(
+        prog=name, description=description, conflict_handler="resolve", **options
+    )
     parser.add_argument("--binary", default=DEFAULT_BINARY, help="the vectron executable")
-    add_out_argument(parser, name)
-
-
-def add_out_argument(parser, name):
-    """Adds --out, which defaults to build/bench/`name`.json."""
-    default = BUILD_DIR / "bench" / f"{name}.json"
-    parser.add_argument("--out", type=pathlib.Path, default=default, help="the JSON result file")
+    out = BUILD_DIR / "bench" / f"{name}.json"
+    parser.add_argument("--out", type=pathlib.Path, default=out, help="the JSON result file")
+    parser.set_defaults(name=name)
+    return parser
 
 
 def print_status(text):
     print(text, file=sys.stderr, flush=True)
 
 
-def report(name, out, measure, table_rows):
-    """Runs `measure(directory)`, prints a table and writes the full result to `out`.
-
-    `table_rows(result)` must return rows of (label, measured value, target, met). `met` is whether
-    the value meets the target, or None if the row has no target.
-
-    Returns those rows. Exits the process if the measurement fails.
-    """
+@contextlib.contextmanager
+def workspace(name, print_status=print_status, keep=False):
+    """Yields a temporary directory. Exits the process with a message on an expected error."""
+    # Exit through the `finally` blocks on SIGTERM too, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="vectron-bench-"))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix=f"vectron-{name}-"))
     try:
-        result = measure(directory)
+        yield directory
     except KeyboardInterrupt:
         print_status(f"{name}: interrupted")
         sys.exit(130)
-    except (
-        BenchFailed,
-        texmex.DataError,
-        vectron_process.ServerFailed,
-        OSError,
-        subprocess.SubprocessError,
-    ) as error:
+    except EXPECTED_ERRORS as error:
         print_status(f"{name}: failed: {error}")
         sys.exit(1)
     finally:
-        shutil.rmtree(directory, ignore_errors=True)
+        if keep:
+            print_status(f"Kept the temporary directory: {directory}")
+        else:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def report(arguments, measure, table_rows):
+    """Runs `measure(arguments, directory)`, prints a table and writes the full result to --out.
+
+    `table_rows(result)` must return a list of Row, which this function returns too.
+    """
+    with workspace(arguments.name) as directory:
+        result = measure(arguments, directory)
     rows = table_rows(result)
-    result["table"] = [
-        {"what": label, "measured": value, "target": target, "met": met}
-        for label, value, target, met in rows
-    ]
-    out.parent.mkdir(parents=True, exist_ok=True)
-    out.write_text(json.dumps(result, indent=2) + "\n")
-    print_table(rows)
-    print(f"\nFull results: {out}")
-    return rows
-
-
-def print_table(rows):
-    cells = [
-        (label, value, target, "" if met is None else "met" if met else "MISSED")
-        for label, value, target, met in rows
-    ]
-    widths = [max(len(row[i]) for row in cells) for i in range(4)]
+    result["table"] = [row._asdict() for row in rows]
+    arguments.out.parent.mkdir(parents=True, exist_ok=True)
+    arguments.out.write_text(json.dumps(result, indent=2) + "\n")
+    cells = [(*row[:3], {None: "", True: "met", False: "MISSED"}[row.met]) for row in rows]
+    widths = [max(map(len, column)) for column in zip(*cells)]
     for row in cells:
         print("  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip())
+    print(f"\nFull results: {arguments.out}")
+    return rows

@@ -1,61 +1,64 @@
-"""A REST client for benchmarks."""
+"""The HTTP clients of the benchmarks."""
 
-import concurrent.futures
+import collections
 import contextlib
-import http.client
+import functools
 import json
+import select
 import selectors
 import socket
 import time
+from http.client import HTTPConnection, HTTPException
 
-from vectron_tools.bench.reporting import BenchFailed
+from vectron_tools.bench import BenchError, NoResponse, RequestError, load
+from vectron_tools.polling import wait_until
 
-# Delay before reading the server's CPU clock. The kernel updates a thread's CPU time when the
-# thread sleeps, which is shortly after it has sent the response.
-CPU_CLOCK_DELAY_SECONDS = 0.0003
 TIMEOUT_SECONDS = 600
 
 
-def cpu_clock(server):
-    """Returns the id of the server's CPU-time clock, encoded as clock_getcpuclockid() does."""
-    return (~server.pid << 3) | 2
+@functools.lru_cache(maxsize=32)
+def _idle_connections(address):
+    return collections.deque()
 
 
-class Connection:
-    """A keep-alive connection that can also measure the server CPU time of a request.
+def _take_connection(address, timeout_s):
+    try:
+        connection = _idle_connections(address).pop()
+    except IndexError:
+        return HTTPConnection(address, timeout=timeout_s)
+    connection.timeout = timeout_s
+    if connection.sock:
+        connection.sock.settimeout(timeout_s)
+        poll = select.poll()
+        poll.register(connection.sock, select.POLLIN)
+        if poll.poll(0):  # The server has closed it. The next request reconnects.
+            connection.close()
+    return connection
 
-    The server closes the connection after a minute of inactivity.
+
+def http(method, address, path, body=None, timeout_s=10, missing_ok=False):
+    """Sends a request to `address` (HOST:PORT), without retries, and returns the response body.
+
+    `body` is bytes, or a value to encode as JSON. Returns None if the status is 404 and
+    `missing_ok` is true. Raises RequestError for any other failure. Reuses connections.
     """
-
-    def __init__(self, server):
-        self._http = http.client.HTTPConnection(
-            server.host, server.http_port, timeout=TIMEOUT_SECONDS
-        )
-        self._clock = cpu_clock(server)
-
-    def call(self, method, path, body=None):
-        """Sends a request and returns the decoded response body."""
-        return json.loads(self._send(method, path, None if body is None else encode(body)))
-
-    def server_cpu_us(self, path, encoded):
-        """Returns the server CPU time of one POST request, in microseconds."""
-        begin = time.clock_gettime_ns(self._clock)
-        self._send("POST", path, encoded)
-        time.sleep(CPU_CLOCK_DELAY_SECONDS)
-        return (time.clock_gettime_ns(self._clock) - begin) / 1000
-
-    def wait_until_indexed(self, collection):
-        """Waits until all vectors of the collection are indexed."""
-        while self.call("GET", collection)["result"]["status"] != "green":
-            time.sleep(0.5)
-
-    def _send(self, method, path, data):
-        self._http.request(method, path, data, {"Content-Type": "application/json"})
-        response = self._http.getresponse()
-        response_body = response.read()
-        if response.status != 200:
-            raise BenchFailed(f"{method} {path}: {response.status} {response_body[:500].decode()}")
-        return response_body
+    what = f"{method} http://{address}{path}"
+    if body is not None and not isinstance(body, bytes):
+        body = encode(body)
+    connection = _take_connection(address, timeout_s)
+    try:
+        connection.request(method, path, body, {"Content-Type": "application/json"})
+        response = connection.getresponse()
+        data = response.read()
+    except (OSError, HTTPException) as error:
+        connection.close()
+        raise NoResponse(f"{what}: {error!r}") from None
+    _idle_connections(address).append(connection)
+    if missing_ok and response.status == 404:
+        return None
+    if response.status >= 300:
+        raise RequestError(f"{what}: {response.status} {data[:300].decode(errors='replace')}")
+    return data
 
 
 def encode(body):
@@ -76,7 +79,7 @@ def send_all(server, requests, clients):
     """Sends encoded requests in a closed loop over `clients` connections.
 
     Returns the latency of each, in seconds. Uses one thread and does not decode the responses, to
-    take little CPU from the server. Raises BenchFailed unless every status is 200.
+    take little CPU from the server. Raises BenchError unless every status is 200.
     """
     requests = iter(requests)
     sent_at, latencies = {}, []
@@ -99,7 +102,7 @@ def send_all(server, requests, clients):
         while selector.get_map():
             events = selector.select(TIMEOUT_SECONDS)
             if not events:
-                raise BenchFailed(f"no response within {TIMEOUT_SECONDS} s")
+                raise BenchError(f"no response within {TIMEOUT_SECONDS} s")
             for key, _ in events:
                 if _receive(key.fileobj, key.data):
                     latencies.append(time.perf_counter() - sent_at[key.fileobj])
@@ -111,7 +114,7 @@ def _receive(connection, buffer):
     """Reads into `buffer`. If that completes a response, clears the buffer and returns True."""
     chunk = connection.recv(1 << 16)
     if not chunk:
-        raise BenchFailed("the server closed a connection")
+        raise BenchError("the server closed a connection")
     buffer += chunk
     end = buffer.find(b"\r\n\r\n")
     if end < 0:
@@ -120,7 +123,7 @@ def _receive(connection, buffer):
     if len(buffer) < end + 4 + length:
         return False
     if not buffer.startswith(b"HTTP/1.1 200"):
-        raise BenchFailed(buffer[:800].decode(errors="replace"))
+        raise BenchError(buffer[:800].decode(errors="replace"))
     buffer.clear()
     return True
 
@@ -128,11 +131,18 @@ def _receive(connection, buffer):
 def store_points(server, collection, count, batch, point):
     """Uploads `point(0)` to `point(count - 1)`, `batch` points per request, from four threads."""
 
-    def store(first):
-        rows = range(first, min(first + batch, count))
-        Connection(server).call(
-            "PUT", collection + "/points", {"points": [point(row) for row in rows]}
-        )
+    def store(index):
+        points = [point(row) for row in range(count)[index * batch : (index + 1) * batch]]
+        path = collection + "/points"
+        http("PUT", server.http_address, path, {"points": points}, TIMEOUT_SECONDS)
 
-    with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        list(pool.map(store, range(0, count, batch)))
+    load.check(load.Load(store, 4, count / batch).run())
+
+
+def wait_indexed(server, collection, interval_s=0.5):
+    """Waits until all vectors of the collection are indexed."""
+
+    def is_indexed():
+        return server.call("GET", collection)["status"] == "green"
+
+    wait_until(is_indexed, "the index", 24 * 3600, interval_s)

@@ -1,7 +1,5 @@
 """Single-node benchmark behind bench/standalone.sh; see bench/README.md."""
 
-import argparse
-import bisect
 import contextlib
 import json
 import os
@@ -16,10 +14,10 @@ import threading
 import time
 
 from vectron_tools import texmex, vectron_process
-from vectron_tools.bench.reporting import BenchFailed, add_common_arguments, print_status, report
+from vectron_tools.bench import BenchError, K, measures
+from vectron_tools.bench.reporting import Row, at_least, at_most, make_parser, print_status, report
 
-COLLECTION = "bench"
-K = 10
+COLLECTION = "bench"  # the default of vectron-bench
 M = 16
 EF_CONSTRUCTION = 200
 TARGET_RECALL = 0.95
@@ -37,16 +35,7 @@ COST_SECONDS = 2
 
 def run_tool(*command, timeout_s=7200):
     """Runs a command and returns its JSON output."""
-    completed = subprocess.run(
-        [str(part) for part in command],
-        stdout=subprocess.PIPE,
-        text=True,
-        timeout=timeout_s,
-        check=False,
-    )
-    if completed.returncode != 0:
-        raise BenchFailed(f"{' '.join(map(str, command))} exited with {completed.returncode}")
-    return json.loads(completed.stdout)
+    return json.loads(subprocess.check_output(command, timeout=timeout_s))
 
 
 class InProcessIndex:
@@ -58,22 +47,10 @@ class InProcessIndex:
     def __init__(self, arguments, contender, data):
         self.binary = arguments.binary
         program = pathlib.Path(arguments.binary).resolve().parent / "inprocess_search"
+        files = data.base, data.queries, data.groundtruth
+        command = [program, contender, *files, str(M), str(EF_CONSTRUCTION)]
         self.process = subprocess.Popen(
-            [
-                str(part)
-                for part in (
-                    program,
-                    contender,
-                    data.base,
-                    data.queries,
-                    data.groundtruth,
-                    M,
-                    EF_CONSTRUCTION,
-                )
-            ],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         self.pid = self.process.pid
         try:
@@ -86,7 +63,7 @@ class InProcessIndex:
     def _read_result(self):
         line = self.process.stdout.readline()
         if not line:
-            raise BenchFailed(f"inprocess_search exited with {self.process.wait(60)}")
+            raise BenchError(f"inprocess_search exited with {self.process.wait(60)}")
         return json.loads(line)
 
     def search(self, ef, count, pause_us=0):
@@ -97,27 +74,17 @@ class InProcessIndex:
 
     def smallest_ef(self, query_count):
         """Returns the smallest ef that reaches TARGET_RECALL over all queries."""
-
-        def reaches(ef):
-            return self.search(ef, query_count)["recall"] >= TARGET_RECALL
-
-        upper_bound = K
-        while not reaches(upper_bound):
-            upper_bound *= 2
-            if upper_bound > EF_MAX:
-                raise BenchFailed(f"recall {TARGET_RECALL} is not reached with ef {EF_MAX}")
-        return bisect.bisect_left(
-            range(upper_bound), True, lo=max(K, upper_bound // 2 + 1), key=reaches
+        ef = measures.smallest_ef(
+            lambda ef: self.search(ef, query_count)["recall"], TARGET_RECALL, 0, EF_MAX
         )
+        if ef is None:
+            raise BenchError(f"recall {TARGET_RECALL} is not reached with ef {EF_MAX}")
+        return ef
 
-    def bench(self, command, *args, timeout_s):
+    def bench(self, command, timeout_s, **values):
+        flags = vectron_process.flags(**values, server=self.build["address"])
         return run_tool(
-            vectron_process.bench_binary(self.binary),
-            command,
-            "--server",
-            self.build["address"],
-            *args,
-            timeout_s=timeout_s,
+            vectron_process.bench_binary(self.binary), command, *flags, timeout_s=timeout_s
         )
 
     def close(self):
@@ -134,13 +101,10 @@ class Bench:
         self.directory = directory
         self.data = texmex.find_texmex(arguments.directory)
         if self.data.groundtruth is None:
-            raise BenchFailed(f"{arguments.directory} has no ground truth")
+            raise BenchError(f"{arguments.directory} has no ground truth")
         reader = texmex.VectorReader(self.data.base)
         self.points, self.dimension = reader.count, reader.dimension
-        reader.close()
-        reader = texmex.VectorReader(self.data.queries)
-        self.queries = reader.count
-        reader.close()
+        self.queries = texmex.VectorReader(self.data.queries).count
         self.vector_bytes = self.points * self.dimension * 4
         self.run_seconds = 1 if arguments.quick else 10
         self.result = {
@@ -169,24 +133,15 @@ class Bench:
         before = server.written_bytes()
         result = server.bench(
             "ingest",
-            "--create",
-            "--collection",
-            COLLECTION,
-            "--input",
-            self.data.base,
-            "--shards",
-            1,
-            "--clients",
-            8,
-            "--batch",
-            1000,
-            "--m",
-            M,
-            "--ef-construction",
-            EF_CONSTRUCTION,
-            "--wait-indexed",
-            "--server-pid",
-            server.pid,
+            create=True,
+            input=self.data.base,
+            shards=1,
+            clients=8,
+            batch=1000,
+            m=M,
+            ef_construction=EF_CONSTRUCTION,
+            wait_indexed=True,
+            server_pid=server.pid,
             progress=True,
             timeout_s=7200,
         )
@@ -205,83 +160,54 @@ class Bench:
             "written_bytes": server.written_bytes() - before,
             "written_bytes_when_indexed": written_indexed,
             "written_per_vector_byte": (server.written_bytes() - before) / self.vector_bytes,
-            "disk_bytes": sum(
-                path.stat().st_blocks * 512 for path in server.data_dir.rglob("*") if path.is_file()
-            ),
+            "disk_bytes": measures.disk_bytes(server.data_dir),
         }
 
     # Searching -------------------------------------------------------------
 
-    def search(self, server, *args):
+    def search(self, server, **flags):
         return server.bench(
             "search",
-            "--collection",
-            COLLECTION,
-            "--queries",
-            self.data.queries,
-            "--groundtruth",
-            self.data.groundtruth,
-            "--k",
-            K,
-            "--quiet",
-            *args,
+            queries=self.data.queries,
+            groundtruth=self.data.groundtruth,
+            k=K,
+            quiet=True,
+            **flags,
             timeout_s=3600,
         )["runs"][0]
+
+    def closed_loop(self, server, ef, clients, seconds):
+        return self.search(
+            server, ef=ef, clients=clients, duration=seconds, warm_up=500, server_pid=server.pid
+        )
 
     def measure_searches(self, server):
         print_status(
             f"looking for the smallest ef with recall@{K} >= {TARGET_RECALL} over all queries"
         )
-        found = self.search(server, "--target-recall", TARGET_RECALL, "--clients", 2)
+        found = self.search(server, target_recall=TARGET_RECALL, clients=2)
         ef = found["ef"]
         result = {"ef": ef, "recall": found[f"recall_at_{K}"], "closed": {}, "open": {}}
         for clients in (1, 2, 8):
             print_status(f"closed loop, {clients} clients, ef {ef}")
-            result["closed"][clients] = self.search(
-                server,
-                "--ef",
-                ef,
-                "--clients",
-                clients,
-                "--duration",
-                self.run_seconds,
-                "--warm-up",
-                500,
-                "--server-pid",
-                server.pid,
-            )
+            result["closed"][clients] = self.closed_loop(server, ef, clients, self.run_seconds)
         for rate in (100, 500, 1000):
             print_status(f"open loop, {rate} searches per second, ef {ef}")
             result["open"][rate] = self.search(
                 server,
-                "--ef",
-                ef,
-                "--clients",
-                32,
-                "--rate",
-                rate,
-                "--duration",
-                self.run_seconds,
-                "--warm-up",
-                200,
-                "--server-pid",
-                server.pid,
+                ef=ef,
+                clients=32,
+                rate=rate,
+                duration=self.run_seconds,
+                warm_up=200,
+                server_pid=server.pid,
             )
         return result
 
     def empty_rpc(self, server, rate, seconds):
         count = max(2000, int(seconds * (rate or 5000)))
         return server.bench(
-            "rpc",
-            "--clients",
-            1,
-            "--count",
-            count,
-            "--rate",
-            rate,
-            "--server-pid",
-            server.pid,
-            timeout_s=600,
+            "rpc", clients=1, count=count, rate=rate, server_pid=server.pid, timeout_s=600
         )
 
     def measure_cpu_costs(self, server, ef, hnswlib):
@@ -342,38 +268,14 @@ class Bench:
 
     def single_client_round(self, server, ef, in_process, seconds):
         """Returns CPU microseconds per operation with 1 client."""
-        search = self.search(
-            server,
-            "--ef",
-            ef,
-            "--clients",
-            1,
-            "--duration",
-            seconds,
-            "--warm-up",
-            500,
-            "--server-pid",
-            server.pid,
-        )
+        search = self.closed_loop(server, ef, 1, seconds)
         # Between searches the server waits for the client.
         pause_us = max(1, int(1e6 / search["per_second"] - search["server_cpu_us_per_op"]))
         empty = self.empty_rpc(server, 0, seconds)
         empty_paced = self.empty_rpc(
             server, 1e6 / (pause_us + empty["server_cpu_us_per_op"]), seconds
         )
-        search_only = self.search(
-            in_process,
-            "--ef",
-            ef,
-            "--clients",
-            1,
-            "--duration",
-            seconds,
-            "--warm-up",
-            500,
-            "--server-pid",
-            in_process.pid,
-        )
+        search_only = self.closed_loop(in_process, ef, 1, seconds)
         return {
             "search": search["server_cpu_us_per_op"],
             "per_second": search["per_second"],
@@ -388,19 +290,7 @@ class Bench:
 
     def multi_client_round(self, server, ef, hnswlib, hnswlib_ef, seconds):
         """Returns CPU microseconds per search for the server with 8 clients and for hnswlib."""
-        search = self.search(
-            server,
-            "--ef",
-            ef,
-            "--clients",
-            8,
-            "--duration",
-            seconds,
-            "--warm-up",
-            500,
-            "--server-pid",
-            server.pid,
-        )
+        search = self.closed_loop(server, ef, 8, seconds)
         return {
             "search_8_clients": search["server_cpu_us_per_op"],
             "hnswlib": hnswlib.search(hnswlib_ef, int(seconds * 2000))["cpu_us_per_query"],
@@ -410,24 +300,7 @@ class Bench:
 
     def measure_restart(self, server, stop):
         """Returns the seconds from process start to the first correct search result."""
-        reader = texmex.VectorReader(self.data.queries)
-        query = {"query": reader.row(0), "limit": K, "params": {"exact": True}}
-        reader.close()
-        path = f"/collections/{COLLECTION}/points/query"
-        status, expected = server.http("POST", path, query)
-        if status != 200:
-            raise BenchFailed(f"search over REST: {status} {expected}")
-        stop()
-        start = time.monotonic()
-        server.spawn()
-        server.wait_ports(600)
-        while True:
-            status, body = server.http("POST", path, query)
-            if status == 200 and body["result"] == expected["result"]:
-                return time.monotonic() - start
-            if time.monotonic() - start > 600:
-                raise BenchFailed(f"no correct response 600 s after the restart: {status} {body}")
-            time.sleep(0.005)
+        return measures.restart_s(server, stop, COLLECTION, self.data.queries)
 
     def run_crash_test(self, count):
         """Kills the server at random times during ingestion and verifies the data each time."""
@@ -436,26 +309,19 @@ class Bench:
         rows = min(self.points // count, 25_000)
         log = self.directory / "acks"
         log.write_text("")
-        server = self.server("kills")
         outcomes = []
-        try:
+        with self.server("kills") as server:
             server.start()
             batch = max(1, min(1000, rows // 20))
             server.bench(
                 "ingest",
-                "--create",
-                "--collection",
-                COLLECTION,
-                "--input",
-                self.data.base,
-                "--rows",
-                batch,
-                "--payload",
-                "--shards",
-                1,
-                "--ack-log",
-                log,
-                "--quiet",
+                create=True,
+                input=self.data.base,
+                rows=batch,
+                payload=True,
+                shards=1,
+                ack_log=log,
+                quiet=True,
             )
             first, kill_delay_max_s = batch, 0.2
             for number in range(1, count + 1):
@@ -465,23 +331,15 @@ class Bench:
                 timer.start()
                 completed = server.run_bench(
                     "ingest",
-                    "--collection",
-                    COLLECTION,
-                    "--input",
-                    self.data.base,
-                    "--first-row",
-                    first,
-                    "--rows",
-                    end - first,
-                    "--payload",
-                    "--clients",
-                    8,
-                    "--batch",
-                    batch,
-                    "--ack-log",
-                    log,
-                    "--stop-on-error",
-                    "--quiet",
+                    input=self.data.base,
+                    first_row=first,
+                    rows=end - first,
+                    payload=True,
+                    clients=8,
+                    batch=batch,
+                    ack_log=log,
+                    stop_on_error=True,
+                    quiet=True,
                     check=False,
                 )
                 elapsed = time.monotonic() - begin
@@ -497,18 +355,12 @@ class Bench:
                 restart = time.monotonic() - restart
                 checked = server.bench(
                     "verify",
-                    "--collection",
-                    COLLECTION,
-                    "--input",
-                    self.data.base,
-                    "--ack-log",
-                    log,
-                    "--payload",
-                    "--searches",
-                    50,
-                    "--seed",
-                    number,
-                    "--quiet",
+                    input=self.data.base,
+                    ack_log=log,
+                    payload=True,
+                    searches=50,
+                    seed=number,
+                    quiet=True,
                     timeout_s=3600,
                 )
                 print_status(
@@ -520,9 +372,6 @@ class Bench:
                 first = end
                 if first >= self.points:
                     break
-            server.stop()
-        finally:
-            server.close()
         return {
             "count": len(outcomes),
             "seed": seed,
@@ -535,8 +384,7 @@ class Bench:
         result = self.result
         hnswlib = self.start_hnswlib()
         result["hnswlib"] = hnswlib.build
-        server = self.server("server")
-        try:
+        with contextlib.closing(hnswlib), self.server("server") as server:
             server.start()
             result["ingest"] = self.ingest(server)
             result["search"] = self.measure_searches(server)
@@ -547,10 +395,6 @@ class Bench:
             print_status("SIGTERM, then restart")
             result["restart_after_stop_s"] = self.measure_restart(server, server.stop)
             result["resident_after_restart_bytes"] = server.memory_bytes("VmRSS")
-            server.stop()
-        finally:
-            server.close()
-            hnswlib.close()
         shutil.rmtree(self.directory / "server", ignore_errors=True)
         if self.arguments.kills:
             result["kills"] = self.run_crash_test(self.arguments.kills)
@@ -558,74 +402,53 @@ class Bench:
 
 
 def table_rows(result):
-    """Returns the table rows; see reporting.report."""
-    ingest, search, hnswlib = result["ingest"], result["search"], result["hnswlib"]
-    costs = result["costs"]
-    acked, indexed = (ingest[key] / hnswlib["seconds"] for key in ("acked_s", "indexed_s"))
-    gb = 1e9
+    ingest, search, costs = result["ingest"], result["search"], result["costs"]
+    hnswlib_s = result["hnswlib"]["seconds"]
 
-    def row(label, value, target=None, met=None):
-        return (label, value, target or "", met)
-
-    def row_with_limit(label, value, limit, text):
-        return row(label, text, f"<= {limit[0]:g} {limit[1]}", value <= limit[0])
-
-    rows = [
-        row("hnswlib, 2 threads", f"{hnswlib['seconds']:.1f} s"),
-        row_with_limit(
-            "all writes acknowledged",
-            acked,
-            (0.15, "x"),
-            f"{ingest['acked_s']:.2f} s = {acked:.3f} x hnswlib",
-        ),
-        row_with_limit(
-            "fully indexed",
-            indexed,
-            (0.6, "x"),
-            f"{ingest['indexed_s']:.1f} s = {indexed:.3f} x hnswlib",
-        ),
-        row(
-            f"recall@{K}, all queries",
-            f"{search['recall']:.4f} at ef {search['ef']}",
-            f">= {TARGET_RECALL}",
-            search["recall"] >= TARGET_RECALL,
-        ),
-    ]
-    for kind, unit in (("closed", "clients"), ("open", "QPS offered")):
-        for key, run in search[kind].items():
-            latency = run["latency_ms"]
-            rows.append(
-                row(
-                    f"{kind} loop, {key} {unit}",
-                    f"{run['per_second']:,.0f} QPS, p50 {latency['p50']:.3f} ms, p99 "
-                    f"{latency['p99']:.3f} ms",
-                )
-            )
+    def build_time(what, seconds, limit):
+        ratio = seconds / hnswlib_s
+        return at_most(what, ratio, limit, "x", f"{seconds:.2f} s = {ratio:.3f} x hnswlib")
 
     def difference(name):
         low, high = costs[name + "_spread"]
         return f"{costs[name]:.1f} us more (interquartile range: {low:.0f} to {high:.0f})"
 
+    recall = f"{search['recall']:.4f} at ef {search['ef']}"
+    rows = [
+        Row("hnswlib, 2 threads", f"{hnswlib_s:.1f} s"),
+        build_time("all writes acknowledged", ingest["acked_s"], 0.15),
+        build_time("fully indexed", ingest["indexed_s"], 0.6),
+        at_least(f"recall@{K}, all queries", search["recall"], TARGET_RECALL, recall),
+    ]
+    for kind, unit in (("closed", "clients"), ("open", "QPS offered")):
+        for key, run in search[kind].items():
+            latency = "p50 {p50:.3f} ms, p99 {p99:.3f} ms".format(**run["latency_ms"])
+            rows.append(
+                Row(f"{kind} loop, {key} {unit}", f"{run['per_second']:,.0f} QPS, {latency}")
+            )
     low, high = costs["ratio_to_hnswlib_spread"]
-    peak = ingest["resident_peak_bytes"] / ingest["resident_settled_bytes"]
+    settled_gb, peak_gb = (ingest[f"resident_{name}_bytes"] / 1e9 for name in ("settled", "peak"))
+    peak = peak_gb / settled_gb
     rows += [
-        row_with_limit(
+        at_most(
             "server CPU per search, 8 clients",
             costs["ratio_to_hnswlib"],
-            (HNSWLIB_CPU_RATIO_MAX, "x"),
-            f"{costs['search_8_clients']:.1f} us = {costs['ratio_to_hnswlib']:.2f} x hnswlib in process "
-            f"({low:.2f} to {high:.2f})",
+            HNSWLIB_CPU_RATIO_MAX,
+            "x",
+            f"{costs['search_8_clients']:.1f} us = {costs['ratio_to_hnswlib']:.2f} x hnswlib in "
+            f"process ({low:.2f} to {high:.2f})",
         ),
         # The baseline is a search-only RPC, a lower bound for any server; see bench/README.md.
-        row_with_limit(
+        at_most(
             "server CPU per search, 1 client",
             costs["overhead_vs_bare_search"],
-            (SEARCH_OVERHEAD_US, "us more"),
+            SEARCH_OVERHEAD_US,
+            " us more",
             f"{costs['search']:.1f} us; search-only RPC {costs['search_only_rpc']:.1f}: "
             f"{difference('overhead_vs_bare_search')}",
         ),
         *(
-            row(
+            Row(
                 label,
                 f"in process {costs['in_process' + suffix]:.1f}, empty RPC "
                 f"{costs['empty_rpc' + suffix]:.1f}: {difference('overhead' + suffix)}",
@@ -635,50 +458,23 @@ def table_rows(result):
                 ("_paced", "  vs. the same, with pauses between requests"),
             )
         ),
-        row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes per vector byte"),
-        row_with_limit(
-            "memory, settled",
-            ingest["resident_settled_bytes"] / gb,
-            (0.9, "GB"),
-            f"{ingest['resident_settled_bytes'] / gb:.3f} GB",
-        ),
-        row_with_limit(
-            "memory, peak",
-            peak,
-            (1.3, "x"),
-            f"{ingest['resident_peak_bytes'] / gb:.3f} GB = {peak:.2f} x settled",
-        ),
-        row_with_limit(
-            "kill -9 to first correct search",
-            result["restart_after_kill_s"],
-            (1, "s"),
-            f"{result['restart_after_kill_s']:.2f} s",
-        ),
-        row_with_limit(
-            "SIGTERM to first correct search",
-            result["restart_after_stop_s"],
-            (10, "s"),
-            f"{result['restart_after_stop_s']:.2f} s",
-        ),
+        Row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes per vector byte"),
+        at_most("memory, settled", settled_gb, 0.9, " GB"),
+        at_most("memory, peak", peak, 1.3, "x", f"{peak_gb:.3f} GB = {peak:.2f} x settled"),
+        at_most("kill -9 to first correct search", result["restart_after_kill_s"], 1, " s"),
+        at_most("SIGTERM to first correct search", result["restart_after_stop_s"], 10, " s"),
     ]
-    if "kills" in result:
-        kills = result["kills"]
-        rows.append(
-            row(
-                "kill -9 while ingesting",
-                f"{kills['count']} times, {kills['acknowledged']:,} acknowledged points, "
-                "none lost, altered or unexpected",
-                "",
-                True,
-            )
+    if kills := result.get("kills"):
+        measured = (
+            f"{kills['count']} times, {kills['acknowledged']:,} acknowledged points, "
+            "none lost, altered or unexpected"
         )
+        rows.append(Row("kill -9 while ingesting", measured, met=True))
     return rows
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(
-        prog="bench/standalone.sh", description="Benchmark a single Vectron node."
-    )
+    parser = make_parser("standalone", __doc__)
     parser.add_argument("directory", help="a data set in TEXMEX format")
     parser.add_argument("--kills", type=int, default=20, help="number of kill -9 runs (0: none)")
     parser.add_argument("--seed", type=int, default=1, help="random seed for the kill times")
@@ -687,17 +483,13 @@ def parse_arguments():
         action="store_true",
         help="smoke test with short runs; missed targets do not fail it",
     )
-    add_common_arguments(parser, "standalone")
     return parser.parse_args()
 
 
 def main():
     arguments = parse_arguments()
-    rows = report(
-        "standalone", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows
-    )
-    missed = [label for label, _, _, met in rows if met is False]
-    return 1 if missed and not arguments.quick else 0
+    rows = report(arguments, lambda *setup: Bench(*setup).run(), table_rows)
+    return 1 if any(row.met is False for row in rows) and not arguments.quick else 0
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 import json
 
 from vectron_tools import texmex
-from vectron_tools.bench.reporting import BenchFailed
+from vectron_tools.bench import BenchError
 
 # Tolerance for comparing scores, because those in queries.jsonl are rounded.
 SCORE_TOLERANCE = 2e-6
@@ -22,12 +22,11 @@ class TextDataset:
             self.queries = [json.loads(line) for line in file]
         reader = texmex.VectorReader(data.queries)
         if (len(self.payloads), len(self.queries)) != (self.base.count, reader.count):
-            raise BenchFailed(
+            raise BenchError(
                 f"{directory}: expected one payload per base vector and one query per query vector"
             )
         for row, query in enumerate(self.queries):
             query["vector"] = reader.row(row)
-        reader.close()
 
 
 def recall(query, points):
@@ -48,7 +47,7 @@ def matches_filter(payload, filter_):
         return _matches(payload.get(filter_["key"]), filter_)
     unknown = set(filter_) - {"must", "should", "must_not"}
     if unknown:
-        raise BenchFailed(f"unsupported filter clauses: {', '.join(sorted(unknown))}")
+        raise BenchError(f"unsupported filter clauses: {', '.join(sorted(unknown))}")
     should = filter_.get("should", [])
     return (
         all(matches_filter(payload, condition) for condition in filter_.get("must", []))

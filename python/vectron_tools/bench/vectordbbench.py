@@ -5,7 +5,6 @@ Vectron implements Qdrant's REST API, so this uses VectorDBBench's Qdrant driver
 Options that are not listed here are passed on to `vectordbbench qdrantlocal`.
 """
 
-import argparse
 import importlib.metadata
 import json
 import os
@@ -18,8 +17,9 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from vectron_tools import local_cluster, texmex
-from vectron_tools.bench import reporting
-from vectron_tools.compare.dataset import exact_neighbors, read_vectors
+from vectron_tools.bench import BenchError
+from vectron_tools.bench.dataset import exact_neighbors, read_vectors
+from vectron_tools.bench.reporting import Row, make_parser, print_status, report
 
 NEIGHBOR_COUNT = 100  # VectorDBBench's default k.
 
@@ -46,11 +46,11 @@ def convert(args, directory):
     return base.shape
 
 
-def measure(args, extra_flags, directory):
-    reporting.print_status("converting the data set and computing the exact neighbors")
+def measure(args, directory):
+    print_status("converting the data set and computing the exact neighbors")
     count, dimension = convert(args, directory / "data")
     with local_cluster.temporary(
-        args.binary, directory / "cluster", reporting.print_status, args.nodes
+        args.binary, directory / "cluster", print_status, args.nodes
     ) as cluster:
         command = [
             pathlib.Path(sys.executable).with_name("vectordbbench"),
@@ -65,7 +65,7 @@ def measure(args, extra_flags, directory):
             "--custom-dataset-metric-type=L2",
             "--custom-dataset-file-count=1",
             "--custom-dataset-with-gt",
-            *extra_flags,
+            *args.extra_flags,
         ]
         environment = os.environ | {"RESULTS_LOCAL_DIR": str(directory / "results")}
         subprocess.run(command, cwd=directory, env=environment, check=True)
@@ -74,10 +74,10 @@ def measure(args, extra_flags, directory):
     path = next((directory / "results").rglob("result_*.json"), None)
     case = path and json.loads(path.read_text())["results"][0]
     if not case or case["label"] != ":)":
-        raise reporting.BenchFailed("VectorDBBench did not finish; see its output above")
+        raise BenchError("VectorDBBench did not finish; see its output above")
     return {
         "vectordbbench_version": importlib.metadata.version("vectordb-bench"),
-        "flags": extra_flags,
+        "flags": args.extra_flags,
         "nodes": args.nodes,
         "shards": len(shards),
         "vectors": count,
@@ -95,23 +95,18 @@ def table_rows(result):
         ("p99, one client", f"{1000 * metrics['serial_latency_p99']:.1f} ms"),
         ("searches/s, best concurrency", f"{metrics['qps']:,.0f}"),
     ]
-    return [(label, value, "", None) for label, value in rows]
+    return [Row(*row) for row in rows]
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser = make_parser("vectordbbench", __doc__, allow_abbrev=False)
     parser.add_argument("data", type=pathlib.Path, help="a data set directory such as SIFT1M")
     parser.add_argument("--nodes", type=int, default=1, help="size of the cluster")
     parser.add_argument("--rows", type=int, help="vectors to load (default: all)")
     parser.add_argument("--queries", type=int, default=1000, help="distinct queries")
-    reporting.add_common_arguments(parser, "vectordbbench")
     args, extra_flags = parser.parse_known_args()
-    reporting.report(
-        "vectordbbench",
-        args.out,
-        lambda directory: measure(args, extra_flags, directory),
-        table_rows,
-    )
+    args.extra_flags = extra_flags
+    report(args, measure, table_rows)
 
 
 if __name__ == "__main__":

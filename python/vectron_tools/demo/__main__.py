@@ -16,25 +16,18 @@ import json
 import pathlib
 import shlex
 import shutil
-import signal
 import subprocess
 import sys
-import tempfile
-import time
 
 from vectron_tools import BUILD_DIR, texmex, vectron_process
+from vectron_tools.bench import BenchError, K, measures, reporting
 from vectron_tools.demo import cluster as demo_cluster
 from vectron_tools.demo import report as demo_report
 
 COLLECTION = "demo"
-K = 10
 TARGET_RECALL = 0.95
 SAMPLE_QUERIES = 200  # exact searches compared before and after the crash
 SPEED_RUN_SECONDS = 5
-
-
-class DemoFailed(Exception):
-    """A check of the demo failed."""
 
 
 def print_status(text):
@@ -63,23 +56,11 @@ def load_data_set(arguments, directory):
     if data.groundtruth is None:
         data.groundtruth = directory / "groundtruth.ivecs"
         print_status("Computing the ground truth: the exact nearest neighbors of every query")
-        subprocess.run(
-            [
-                vectron_process.bench_binary(arguments.binary),
-                "groundtruth",
-                "--base",
-                str(data.base),
-                "--queries",
-                str(data.queries),
-                "--k",
-                str(K),
-                "--out",
-                str(data.groundtruth),
-            ],
-            check=True,
-            timeout=3600,
-            stdout=subprocess.DEVNULL,
+        flags = vectron_process.flags(
+            base=data.base, queries=data.queries, k=K, out=data.groundtruth
         )
+        command = [vectron_process.bench_binary(arguments.binary), "groundtruth", *flags]
+        subprocess.run(command, check=True, timeout=3600, stdout=subprocess.DEVNULL)
     return data
 
 
@@ -87,21 +68,15 @@ def ingest(server, data, directory):
     print_status("\nIngesting: 8 clients, 1,000 points per request, acknowledged after fsync")
     return server.bench(
         "ingest",
-        "--create",
-        "--collection",
-        COLLECTION,
-        "--input",
-        data.base,
-        "--payload",
-        "--shards",
-        1,
-        "--clients",
-        8,
-        "--batch",
-        1000,
-        "--wait-indexed",
-        "--ack-log",
-        directory / "acks",
+        create=True,
+        collection=COLLECTION,
+        input=data.base,
+        payload=True,
+        shards=1,
+        clients=8,
+        batch=1000,
+        wait_indexed=True,
+        ack_log=directory / "acks",
         timeout_s=7200,
         progress=True,
     )
@@ -110,35 +85,28 @@ def ingest(server, data, directory):
 def search(server, data, directory):
     """Finds the HNSW ef that reaches the target recall, saves the results and measures speed."""
     print_status(f"\nSearching: finding the smallest ef with recall@{K} >= {TARGET_RECALL}")
-    common = ["search", "--collection", COLLECTION, "--queries", data.queries, "--k", K]
+    common = {"collection": COLLECTION, "queries": data.queries, "k": K}
     recall_run = server.bench(
-        *common,
-        "--groundtruth",
-        data.groundtruth,
-        "--target-recall",
-        TARGET_RECALL,
-        "--clients",
-        2,
-        "--dump",
-        directory / "results.jsonl",
+        "search",
+        **common,
+        groundtruth=data.groundtruth,
+        target_recall=TARGET_RECALL,
+        clients=2,
+        dump=directory / "results.jsonl",
         timeout_s=3600,
         progress=True,
     )["runs"][0]
     runs = {}
     for clients in (1, 8):
         runs[clients] = server.bench(
-            *common,
-            "--ef",
-            recall_run["ef"],
-            "--clients",
-            clients,
-            "--duration",
-            SPEED_RUN_SECONDS,
-            "--warm-up",
-            500,
-            "--server-pid",
-            server.pid,
-            "--quiet",
+            "search",
+            **common,
+            ef=recall_run["ef"],
+            clients=clients,
+            duration=SPEED_RUN_SECONDS,
+            warm_up=500,
+            server_pid=server.pid,
+            quiet=True,
         )["runs"][0]
     return recall_run, runs
 
@@ -147,76 +115,37 @@ def exact_results(server, data, count, path):
     """Runs exact searches for the first `count` queries and returns the results as text."""
     server.bench(
         "search",
-        "--collection",
-        COLLECTION,
-        "--queries",
-        data.queries,
-        "--k",
-        K,
-        "--exact",
-        "--query-count",
-        count,
-        "--dump",
-        path,
-        "--quiet",
+        collection=COLLECTION,
+        queries=data.queries,
+        k=K,
+        exact=True,
+        query_count=count,
+        dump=path,
+        quiet=True,
         timeout_s=1800,
     )
     return path.read_text()
 
 
-def rest_search(server, vector):
-    """Returns the (id, score) pairs of one exact REST search, or None if it fails."""
-    try:
-        status, body = server.http(
-            "POST",
-            f"/collections/{COLLECTION}/points/query",
-            {"query": vector, "limit": K, "params": {"exact": True}},
-            timeout_s=10,
-        )
-    except OSError:
-        return None
-    if status != 200:
-        return None
-    return [(point["id"], point["score"]) for point in body["result"]["points"]]
-
-
 def crash_and_restart(server, data, directory):
     """Kills the server, restarts it and verifies all data."""
-    reader = texmex.VectorReader(data.queries)
-    sample_count = min(SAMPLE_QUERIES, reader.count)
-    probe = reader.row(0)
-    reader.close()
+    sample_count = min(SAMPLE_QUERIES, texmex.VectorReader(data.queries).count)
     print_status(f"\nCrash test: running {sample_count} exact searches, then kill -9 {server.pid}")
     before = exact_results(server, data, sample_count, directory / "exact-before.jsonl")
-    expected = rest_search(server, probe)
-    if not expected:
-        raise DemoFailed("the REST search failed")
-    server.kill9()
-    start = time.monotonic()
-    server.spawn()
-    server.wait_ports(120)
-    while rest_search(server, probe) != expected:
-        server.wait_ports(1)  # raises if the server has exited
-        if time.monotonic() - start > 120:
-            raise DemoFailed("no correct search result 120 s after the restart")
-        time.sleep(0.01)
-    restart_s = time.monotonic() - start
+    restart_s = measures.restart_s(server, server.kill9, COLLECTION, data.queries, timeout_s=120)
     print_status(f"Restarted: first correct search after {restart_s:.2f} s. Verifying every point")
     checked = server.bench(
         "verify",
-        "--collection",
-        COLLECTION,
-        "--input",
-        data.base,
-        "--ack-log",
-        directory / "acks",
-        "--payload",
+        collection=COLLECTION,
+        input=data.base,
+        ack_log=directory / "acks",
+        payload=True,
         timeout_s=3600,
         progress=True,
     )
     after = exact_results(server, data, sample_count, directory / "exact-after.jsonl")
     if after != before:
-        raise DemoFailed("search results changed after the restart")
+        raise BenchError("search results changed after the restart")
     return {"restart_s": restart_s, "points": checked["points"], "identical_searches": sample_count}
 
 
@@ -225,13 +154,8 @@ def add_labels(server, data):
     for label, name in enumerate(texmex.FASHION_LABELS):
         rows = [row for row, each in enumerate(data.base_labels or ()) if each == label]
         for start in range(0, len(rows), 1000):
-            status, body = server.http(
-                "POST",
-                f"/collections/{COLLECTION}/points/payload",
-                {"payload": {"label": name}, "points": rows[start : start + 1000]},
-            )
-            if status != 200:
-                raise DemoFailed(f"storing the labels failed: {body}")
+            body = {"payload": {"label": name}, "points": rows[start : start + 1000]}
+            server.call("POST", f"/collections/{COLLECTION}/points/payload", body)
 
 
 def keep_data(arguments, data_dir):
@@ -302,7 +226,7 @@ def run(arguments, directory):
         add_labels(server, data)
         code = server.stop()
         if code != 0:
-            raise DemoFailed(f"the server exited with {code} after SIGTERM")
+            raise BenchError(f"the server exited with {code} after SIGTERM")
     except Exception:
         print_status(f"\nLast lines of the server log:\n{server.log_tail()}\n")
         raise
@@ -327,32 +251,9 @@ def main():
     if not pathlib.Path(arguments.binary).exists():
         print_status(f"demo: {arguments.binary} is missing; run `make build`")
         return 2
-    # Exit through the `finally` blocks on SIGTERM too, so that the servers are stopped.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="vectron-demo-"))
-    try:
+    with reporting.workspace("demo", print_status, arguments.keep) as directory:
         run(arguments, directory)
-        return 0
-    except KeyboardInterrupt:
-        print_status("demo: interrupted")
-        return 130
-    except (
-        DemoFailed,
-        demo_cluster.ClusterFailed,
-        texmex.DataError,
-        vectron_process.ServerFailed,
-        OSError,
-        KeyError,
-        ValueError,
-        subprocess.SubprocessError,
-    ) as error:
-        print_status(f"demo: failed: {error or type(error).__name__}")
-        return 1
-    finally:
-        if arguments.keep:
-            print_status(f"Kept the temporary directory: {directory}")
-        else:
-            shutil.rmtree(directory, ignore_errors=True)
+    return 0
 
 
 if __name__ == "__main__":

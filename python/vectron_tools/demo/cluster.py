@@ -1,13 +1,15 @@
 """Second part of the demo: a three-node cluster that loses one node under load."""
 
 import array
-import contextlib
+import itertools
 import math
 import random
 import time
 from dataclasses import dataclass
 
-from vectron_tools import cluster_load, local_cluster, texmex
+from vectron_tools import local_cluster, texmex
+from vectron_tools.bench import BenchError
+from vectron_tools.bench.cluster_load import ClusterLoad
 
 COLLECTION = "demo"
 # Number of data set rows that are written one at a time during the failover test. The other rows
@@ -16,10 +18,6 @@ ROWS_UNDER_LOAD = 3_000
 LOAD_SECONDS = 3  # duration of the load before the kill, and again after it
 QUERY_COUNT = 200  # stored vectors that are candidates for the failover test's queries
 QUERY_RECALL_MIN = 0.9  # share of the candidates that a healthy cluster must find
-
-
-class ClusterFailed(Exception):
-    """The cluster lost data or returned an incorrect result."""
 
 
 @dataclass
@@ -58,32 +56,23 @@ class Outcome:
 
 
 def run(binary, directory, data, print_status):
-    """Runs the failover test and returns its Outcome. Raises ClusterFailed if a check fails."""
+    """Runs the failover test and returns its Outcome. Raises BenchError if a check fails."""
     reader = texmex.VectorReader(data.base)
     preloaded = max(reader.count - ROWS_UNDER_LOAD, reader.count // 2)
-    with (
-        contextlib.closing(reader),
-        local_cluster.temporary(binary, directory / "cluster", print_status) as cluster,
-    ):
+    with local_cluster.temporary(binary, directory / "cluster", print_status) as cluster:
         print_status(
             "\nStarted a three-node cluster: " + ", ".join(node.http_url for node in cluster.nodes)
         )
         ingest = cluster.nodes[0].bench(
             "ingest",
-            "--create",
-            "--collection",
-            COLLECTION,
-            "--input",
-            data.base,
-            "--rows",
-            preloaded,
-            "--shards",
-            6,
-            "--clients",
-            8,
-            "--batch",
-            500,
-            "--wait-indexed",
+            create=True,
+            collection=COLLECTION,
+            input=data.base,
+            rows=preloaded,
+            shards=6,
+            clients=8,
+            batch=500,
+            wait_indexed=True,
             timeout_s=7200,
             progress=True,
         )
@@ -96,9 +85,9 @@ def search_request(vector):
     return "POST", f"/collections/{COLLECTION}/points/query", {"query": vector, "limit": 10}
 
 
-def check_search(response):
+def check_search(result):
     """Returns an error message unless the search found its query, which is a stored vector."""
-    hits = response["result"]["points"]
+    hits = result["points"]
     if len(hits) == 10 and hits[0]["score"] == 0:
         return ""
     return f"a stored vector was not found: {hits[:3]}"
@@ -112,26 +101,22 @@ def choose_query_rows(nodes, reader, preloaded):
     """
 
     def finds(node, row):
-        status, response = node.http(*search_request(reader.row(row)))
-        if status != 200:
-            raise ClusterFailed(f"searching: {status} {response}")
-        return not check_search(response)
+        return not check_search(node.call(*search_request(reader.row(row))))
 
     sample = random.Random(0).sample(range(preloaded), min(QUERY_COUNT, preloaded))
     found = [row for row in sample if all(finds(node, row) for node in nodes)]
     if len(found) < QUERY_RECALL_MIN * len(sample):
-        raise ClusterFailed(f"searches found only {len(found)} of {len(sample)} stored vectors")
+        raise BenchError(f"searches found only {len(found)} of {len(sample)} stored vectors")
     return found
 
 
 def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
-    def write(number):
-        row = preloaded + number % (reader.count - preloaded)
-        return (
-            "PUT",
-            f"/collections/{COLLECTION}/points?wait=true",
-            {"points": [{"id": row, "vector": reader.row(row)}]},
-        )
+    numbers = itertools.count()
+
+    def write(_rng):
+        row = preloaded + next(numbers) % (reader.count - preloaded)
+        points = [{"id": row, "vector": reader.row(row)}]
+        return "PUT", f"/collections/{COLLECTION}/points?wait=true", {"points": points}
 
     query_rows = choose_query_rows(cluster.nodes, reader, preloaded)
 
@@ -139,21 +124,18 @@ def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
         return search_request(reader.row(rng.choice(query_rows)))
 
     victim = cluster.busiest_leader()
-    load = cluster_load.Load(cluster.nodes, write, search, check_search).start()
-    time.sleep(LOAD_SECONDS)
-    print_status(
-        f"Failover test: kill -9 {victim.pid}, the node that leads the most shards, under load"
-    )
-    killed = time.monotonic()
-    victim.kill9()
-    time.sleep(LOAD_SECONDS)
-    load.stop()
-    if load.incorrect:
-        raise ClusterFailed(f"{len(load.incorrect)} incorrect results: {load.incorrect[0]}")
+    with ClusterLoad(cluster.nodes, write, search, check_search) as load:
+        time.sleep(LOAD_SECONDS)
+        print_status(
+            f"Failover test: kill -9 {victim.pid}, the node that leads the most shards, under load"
+        )
+        killed = time.monotonic()
+        victim.kill9()
+        time.sleep(LOAD_SECONDS)
     span = (killed - 0.5, killed + LOAD_SECONDS)
     print_status("Restarting the node and reading every point through it")
     victim.start()
-    points = check_points(victim, reader, preloaded, load.writes_started)
+    points = check_points(victim, reader, preloaded, next(numbers))
     return Outcome(
         points=points,
         ingest_s=ingest_s,
@@ -161,9 +143,12 @@ def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
         search_gap_s=load.longest_gap("search", *span),
         slowest_write_s=load.max_latency("write", *span),
         slowest_search_s=load.max_latency("search", *span),
-        failed=len(load.failures),
+        failed=len(load.errors()),
         successes=[
-            (request.end - killed, request.kind) for request in load.requests if not request.error
+            (sample.finished - killed, kind)
+            for kind in ("write", "search")
+            for sample in load.samples(kind)
+            if not sample.error
         ],
     )
 
@@ -173,19 +158,14 @@ def check_points(node, reader, preloaded, written):
     count = min(preloaded + written, reader.count)
     for first in range(0, count, 500):
         ids = list(range(first, min(first + 500, count)))
-        status, response = node.http(
-            "POST",
-            f"/collections/{COLLECTION}/points",
-            {"ids": ids, "with_vector": True, "with_payload": False},
-        )
-        if status != 200:
-            raise ClusterFailed(f"reading points: {status} {response}")
-        found = {point["id"]: point["vector"] for point in response["result"]}
+        body = {"ids": ids, "with_vector": True, "with_payload": False}
+        points = node.call("POST", f"/collections/{COLLECTION}/points", body)
+        found = {point["id"]: point["vector"] for point in points}
         for row in ids:
             if row not in found:
-                raise ClusterFailed(f"point {row} is missing")
+                raise BenchError(f"point {row} is missing")
             if array.array("f", found[row]) != array.array("f", reader.row(row)):
-                raise ClusterFailed(f"the vector of point {row} has changed")
+                raise BenchError(f"the vector of point {row} has changed")
     return count
 
 

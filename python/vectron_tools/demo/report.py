@@ -185,8 +185,6 @@ def render(data, rows, results, k, failover):
     sections = "".join(
         render_query(query, results[query], grader, queries, base, scale) for query in chosen
     )
-    queries.close()
-    base.close()
     table_html = "".join(
         f'<tr><th scope="row">{html.escape(name)}</th><td>{html.escape(value)}</td></tr>'
         for name, value in rows

@@ -2,8 +2,9 @@
 
 import json
 
-from .. import K
-from ..util import http
+from vectron_tools.bench import K
+from vectron_tools.bench.rest import http
+
 from . import ADMIN_TIMEOUT_S, Driver
 
 

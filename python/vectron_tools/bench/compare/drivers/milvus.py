@@ -7,8 +7,10 @@ import math
 from google.protobuf import message_factory
 from pymilvus.grpc_gen import common_pb2, milvus_pb2, schema_pb2
 
-from .. import K, RequestError
-from ..util import http, wait_for
+from vectron_tools.bench import K, RequestError
+from vectron_tools.bench.rest import http
+
+from ..util import wait_for
 from . import ADMIN_TIMEOUT_S, Driver, gauge_is_set
 
 _SERVICE = milvus_pb2.DESCRIPTOR.services_by_name["MilvusService"]

@@ -23,15 +23,17 @@ import sys
 
 import psutil
 
-from .. import BUILD_DIR, texmex
-from . import SYSTEMS, CompareError, K, MissingDependency, dataset, plan, report
+from vectron_tools import BUILD_DIR, texmex
+from vectron_tools.bench import BenchError, K, MissingDependency, dataset
+from vectron_tools.bench.usage import CORES
+
+from . import SYSTEMS, plan, report
 from .charts import CHARTS
 from .results import Results
 from .runner import Runner
 from .targets import ExternalDeployment, isolation, launchers, milvus
 from .targets.kubernetes import KubernetesDeployment
 from .targets.local import LocalDeployment
-from .usage import CORES
 
 
 def _path(text):
@@ -150,13 +152,13 @@ def _parse_arguments():
 
 def _profile(arguments):
     if arguments.profile != "small" and not arguments.data:
-        raise CompareError(f"the {arguments.profile} profile needs --data (make compare DATA=...)")
+        raise BenchError(f"the {arguments.profile} profile needs --data (make compare DATA=...)")
     overrides = {}
     for field in dataclasses.fields(plan.Profile):
         if (value := getattr(arguments, field.name)) is not None:
             bound = K if field.name.endswith("size") else 0
             if not bound < value < math.inf:
-                raise CompareError(f"--{field.name.replace('_', '-')} must be greater than {bound}")
+                raise BenchError(f"--{field.name.replace('_', '-')} must be greater than {bound}")
             overrides[field.name] = value
     return dataclasses.replace(plan.PROFILES[arguments.profile], **overrides)
 
@@ -176,7 +178,7 @@ def _charts(arguments):
         if needed and chart.repository and not isolation.is_isolated():
             try:
                 charts[system].download()
-            except CompareError as error:
+            except BenchError as error:
                 print(f"compare: cannot download the {system} chart: {error}", file=sys.stderr)
     return charts
 
@@ -184,9 +186,9 @@ def _charts(arguments):
 def _prepare_network(arguments):
     for system, addresses in arguments.address.items():
         if system != "qdrant" and len(addresses) != 2:
-            raise CompareError(f"--address {system} needs an HTTP and a gRPC address")
+            raise BenchError(f"--address {system} needs an HTTP and a gRPC address")
     if arguments.address and len(arguments.topologies) != 1:
-        raise CompareError("with --address, name the server's topology with --topologies")
+        raise BenchError("with --address, name the server's topology with --topologies")
     if (
         arguments.kubernetes
         or arguments.no_isolation
@@ -194,7 +196,7 @@ def _prepare_network(arguments):
     ):
         return
     if arguments.address:
-        raise CompareError("combining --address with local servers needs --no-isolation")
+        raise BenchError("combining --address with local servers needs --no-isolation")
     isolation.isolate()
 
 
@@ -256,13 +258,13 @@ def _compare(arguments):
         arguments.loads,
     )
     if not groups:
-        raise CompareError("the selection contains no cells")
+        raise BenchError("the selection contains no cells")
     arguments.out.mkdir(parents=True, exist_ok=True)
     with open(arguments.out / ".lock", "w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise CompareError(f"another run is using {arguments.out}") from None
+            raise BenchError(f"another run is using {arguments.out}") from None
         results = Results(
             arguments.out / "results.json", _settings(arguments, profile, data), arguments.resume
         )
@@ -294,7 +296,7 @@ def main():
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         return _compare(arguments)
-    except (CompareError, texmex.DataError, OSError) as error:
+    except (BenchError, texmex.DataError, OSError) as error:
         print(f"compare: {error}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:

@@ -3,10 +3,11 @@
 import math
 import time
 
-from .. import CompareError, RequestError
-from ..load import Load
-from ..usage import Usage
-from ..util import wait_for
+from vectron_tools.bench import BenchError, RequestError
+from vectron_tools.bench.load import Load
+from vectron_tools.bench.usage import Usage
+
+from ..util import run_with_progress, wait_for
 
 _REQUEST_TIMEOUT_S = 3600
 _ATTEMPTS_MAX = 10
@@ -33,11 +34,11 @@ def measure(deployment, driver, data, cell):
             except RequestError as error:
                 last_error = error
                 time.sleep(0.1 * 2**retries)
-        raise CompareError(f"a batch failed {_ATTEMPTS_MAX} times: {last_error}")
+        raise BenchError(f"a batch failed {_ATTEMPTS_MAX} times: {last_error}")
 
     with Usage(deployment.pids(), memory=True) as usage:
         with Usage([]) as generator_usage:
-            samples = Load(send, cell.clients, len(requests)).run("ingestion")
+            samples = run_with_progress(Load(send, cell.clients, len(requests)), "ingestion")
         driver.finish_load()
         wait_for("the index", driver.is_indexed, math.inf)
         indexed = time.monotonic()

@@ -6,7 +6,8 @@ import re
 
 import yaml
 
-from .. import MissingDependency
+from vectron_tools.bench import MissingDependency
+
 from ..util import find_program
 from . import ALL_ROLES, Node
 from .local import ProcessSpec, free_addresses, free_ports

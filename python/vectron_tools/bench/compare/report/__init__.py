@@ -6,7 +6,8 @@ import re
 
 import markdown
 
-from .. import CompareError
+from vectron_tools.bench import BenchError
+
 from . import sections
 
 _STYLE = """
@@ -59,5 +60,5 @@ def _replace_marked(path, content):
         flags=re.DOTALL,
     )
     if not count:
-        raise CompareError(f"{path} lacks the markers {begin} and {end}")
+        raise BenchError(f"{path} lacks the markers {begin} and {end}")
     path.write_text(text, encoding="utf-8")

@@ -3,9 +3,12 @@
 import functools
 import math
 
-from .. import CompareError, K
-from ..load import Load, summarize
-from ..usage import Usage
+from vectron_tools.bench import BenchError, K
+from vectron_tools.bench.load import Load, summarize
+from vectron_tools.bench.measures import smallest_ef
+from vectron_tools.bench.usage import Usage
+
+from ..util import run_with_progress
 
 RATES = (100, 500, 1000)
 RECALL_TARGETS = (0.95, 0.99)
@@ -16,22 +19,6 @@ _OPEN_LOOP_CLIENTS = 64
 _REQUEST_TIMEOUT_S = 10
 _REQUESTS_MAX = 10_000
 _SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first estimate of each ef
-
-
-def smallest_ef(recall_at, target):
-    """Returns an ef whose recall reaches `target`, at most 10% above the smallest such ef.
-
-    Returns None if even _EF_MAX does not reach the target.
-    """
-    low = high = K
-    while recall_at(high) < target:
-        if high >= _EF_MAX:
-            return None
-        low, high = high, 2 ** high.bit_length()
-    while high - low > max(1, high // 10):
-        middle = (low + high) // 2
-        low, high = (low, middle) if recall_at(middle) >= target else (middle, high)
-    return high
 
 
 def measure(deployment, driver, data, cell, profile):
@@ -58,14 +45,14 @@ def measure(deployment, driver, data, cell, profile):
             rate,
         )
         with Usage(deployment.pids()) as usage:
-            samples = load.run(f"search, ef {ef or 'default'}")
+            samples = run_with_progress(load, f"search, ef {ef or 'default'}")
         hit_counts = [
             len(truth[s.index % len(truth)].intersection(driver.result_ids(s.response)))
             for s in samples
             if not s.error
         ]
         if not hit_counts:
-            raise CompareError(f"every search failed: {samples[0].error}")
+            raise BenchError(f"every search failed: {samples[0].error}")
         result = {"ef": ef, "rate": rate, "recall": sum(hit_counts) / (K * len(hit_counts))}
         result |= summarize(samples) | usage.result
         if result["p99_ms"] and result["send_lag_p99_ms"] > result["p99_ms"] / 2:
@@ -84,7 +71,7 @@ def measure(deployment, driver, data, cell, profile):
 
     def ef_for_recall(target):
         """Estimates ef on a sample, then raises it until recall on all queries reaches `target`."""
-        ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target)
+        ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target, ef_max=_EF_MAX)
         while ef and throughput(ef)["recall"] < target:
             ef = ef + ef // 10 if ef < _EF_MAX else None
         return ef

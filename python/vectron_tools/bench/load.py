@@ -1,4 +1,4 @@
-"""The load generator used in every experiment, for every database that is compared."""
+"""The load generator of the benchmarks, for every database and protocol."""
 
 import gc
 import math
@@ -6,9 +6,7 @@ import threading
 import time
 from dataclasses import dataclass
 
-from tqdm import tqdm
-
-from . import RequestError
+from vectron_tools.bench import RequestError
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +28,8 @@ class Sample:
 class Load:
     """Calls `send(index)` for index 0, 1, ... from `clients` threads while the context is open.
 
-    Without `rate`, the load is closed-loop: a client sends when its previous request completes.
+    Without `rate`, the load is closed-loop: a client sends when its previous request completes,
+    after a pause of `pause_s()` seconds if that is given.
     With `rate`, the load is open-loop: request i is scheduled at `start` + i / rate. The time that
     a request waits for a free client counts as latency, which avoids coordinated omission (Tene,
     "How NOT to Measure Latency"). A request that has waited `queue_timeout_s` fails without being
@@ -40,13 +39,16 @@ class Load:
     is raised when the context closes.
     """
 
-    def __init__(self, send, clients, count=math.inf, rate=None, start=None, queue_timeout_s=2):
+    def __init__(
+        self, send, clients, count=math.inf, rate=None, start=None, queue_timeout_s=2, pause_s=None
+    ):
         self._samples = []
         self._send = send
-        self._count = count
+        self.count = count
         self._rate = rate
         self._start = start
         self._queue_timeout_s = queue_timeout_s
+        self._pause_s = pause_s
         self._next_index = 0
         self._lock = threading.Lock()
         self._stopped = threading.Event()
@@ -80,13 +82,13 @@ class Load:
         ordered = sorted(self._samples, key=lambda sample: sample.index)
         return [sample for index, sample in enumerate(ordered) if sample.index == index]
 
-    def run(self, label):
-        """Sends all `count` requests with a progress bar. Returns the samples in index order."""
-        with tqdm(total=self._count, desc=label, leave=False, disable=None) as bar, self:
+    def run(self, on_progress=lambda completed_count: None):
+        """Sends all `count` requests. Returns the samples in index order."""
+        with self:
             for thread in self._threads:
                 while thread.is_alive():
                     thread.join(0.5)
-                    bar.update(len(self._samples) - bar.n)
+                    on_progress(len(self._samples))
         return self.completed()
 
     def _begin(self):
@@ -97,10 +99,12 @@ class Load:
         self._ready.wait()
         try:
             while not self._stopped.is_set():
+                if self._pause_s and self._stopped.wait(self._pause_s()):
+                    return
                 with self._lock:
                     index = self._next_index
                     self._next_index += 1
-                if index >= self._count:
+                if index >= self.count:
                     return
                 self._request(index)
         except Exception as exception:
@@ -123,6 +127,13 @@ class Load:
             except RequestError as failure:
                 error = str(failure)
         self._samples.append(Sample(index, scheduled, time.monotonic(), response, error, lag_s))
+
+
+def check(samples):
+    """Returns `samples`. Raises RequestError if one of them failed."""
+    if failed := [sample for sample in samples if sample.error]:
+        raise RequestError(failed[0].error)
+    return samples
 
 
 def percentile_ms(seconds, percent):

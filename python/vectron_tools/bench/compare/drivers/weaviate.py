@@ -4,8 +4,10 @@ import json
 import uuid
 import warnings
 
-from .. import K, RequestError
-from ..util import http, wait_for
+from vectron_tools.bench import K, RequestError
+from vectron_tools.bench.rest import http
+
+from ..util import wait_for
 from . import ADMIN_TIMEOUT_S, Driver
 
 with warnings.catch_warnings(record=True):  # Undoes the import's changes to the warning filters.

@@ -1,6 +1,5 @@
 """Runs the nodes of the database under test as child processes of the benchmark harness."""
 
-import contextlib
 import math
 import os
 import shutil
@@ -8,8 +7,11 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 
-from ...local_cluster import free_ports
-from ..util import accepts_connections, http, run, wait_for
+from vectron_tools.bench import measures
+from vectron_tools.bench.rest import http
+from vectron_tools.local_cluster import free_ports
+
+from ..util import accepts_connections, run, wait_for
 from . import ManagedDeployment, Node
 
 
@@ -92,12 +94,7 @@ class LocalDeployment(ManagedDeployment):
         return [process.pid for process in self._processes.values()]
 
     def disk_bytes(self):
-        total = 0
-        for directory, _, names in os.walk(self._directory):
-            for name in names:
-                with contextlib.suppress(FileNotFoundError):
-                    total += 512 * os.lstat(os.path.join(directory, name)).st_blocks
-        return total
+        return measures.disk_bytes(self._directory)
 
     def _spawn(self, spec):
         launcher = ["setpriv", "--pdeathsig=KILL"]

@@ -8,8 +8,9 @@ import tempfile
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-from ... import ROOT
-from .. import K
+from vectron_tools import ROOT
+from vectron_tools.bench import K
+
 from ..util import run
 from . import ADMIN_TIMEOUT_S, Driver, gauge_is_set
 

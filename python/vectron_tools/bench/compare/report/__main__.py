@@ -4,8 +4,10 @@ import argparse
 import pathlib
 import sys
 
-from ... import BUILD_DIR, ROOT
-from .. import CompareError, results
+from vectron_tools import BUILD_DIR, ROOT
+from vectron_tools.bench import BenchError
+
+from .. import results
 from . import publish, write_html
 
 
@@ -27,7 +29,7 @@ def main():
             published = results.read(ROOT / "docs" / "comparison" / "results.json")
             document = results.merge(published, document)
         publish(document, ROOT)
-    except (CompareError, OSError) as error:
+    except (BenchError, OSError) as error:
         sys.exit(f"{parser.prog}: {error}")
 
 

@@ -4,10 +4,11 @@ import contextlib
 import statistics
 import time
 
-from .. import CompareError, K, RequestError
-from ..load import Load
+from vectron_tools.bench import BenchError, K, RequestError
+from vectron_tools.bench.load import Load
+from vectron_tools.bench.usage import Usage
+
 from ..plan import FAULTS
-from ..usage import Usage
 from ..util import wait_for
 
 KINDS = ("write", "search", "read", "schema")
@@ -161,7 +162,7 @@ def _heal(deployment, driver, victim, timeout_s):
         driver.deregister(victim, deployment.nodes("control"))
         deployment.restart(victim, timeout_s)
         return wait_for("the cluster to heal", driver.is_healthy, timeout_s)
-    except CompareError:
+    except BenchError:
         return False
 
 
@@ -187,7 +188,7 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     with Usage(deployment.pids()) as usage:
         samples, fault_time = _run_with_fault(deployment, workload, victim, profile)
     if not workload.acknowledged:
-        raise CompareError(f"no write was acknowledged: {samples['write'][0].error}")
+        raise BenchError(f"no write was acknowledged: {samples['write'][0].error}")
     healed = not victim or _heal(deployment, driver, victim, profile.outage_seconds)
     # Also check that a sample of the vectors loaded before the experiment still exists.
     workload.acknowledged.extend(range(0, cell.size, max(1, cell.size // 500)))

@@ -15,7 +15,9 @@ import traceback
 
 from tqdm import tqdm
 
-from . import CompareError, MissingDependency, drivers
+from vectron_tools.bench import BenchError, MissingDependency
+
+from . import drivers
 from .experiments import faults, ingestion, operations, search
 from .util import wait_for
 
@@ -112,12 +114,12 @@ class Runner:
             with _watchdog(lambda: self._find_problem(deadline)):
                 result = self._measure(cell)
             if problem := self._find_problem():
-                raise CompareError(problem)
+                raise BenchError(problem)
             return {"status": "ok", **result}
         except MissingDependency as error:
             return {"status": "skipped", "reason": str(error)}
         except (_Abort, Exception) as error:
-            if not isinstance(error, _Abort | CompareError | OSError):
+            if not isinstance(error, _Abort | BenchError | OSError):
                 traceback.print_exc()
             # Prefer reporting the root cause, such as a server crash, over the request's error.
             return {"status": "failed", "reason": self._find_problem() or str(error) or repr(error)}
@@ -174,5 +176,5 @@ class Runner:
         self._deployment = self._driver = self._schema_driver = None
         try:
             self._cleanup.close()
-        except CompareError as error:
+        except BenchError as error:
             tqdm.write(f"cleanup failed: {error}")

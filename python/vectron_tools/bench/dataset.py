@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from .. import texmex
-from . import K
+from vectron_tools import texmex
+from vectron_tools.bench import K
 
 _COMPONENT_TYPES = {".fvecs": "<f4", ".bvecs": "u1", ".ivecs": "<i4"}
 _DISPLAY_NAMES = {"sift-debian-1m": "SIFT-Debian-1M"}
@@ -54,8 +54,8 @@ def exact_neighbors(base, queries, k=K):
     blocks = []
     for start in range(0, len(queries), step):
         distances = half_norms - queries[start : start + step] @ base.T
-        nearest = np.argpartition(distances, k - 1, axis=1)[:, :k]
-        order = np.take_along_axis(distances, nearest, axis=1).argsort(axis=1)
+        nearest = np.sort(np.argpartition(distances, k - 1, axis=1)[:, :k])
+        order = np.take_along_axis(distances, nearest, axis=1).argsort(axis=1, kind="stable")
         blocks.append(np.take_along_axis(nearest, order, axis=1))
     return np.concatenate(blocks)
 
@@ -79,6 +79,15 @@ def read_vectors(path):
     if not np.isfinite(records["values"]).all():
         raise texmex.DataError(f"{path}: a component is not finite")
     return records["values"]
+
+
+def write_vectors(path, rows, mode="wb"):
+    """Writes an (n, d) array in the TEXMEX format that the suffix of `path` names."""
+    record = [("dimension", "<i4"), ("values", _COMPONENT_TYPES[path.suffix], rows.shape[1:])]
+    records = np.empty(len(rows), record)
+    records["dimension"], records["values"] = rows.shape[1], rows
+    with open(path, mode) as file:
+        records.tofile(file)
 
 
 def load_texmex(directory, query_count):

@@ -4,8 +4,9 @@ import pathlib
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from .. import ROOT
-from . import MissingDependency
+from vectron_tools import ROOT
+from vectron_tools.bench import MissingDependency
+
 from .targets import ALL_ROLES
 from .util import run
 
@@ -33,7 +34,7 @@ class Chart:
     path: pathlib.Path | None = None
 
     def download(self):
-        """Downloads the pinned chart version if `path` is missing. Raises CompareError."""
+        """Downloads the pinned chart version if `path` is missing. Raises BenchError."""
         if not self.path.exists():
             self.path.parent.mkdir(parents=True, exist_ok=True)
             run(

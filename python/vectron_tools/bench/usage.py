@@ -7,6 +7,8 @@ import time
 
 import psutil
 
+from vectron_tools.vectron_process import cpu_seconds
+
 CORES = os.sched_getaffinity(0)
 _SAMPLE_INTERVAL_S = 0.5
 
@@ -76,9 +78,8 @@ class Usage:
     def _sample(self):
         resident_bytes = 0
         for process in self._processes:
-            with contextlib.suppress(psutil.NoSuchProcess):
-                times = process.cpu_times()
-                self._cpu_s[process.pid] = times.user + times.system
+            with contextlib.suppress(psutil.NoSuchProcess, OSError):
+                self._cpu_s[process.pid] = cpu_seconds(process.pid)
                 if self._memory:
                     resident_bytes += process.memory_full_info().pss
         self._peak_bytes = max(self._peak_bytes, resident_bytes)

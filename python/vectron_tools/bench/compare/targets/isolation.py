@@ -6,7 +6,8 @@ Milvus and Weaviate listen on all interfaces, so other machines could otherwise 
 import os
 import sys
 
-from .. import CompareError
+from vectron_tools.bench import BenchError
+
 from ..util import run
 
 _MARKER = "COMPARE_IN_NETWORK_NAMESPACE"
@@ -19,7 +20,7 @@ def is_isolated():
 def isolate():
     """Re-executes this program in a loopback-only network namespace, unless it is already in one.
 
-    The namespace disappears with its last process. Raises CompareError if it cannot be created.
+    The namespace disappears with its last process. Raises BenchError if it cannot be created.
     """
     if is_isolated():
         run("ip", "link", "set", "lo", "up")
@@ -27,8 +28,8 @@ def isolate():
     unshare = ["unshare", "--net", *(["--map-root-user"] if os.geteuid() else [])]
     try:
         run(*unshare, "true")
-    except CompareError as error:
-        raise CompareError(
+    except BenchError as error:
+        raise BenchError(
             f"cannot create a network namespace (see --no-isolation): {error}"
         ) from None
     os.execvpe(

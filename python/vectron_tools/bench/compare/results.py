@@ -11,7 +11,7 @@ import datetime
 import json
 import os
 
-from . import CompareError
+from vectron_tools.bench import BenchError
 
 FORMAT = 1
 # Settings that the report states once for all cells, so merged runs must agree on them.
@@ -19,13 +19,13 @@ _SHARED_SETTINGS = ("data", "target", "machine", "external", "quantized", "helm_
 
 
 def read(path):
-    """Returns the document at `path`. Raises CompareError if it is not a results file."""
+    """Returns the document at `path`. Raises BenchError if it is not a results file."""
     try:
         document = json.loads(path.read_text())
     except (OSError, ValueError) as error:
-        raise CompareError(f"cannot read {path}: {error}") from None
+        raise BenchError(f"cannot read {path}: {error}") from None
     if not isinstance(document, dict) or document.get("format") != FORMAT:
-        raise CompareError(f"{path} is not a results file of format {FORMAT}")
+        raise BenchError(f"{path} is not a results file of format {FORMAT}")
     return document
 
 
@@ -51,7 +51,7 @@ def merge(older, newer):
     - none of its cells failed or is pending, and
     - it measured every system that the same comparison in `older` measured.
 
-    Raises CompareError if the runs differ in _SHARED_SETTINGS or `newer` finished no comparison.
+    Raises BenchError if the runs differ in _SHARED_SETTINGS or `newer` finished no comparison.
     """
 
     def measured_systems(cells):
@@ -59,7 +59,7 @@ def merge(older, newer):
 
     for name in _SHARED_SETTINGS:
         if (old := older["settings"].get(name)) != (new := newer["settings"].get(name)):
-            raise CompareError(f"cannot merge the runs: {name} was {old}, not {new}")
+            raise BenchError(f"cannot merge the runs: {name} was {old}, not {new}")
     groups = _comparisons(older)
     finished = {
         name: cells
@@ -68,7 +68,7 @@ def merge(older, newer):
         and measured_systems(cells) >= measured_systems(groups.get(name, {}))
     }
     if not finished:
-        raise CompareError("nothing to merge: no experiment was finished on all systems")
+        raise BenchError("nothing to merge: no experiment was finished on all systems")
     cells = {key: cell for group in (groups | finished).values() for key, cell in group.items()}
     return newer | {"cells": cells}
 
@@ -77,7 +77,7 @@ class Results:
     """The results file of the current run.
 
     The file is replaced atomically after each cell, so a crash or a full disk loses only that cell.
-    With `resume`, the run continues an existing file, and CompareError is raised if `settings`
+    With `resume`, the run continues an existing file, and BenchError is raised if `settings`
     differs from the stored settings. Otherwise, an existing file is renamed to
     results.TIMESTAMP.json.
     """
@@ -94,7 +94,7 @@ class Results:
             self.document = read(path)
             for name, value in settings.items():
                 if (stored := self.document["settings"].get(name)) != value:
-                    raise CompareError(f"cannot resume {path}: {name} was {stored}, not {value}")
+                    raise BenchError(f"cannot resume {path}: {name} was {stored}, not {value}")
         elif path.exists():
             path.replace(path.with_suffix(f".{path.stat().st_mtime_ns}.json"))
 

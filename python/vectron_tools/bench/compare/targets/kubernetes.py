@@ -6,7 +6,8 @@ import re
 import secrets
 import time
 
-from .. import CompareError
+from vectron_tools.bench import BenchError
+
 from ..util import accepts_connections, run, wait_for
 from . import ManagedDeployment, Node
 
@@ -44,7 +45,7 @@ class KubernetesDeployment(ManagedDeployment):
         self._wait_ready()
         clients = self.nodes("client")
         if not clients or not all(accepts_connections(node.http) for node in clients):
-            raise CompareError("cannot connect to the pods; run the harness on a node or in a pod")
+            raise BenchError("cannot connect to the pods; run the harness on a node or in a pod")
 
     def close(self):
         # The data is discarded, so a graceful shutdown would only delay the next benchmark.
@@ -103,14 +104,14 @@ class KubernetesDeployment(ManagedDeployment):
 def _is_ready(pod):
     """Returns whether `pod` is ready. Pods of a Job and terminating pods never count as ready.
 
-    Raises CompareError if one of the pod's images cannot be pulled.
+    Raises BenchError if one of the pod's images cannot be pulled.
     """
     metadata, status = pod["metadata"], pod["status"]
     containers = status.get("containerStatuses", [])
     for container in containers + status.get("initContainerStatuses", []):
         reason = container["state"].get("waiting", {}).get("reason")
         if reason in _FATAL_POD_STATES:
-            raise CompareError(f"pod {metadata['name']}: {reason} for {container['image']}")
+            raise BenchError(f"pod {metadata['name']}: {reason} for {container['image']}")
     if "deletionTimestamp" in metadata or "job-name" in metadata.get("labels", {}):
         return False
     return bool(containers) and all(container["ready"] for container in containers)

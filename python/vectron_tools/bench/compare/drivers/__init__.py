@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 import grpc
 
-from .. import MissingDependency, RequestError
-from ..util import http
+from vectron_tools.bench import MissingDependency, RequestError
+from vectron_tools.bench.rest import http
 
 ADMIN_TIMEOUT_S = 60
 _CHANNEL_OPTIONS = [

@@ -3,7 +3,8 @@
 import abc
 from dataclasses import dataclass
 
-from .. import CompareError
+from vectron_tools.bench import BenchError
+
 from ..util import accepts_connections
 
 ALL_ROLES = ("client", "control", "data")
@@ -24,7 +25,7 @@ class Node:
 
 
 class Deployment(abc.ABC):
-    """One server or cluster of a database. Not thread-safe; failures raise CompareError."""
+    """One server or cluster of a database. Not thread-safe; failures raise BenchError."""
 
     outlives_run = False  # if True, the harness must drop the collections that it created
 
@@ -74,4 +75,4 @@ class ExternalDeployment(Deployment):
 
     def start(self):
         if not accepts_connections(self._node.http):
-            raise CompareError(f"cannot connect to {self._node.http}")
+            raise BenchError(f"cannot connect to {self._node.http}")
