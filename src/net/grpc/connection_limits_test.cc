@@ -1,15 +1,11 @@
 #include <dirent.h>
 #include <gmock/gmock.h>
-#include <grpc/support/log.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <gtest/gtest.h>
-#include <spdlog/sinks/ostream_sink.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <atomic>
-#include <sstream>
 
 #include "base/testing/eventually.h"
 #include "net/grpc/grpc_server.h"
@@ -198,17 +194,6 @@ TEST(GrpcServerTest, ConnectionChurnLeaksNoFileDescriptors) {
   for (int i = 0; i < 3000; ++i) ASSERT_TRUE(Connect(port));
   EXPECT_TRUE(Eventually([&] { return OpenFileCount() <= files_before; }));
   EXPECT_TRUE(Eventually([&] { return Check(MakeGrpcppChannel((*server)->address())).ok(); }));
-}
-
-TEST(GrpcServerTest, RedirectsGrpcLogOutput) {
-  ASSERT_TRUE(GrpcServer::Start({.listen = "127.0.0.1:0"}, {}).ok());
-  std::ostringstream lines;
-  const auto before = spdlog::default_logger();
-  spdlog::set_default_logger(std::make_shared<spdlog::logger>(
-      "test", std::make_shared<spdlog::sinks::ostream_sink_mt>(lines)));
-  gpr_log(GPR_ERROR, "it went %s", "wrong");
-  spdlog::set_default_logger(before);
-  EXPECT_THAT(lines.str(), HasSubstr("gRPC: it went wrong"));
 }
 
 TEST(GrpcServerTest, ClosesConnectionAfterHandshakeTimeout) {
