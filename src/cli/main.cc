@@ -7,10 +7,9 @@
 
 #include "cli/admin/admin_command.h"
 #include "cli/backup/backup_command.h"
-#include "cli/bench/bench_command.h"
 #include "cli/cert.h"
 #include "cli/exit_codes.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/serve.h"
 #include "server/version.h"
 
@@ -24,11 +23,11 @@ std::string VersionText() {
 }
 
 std::string VersionJson() {
-  JsonWriter json;
-  json.Field("version", server::Version());
-  json.Field("revision", server::Revision());
-  json.Field("build", server::BuildDescription());
-  json.Field("vector_instructions", server::SimdInstructionSet());
+  JsonOutput json;
+  json.Key("version").Value(server::Version());
+  json.Key("revision").Value(server::Revision());
+  json.Key("build").Value(server::BuildDescription());
+  json.Key("vector_instructions").Value(server::SimdInstructionSet());
   return json.Finish();
 }
 
@@ -73,7 +72,6 @@ int Main(int argc, char** argv) {
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);
   AddBackupCommand(&app, &exit_code);
-  AddBenchCommand(&app, &exit_code);
   AddCertCommand(&app, &exit_code);
   AddVersionCommand(&app);
   if (const std::string unknown = UnknownCommandError(app, argc, argv); !unknown.empty()) {

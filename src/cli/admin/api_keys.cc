@@ -8,28 +8,19 @@
 #include <string_view>
 
 #include "base/clock.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/api_key.h"
-#include "net/grpc/status.h"
 
 namespace vectron::cli {
 namespace {
 
-template <typename Request, typename Response>
-StatusOr<Response> CallKeyMethod(const AdminOptions& options,
-                                 grpc::Status (v1::Vectron::Stub::*method)(grpc::ClientContext*,
-                                                                           const Request&,
-                                                                           Response*),
-                                 const Request& request) {
+template <typename Response>
+StatusOr<Response> CallKeyMethod(const AdminOptions& options, std::string_view method,
+                                 const google::protobuf::MessageLite& request) {
   Client client(options.server);
   VECTRON_RETURN_IF_ERROR(client.WaitConnected(options.timeout()));
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
-  Response response;
-  VECTRON_RETURN_IF_ERROR(
-      net::FromGrpcStatus((client.stub().*method)(&context, request, &response)));
-  return response;
+  return client.Call<Response>(method, request, options.timeout());
 }
 
 std::string_view LevelName(v1::AccessLevel level) { return AccessName(static_cast<Access>(level)); }
@@ -41,22 +32,23 @@ std::map<std::string, v1::AccessLevel> SortedGrants(const v1::ApiKeyPermissions&
 // Writes the same JSON members as the REST API's ApiKey object.
 void WriteKeyFields(const v1::ApiKeyInfo& key, JsonWriter* json) {
   const v1::ApiKeyPermissions& permissions = key.permissions();
-  json->Field("name", key.name());
-  json->Field("global", LevelName(permissions.global()));
-  json->BeginObject("collections");
-  for (const auto& [name, level] : SortedGrants(permissions)) json->Field(name, LevelName(level));
-  json->End();
+  json->Key("name").Value(key.name());
+  json->Key("global").Value(LevelName(permissions.global()));
+  json->Key("collections").Begin('{');
+  for (const auto& [name, level] : SortedGrants(permissions))
+    json->Key(name).Value(LevelName(level));
+  json->End('}');
   if (!permissions.tenant_field().empty()) {
-    json->BeginObject("tenant");
-    json->Field("field", permissions.tenant_field());
-    permissions.has_tenant_text() ? json->Field("value", permissions.tenant_text())
-                                  : json->Field("value", int64_t{permissions.tenant_integer()});
-    json->End();
+    json->Key("tenant").Begin('{');
+    json->Key("field").Value(permissions.tenant_field());
+    permissions.has_tenant_text() ? json->Key("value").Value(permissions.tenant_text())
+                                  : json->Key("value").Value(permissions.tenant_integer());
+    json->End('}');
   }
-  json->Field("created_at_ms", int64_t{key.created_at_ms()});
-  if (key.expires_at_ms() != 0) json->Field("expires_at_ms", int64_t{key.expires_at_ms()});
+  json->Key("created_at_ms").Value(key.created_at_ms());
+  if (key.expires_at_ms() != 0) json->Key("expires_at_ms").Value(key.expires_at_ms());
   if (key.requests_per_minute_max() != 0) {
-    json->Field("requests_per_minute_max", uint32_t{key.requests_per_minute_max()});
+    json->Key("requests_per_minute_max").Value(key.requests_per_minute_max());
   }
 }
 
@@ -102,35 +94,35 @@ Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
   permissions->set_tenant_field(key.tenant_field);
   if (!key.tenant_value.empty()) permissions->set_tenant_text(key.tenant_value);
   if (key.tenant_integer.has_value()) permissions->set_tenant_integer(*key.tenant_integer);
-  VECTRON_ASSIGN_OR_RETURN(const v1::CreateApiKeyResponse response,
-                           CallKeyMethod(options, &v1::Vectron::Stub::CreateApiKey, request));
+  VECTRON_ASSIGN_OR_RETURN(const auto response, CallKeyMethod<v1::CreateApiKeyResponse>(
+                                                    options, "CreateApiKey", request));
   if (!options.json) {
     fmt::print(stderr, "Created API key '{}'. Its secret cannot be shown again.\n", key.name);
     fmt::print("{}\n", response.secret());
     return OkStatus();
   }
-  JsonWriter json;
-  json.BeginObject("key");
+  JsonOutput json;
+  json.Key("key").Begin('{');
   WriteKeyFields(response.key(), &json);
-  json.End();
-  json.Field("secret", response.secret());
+  json.End('}');
+  json.Key("secret").Value(response.secret());
   fmt::print("{}", json.Finish());
   return OkStatus();
 }
 
 Status ListKeys(const AdminOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(
-      const v1::ListApiKeysResponse response,
-      CallKeyMethod(options, &v1::Vectron::Stub::ListApiKeys, v1::ListApiKeysRequest()));
+      const auto response,
+      CallKeyMethod<v1::ListApiKeysResponse>(options, "ListApiKeys", v1::ListApiKeysRequest()));
   if (options.json) {
-    JsonWriter json;
-    json.BeginArray("keys");
+    JsonOutput json;
+    json.Key("keys").Begin('[');
     for (const v1::ApiKeyInfo& key : response.keys()) {
-      json.BeginElement();
+      json.Begin('{');
       WriteKeyFields(key, &json);
-      json.End();
+      json.End('}');
     }
-    json.End();
+    json.End(']');
     fmt::print("{}", json.Finish());
     return OkStatus();
   }
@@ -147,10 +139,10 @@ Status ListKeys(const AdminOptions& options) {
 Status RevokeKey(const AdminOptions& options, const std::string& name) {
   v1::RevokeApiKeyRequest request;
   request.set_name(name);
-  VECTRON_ASSIGN_OR_RETURN(const v1::RevokeApiKeyResponse response,
-                           CallKeyMethod(options, &v1::Vectron::Stub::RevokeApiKey, request));
-  JsonWriter json;
-  json.Field("map_version", uint64_t{response.map_version()});
+  VECTRON_ASSIGN_OR_RETURN(const auto response, CallKeyMethod<v1::RevokeApiKeyResponse>(
+                                                    options, "RevokeApiKey", request));
+  JsonOutput json;
+  json.Key("map_version").Value(response.map_version());
   fmt::print("{}", options.json ? json.Finish() : fmt::format("Revoked API key '{}'.\n", name));
   return OkStatus();
 }

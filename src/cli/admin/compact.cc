@@ -6,10 +6,9 @@
 #include <map>
 
 #include "cli/admin/status_line.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/collection.h"
-#include "net/grpc/status.h"
 
 namespace vectron::cli {
 namespace {
@@ -22,17 +21,15 @@ v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::Gro
   v1::CompactShardRequest request;
   request.set_collection(shard.collection());
   request.set_shard_id(shard.shard_id());
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
+  const auto result =
+      client->Call<v1::CompactShardResponse>("CompactShard", request, options.timeout());
+  if (result.ok()) return *result;
   v1::CompactShardResponse response;
-  const Status status =
-      net::FromGrpcStatus(client->stub().CompactShard(&context, request, &response));
-  if (status.ok()) return response;
   for (const auto& replica : shard.replicas()) {
     v1::CompactShardResponse::Replica* failed = response.add_replicas();
     failed->set_node_id(replica.node_id());
     failed->set_replica_id(replica.replica_id());
-    failed->set_failure(status.ToString(absl::StatusToStringMode::kWithNoExtraData));
+    failed->set_failure(result.status().ToString(absl::StatusToStringMode::kWithNoExtraData));
   }
   return response;
 }
@@ -50,23 +47,23 @@ std::string ToText(const Outcomes& outcomes) {
 }
 
 std::string ToJson(const Outcomes& outcomes) {
-  JsonWriter json;
-  json.BeginArray("replicas");
+  JsonOutput json;
+  json.Key("replicas").Begin('[');
   for (const auto& [shard, response] : outcomes) {
     for (const auto& replica : response.replicas()) {
-      json.BeginElement();
-      json.Field("shard_id", shard);
-      json.Field("node_id", uint64_t{replica.node_id()});
-      json.Field("replica_id", uint64_t{replica.replica_id()});
+      json.Begin('{');
+      json.Key("shard_id").Value(shard);
+      json.Key("node_id").Value(replica.node_id());
+      json.Key("replica_id").Value(replica.replica_id());
       if (replica.failure().empty()) {
-        json.Field("store_bytes", uint64_t{replica.store_bytes()});
+        json.Key("store_bytes").Value(replica.store_bytes());
       } else {
-        json.Field("failure", replica.failure());
+        json.Key("failure").Value(replica.failure());
       }
-      json.End();
+      json.End('}');
     }
   }
-  json.End();
+  json.End(']');
   return json.Finish();
 }
 

@@ -5,10 +5,9 @@
 #include <algorithm>
 
 #include "cli/admin/status_line.h"
-#include "cli/json_writer.h"
+#include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/collection.h"
-#include "net/grpc/status.h"
 
 namespace vectron::cli {
 namespace {
@@ -52,12 +51,7 @@ StatusOr<v1::VerifyShardResponse> CallVerifyShard(const AdminOptions& options,
   v1::VerifyShardRequest request;
   request.set_collection(collection);
   request.set_shard_id(shard);
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
-  v1::VerifyShardResponse response;
-  VECTRON_RETURN_IF_ERROR(
-      net::FromGrpcStatus(client->stub().VerifyShard(&context, request, &response)));
-  return response;
+  return client->Call<v1::VerifyShardResponse>("VerifyShard", request, options.timeout());
 }
 
 size_t CountWithOutcome(const std::vector<ShardComparison>& shards, Outcome outcome) {
@@ -138,32 +132,32 @@ std::string ComparisonText(const std::vector<ShardComparison>& shards) {
 }
 
 std::string ComparisonJson(const std::vector<ShardComparison>& shards) {
-  JsonWriter json;
-  json.BeginArray("shards");
+  JsonOutput json;
+  json.Key("shards").Begin('[');
   for (const ShardComparison& shard : shards) {
-    json.BeginElement();
-    json.Field("shard_id", shard.shard);
-    json.Field("collection", shard.collection);
-    json.Field("log_index", uint64_t{shard.response.log_index()});
-    json.Field("equal", shard.response.equal());
-    if (!shard.failure.empty()) json.Field("failure", shard.failure);
-    json.BeginArray("replicas");
+    json.Begin('{');
+    json.Key("shard_id").Value(shard.shard);
+    json.Key("collection").Value(shard.collection);
+    json.Key("log_index").Value(shard.response.log_index());
+    json.Key("equal").Value(shard.response.equal());
+    if (!shard.failure.empty()) json.Key("failure").Value(shard.failure);
+    json.Key("replicas").Begin('[');
     for (const VerifiedReplica& replica : shard.response.replicas()) {
-      json.BeginElement();
-      json.Field("node_id", uint64_t{replica.node_id()});
-      json.Field("replica_id", uint64_t{replica.replica_id()});
+      json.Begin('{');
+      json.Key("node_id").Value(replica.node_id());
+      json.Key("replica_id").Value(replica.replica_id());
       if (replica.failure().empty()) {
-        json.Field("points", uint64_t{replica.point_count()});
-        json.Field("content_hash", replica.content_hash());
+        json.Key("points").Value(replica.point_count());
+        json.Key("content_hash").Value(replica.content_hash());
       } else {
-        json.Field("failure", replica.failure());
+        json.Key("failure").Value(replica.failure());
       }
-      json.End();
+      json.End('}');
     }
-    json.End();
-    json.End();
+    json.End(']');
+    json.End('}');
   }
-  json.End();
+  json.End(']');
   return json.Finish();
 }
 

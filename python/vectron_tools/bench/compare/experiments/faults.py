@@ -1,0 +1,205 @@
+"""Experiment 3: availability and correctness while one process is killed."""
+
+import contextlib
+import statistics
+import time
+
+from vectron_tools.bench import BenchError, K, RequestError
+from vectron_tools.bench.load import Load
+from vectron_tools.bench.usage import Usage
+
+from ..plan import FAULTS
+from ..util import wait_for
+
+KINDS = ("write", "search", "read", "schema")
+# Requests per second. More would prolong Qdrant's outage, because it proposes again to deactivate a
+# dead replica only after its Raft group has been idle for about 0.6 s.
+_SCHEMA_RATE_MAX = 1
+REQUEST_TIMEOUT_S = 2
+_WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
+_IDS_PER_CELL = 10**7  # each benchmark case (plan.Cell) writes to its own id range of this size
+# Seconds from the start of the load to the kill. One request of each kind is scheduled at 1 s, so
+# every kind is tried 20 ms after the kill.
+_KILL_AT_S = 0.98
+_REPAIR_TIMEOUT_S = 30
+_STALL_S_MIN = 0.25
+_STALL_FACTOR = 4
+
+
+def disrupted(samples, fault_time):
+    """Returns the requests that failed or took far longer than the pre-fault median latency.
+
+    A system that stalls requests during an outage is as unavailable as one that rejects them.
+    """
+    before = [s.latency_s for s in samples if s.finished < fault_time and not s.error]
+    limit_s = max(_STALL_S_MIN, _STALL_FACTOR * statistics.median(before or [0]))
+    return [s for s in samples if s.error or s.latency_s > limit_s]
+
+
+def recovery_s(samples, fault_time, stable_s):
+    """Returns the time from the fault to the first success after the last disrupted request.
+
+    Only requests scheduled after the fault count as successes. Returns None until there has been
+    no disruption for `stable_s`.
+    """
+    since = max([fault_time] + [s.scheduled for s in disrupted(samples, fault_time)])
+    successes = [s for s in samples if s.scheduled > since]
+    if not successes or max(s.scheduled for s in successes) - since < stable_s:
+        return None
+    return min(s.finished for s in successes) - fault_time
+
+
+class Workload:
+    """One thread-safe method per kind of request. Writes insert new ids from `first_id` on."""
+
+    def __init__(self, driver, schema_driver, data, first_id):
+        self.acknowledged = []
+        self._driver = driver
+        self._schema_driver = schema_driver
+        self._data = data
+        self._first_id = first_id
+
+    def write(self, index):
+        first = self._first_id + index * _WRITE_BATCH
+        ids = range(first, first + _WRITE_BATCH)
+        # Each new vector is the average of two base vectors. Reusing the base vectors unchanged
+        # would create exact duplicates, which are a worst case for graph indexes.
+        rows = self._data.base
+        vectors = (
+            rows[[i % len(rows) for i in ids]] + rows[first // _IDS_PER_CELL % len(rows)]
+        ) / 2
+        self._driver.write(self._driver.encode_write(first, vectors), REQUEST_TIMEOUT_S)
+        self.acknowledged.extend(ids)
+
+    def search(self, index):
+        query = self._data.queries[index % len(self._data.queries)]
+        response = self._driver.search(self._driver.encode_search(query), REQUEST_TIMEOUT_S)
+        if len(self._driver.result_ids(response)) < K:
+            raise RequestError(f"fewer than {K} results")
+
+    def read(self, _index):
+        """Reads the most recently acknowledged id and returns True if the response is stale."""
+        return not self._driver.existing_ids(self.acknowledged[-1:] or [0], REQUEST_TIMEOUT_S)
+
+    def schema(self, index):
+        self._schema_driver.change_schema(str(self._first_id + index), REQUEST_TIMEOUT_S)
+
+    def count_lost(self, repair_timeout_s=_REPAIR_TIMEOUT_S):
+        """Returns how many acknowledged ids are still missing after `repair_timeout_s`.
+
+        The timeout gives replicas time to catch up. Returns None if the reads keep failing.
+        """
+        missing = set(self.acknowledged)
+        deadline = time.monotonic() + repair_timeout_s
+        while True:
+            expired = time.monotonic() >= deadline
+            ids = sorted(missing)
+            try:
+                for start in range(0, len(ids), 500):
+                    missing -= self._driver.existing_ids(ids[start : start + 500], 30)
+            except RequestError:
+                if expired:
+                    return None
+            if expired or not missing:
+                return len(missing)
+            time.sleep(0.5)
+
+
+def _choose_victim(deployment, driver, fault):
+    """Returns the node to kill: the control plane's leader for "control", else a data node."""
+    leader = next(filter(driver.is_control_leader, deployment.nodes("control")), None)
+    if leader is None or fault == "control":
+        return leader
+    return driver.busiest_node([node for node in deployment.nodes("data") if node != leader])
+
+
+def _run_with_fault(deployment, workload, victim, profile):
+    """Runs the load, kills `victim` (if any), and returns (samples by kind, time of the kill)."""
+    rates = dict.fromkeys(KINDS, profile.fault_rate)
+    rates["schema"] = min(profile.fault_rate, _SCHEMA_RATE_MAX)
+    start = time.monotonic() + 0.1
+    with contextlib.ExitStack() as stack:
+        loads = {
+            kind: stack.enter_context(
+                Load(
+                    getattr(workload, kind), rate * (REQUEST_TIMEOUT_S + 1), rate=rate, start=start
+                )
+            )
+            for kind, rate in rates.items()
+        }
+        time.sleep(max(0, start + _KILL_AT_S - time.monotonic()))
+        fault_time = deployment.kill(victim) if victim else time.monotonic()
+        while True:
+            time.sleep(0.1)
+            samples = {kind: load.completed() for kind, load in loads.items()}
+            times = [recovery_s(s, fault_time, profile.stable_seconds) for s in samples.values()]
+            if None not in times or time.monotonic() > fault_time + profile.outage_seconds:
+                break
+        for load in loads.values():
+            load.stop()
+    return samples, fault_time
+
+
+def _summarize(samples, fault_time, stable_s):
+    return {
+        "recovery_s": recovery_s(samples, fault_time, stable_s),
+        "requests": len(samples),
+        "failed": sum(bool(s.error) for s in samples),
+        "disrupted": len(disrupted(samples, fault_time)),
+        "first_error": next((s.error for s in samples if s.error), None),
+        "slowest_s": max((s.latency_s for s in samples if not s.error), default=None),
+        # (scheduled time relative to the fault, latency) per request. A failure has latency None.
+        "timeline": [
+            (round(s.scheduled - fault_time, 3), None if s.error else round(s.latency_s, 4))
+            for s in samples
+        ],
+    }
+
+
+def _heal(deployment, driver, victim, timeout_s):
+    """Restarts `victim` and returns whether the cluster became healthy again in time."""
+    try:
+        driver.deregister(victim, deployment.nodes("control"))
+        deployment.restart(victim, timeout_s)
+        return wait_for("the cluster to heal", driver.is_healthy, timeout_s)
+    except BenchError:
+        return False
+
+
+def measure(deployment, driver, schema_driver, data, cell, profile):
+    """Measures one repetition of `cell.fault` and restarts the victim.
+
+    Schema changes go to a separate collection, through `schema_driver`. Changing the schema of the
+    collection under load would invalidate caches and make data requests depend on the control
+    plane.
+    """
+    wait_for("a healthy cluster", driver.is_healthy)
+    victim = None
+    if cell.fault != "none":
+        victim = wait_for("a leader", lambda: _choose_victim(deployment, driver, cell.fault))
+    # Connect to a single surviving node, because client-side failover is not under test.
+    endpoint = next(node for node in deployment.nodes("client") if node != victim)
+    driver.connect([endpoint])
+    schema_driver.connect([endpoint])
+    kinds = ("none", *FAULTS)
+    number = cell.repetition * len(kinds) + kinds.index(cell.fault)
+    workload = Workload(driver, schema_driver, data, cell.size + number * _IDS_PER_CELL)
+    wait_for("a first read", lambda: driver.existing_ids([0], REQUEST_TIMEOUT_S))
+    with Usage(deployment.pids()) as usage:
+        samples, fault_time = _run_with_fault(deployment, workload, victim, profile)
+    if not workload.acknowledged:
+        raise BenchError(f"no write was acknowledged: {samples['write'][0].error}")
+    healed = not victim or _heal(deployment, driver, victim, profile.outage_seconds)
+    # Also check that a sample of the vectors loaded before the experiment still exists.
+    workload.acknowledged.extend(range(0, cell.size, max(1, cell.size // 500)))
+    return {
+        "victim": victim and victim.name,
+        "healed": healed,
+        "kinds": {
+            kind: _summarize(samples[kind], fault_time, profile.stable_seconds) for kind in KINDS
+        },
+        "stale_reads": sum(bool(sample.response) for sample in samples["read"]),
+        "acknowledged_writes": len(workload.acknowledged),
+        "lost_writes": workload.count_lost(),
+        **usage.result,
+    }

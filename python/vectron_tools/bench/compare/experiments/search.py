@@ -1,0 +1,97 @@
+"""Experiment 2: search latency at fixed request rates, and throughput as a function of recall."""
+
+import functools
+import math
+
+from vectron_tools.bench import BenchError, K
+from vectron_tools.bench.load import Load, summarize
+from vectron_tools.bench.measures import smallest_ef
+from vectron_tools.bench.usage import Usage
+
+from ..util import run_with_progress
+
+RATES = (100, 500, 1000)
+RECALL_TARGETS = (0.95, 0.99)
+_CURVE_EFS = (10, 16, 32, 64, 128, 256)
+_EF_MAX = 2048
+_CLOSED_LOOP_CLIENTS = 8
+_OPEN_LOOP_CLIENTS = 64
+_REQUEST_TIMEOUT_S = 10
+_REQUESTS_MAX = 10_000
+_SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first estimate of each ef
+
+
+def measure(deployment, driver, data, cell, profile):
+    """Searches the loaded collection. Recall and latency come from the same responses."""
+    if cell.topology == "single":
+        query_count, seconds = profile.queries, profile.rate_seconds
+    else:
+        query_count, seconds = profile.cluster_queries, profile.cluster_rate_seconds
+    truth = [set(row) for row in data.truth(cell.size, query_count).tolist()]
+    total = len(truth)
+    sample_count = min(total, _SAMPLE_QUERIES)
+
+    @functools.lru_cache(maxsize=1)
+    def prepare(ef):
+        driver.set_ef(ef)
+        return [driver.encode_search(query) for query in data.queries[:total]]
+
+    def run(ef, count, rate=None):
+        requests = prepare(ef)
+        load = Load(
+            lambda index: driver.search(requests[index % len(requests)], _REQUEST_TIMEOUT_S),
+            _OPEN_LOOP_CLIENTS if rate else _CLOSED_LOOP_CLIENTS,
+            count,
+            rate,
+        )
+        with Usage(deployment.pids()) as usage:
+            samples = run_with_progress(load, f"search, ef {ef or 'default'}")
+        hit_counts = [
+            len(truth[s.index % len(truth)].intersection(driver.result_ids(s.response)))
+            for s in samples
+            if not s.error
+        ]
+        if not hit_counts:
+            raise BenchError(f"every search failed: {samples[0].error}")
+        result = {"ef": ef, "rate": rate, "recall": sum(hit_counts) / (K * len(hit_counts))}
+        result |= summarize(samples) | usage.result
+        if result["p99_ms"] and result["send_lag_p99_ms"] > result["p99_ms"] / 2:
+            result["generator_limited"] = True
+        return result
+
+    @functools.cache
+    def one_pass(ef, count):
+        return run(ef, count)
+
+    @functools.cache
+    def throughput(ef, count=total):
+        """Measures closed-loop throughput, repeating the queries if one pass is too short."""
+        passes = math.ceil(min(5, seconds / 10) / one_pass(ef, count)["seconds"])
+        return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
+
+    def ef_for_recall(target):
+        """Estimates ef on a sample, then raises it until recall on all queries reaches `target`."""
+        ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target, ef_max=_EF_MAX)
+        while ef and throughput(ef)["recall"] < target:
+            ef = ef + ef // 10 if ef < _EF_MAX else None
+        return ef
+
+    @functools.cache
+    def fixed_rate(ef, rate):
+        return run(ef, min(_REQUESTS_MAX, math.ceil(rate * seconds)), rate)
+
+    driver.optimize()
+    run(None, sample_count)  # warm-up
+    curve = [throughput(ef, sample_count) for ef in _CURVE_EFS]
+    efs, unreached = {"default": None}, []
+    for target in RECALL_TARGETS:
+        if ef := ef_for_recall(target):
+            efs[str(target)] = ef
+        else:
+            unreached.append(target)
+    settings = {
+        name: {"closed_loop": throughput(ef), "open_loop": [fixed_rate(ef, rate) for rate in RATES]}
+        for name, ef in efs.items()
+    }
+    driver.set_ef(None)
+    return {"curve": curve, "settings": settings, "unreached": unreached}

@@ -1,0 +1,37 @@
+"""Regenerates report.html and the results in docs/comparison.md and README.md."""
+
+import argparse
+import pathlib
+import sys
+
+from vectron_tools import BUILD_DIR, ROOT
+from vectron_tools.bench import BenchError
+
+from .. import results
+from . import publish, write_html
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="vectron-compare-publish", description=__doc__)
+    parser.add_argument(
+        "results", nargs="?", type=pathlib.Path, default=BUILD_DIR / "compare" / "results.json"
+    )
+    parser.add_argument(
+        "--merge",
+        action="store_true",
+        help="merge the results into docs/comparison/results.json instead of replacing it",
+    )
+    arguments = parser.parse_args()
+    try:
+        document = results.read(arguments.results)
+        write_html(document, arguments.results.with_name("report.html"))
+        if arguments.merge:
+            published = results.read(ROOT / "docs" / "comparison" / "results.json")
+            document = results.merge(published, document)
+        publish(document, ROOT)
+    except (BenchError, OSError) as error:
+        sys.exit(f"{parser.prog}: {error}")
+
+
+if __name__ == "__main__":
+    main()
