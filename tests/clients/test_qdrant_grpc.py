@@ -472,6 +472,7 @@ def query(**fields):
 
 INVALID = grpc.StatusCode.INVALID_ARGUMENT
 UNSUPPORTED = grpc.StatusCode.UNIMPLEMENTED
+UNEVEN = {"sparse": {"indices": [1, 2, 3], "values": [1]}}
 
 
 @pytest.mark.parametrize(
@@ -487,6 +488,9 @@ UNSUPPORTED = grpc.StatusCode.UNIMPLEMENTED
         (query(limit=501), INVALID, "limit"),
         (query(timeout=0), INVALID, "timeout"),
         (query(query={}), INVALID, "empty"),
+        (query(query={"nearest": {}}), INVALID, "vector is missing"),
+        (query(query={"formula": {"expression": {"neg": {}}}}), INVALID, "expression is missing"),
+        (query(query={"recommend": {"positive": [UNEVEN]}}, using="sparse"), INVALID, "3 indices"),
         (query(query={"fusion": 7}), INVALID, "fusion"),
         (query(filter={"must": [{}]}), INVALID, "empty"),
         (query(shard_key_selector={"shard_keys": [{"number": 1}]}), UNSUPPORTED, "shard keys"),

@@ -6,6 +6,7 @@ import random
 
 import grpc
 import pytest
+from qdrant_client import grpc as pb
 
 from vectron_tools import expensive_requests as expensive
 from vectron_tools.polling import wait_until
@@ -44,24 +45,25 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
     assert cluster.nodes[0].http("POST", path + "?timeout=1", slow_batch, timeout_s=20)[0] == 504
     wait_for_searches(cluster, lambda running: running == 0)
 
-    v1 = grpc_api.messages
-    large = v1.VectorInput(id={"number": expensive.LARGE_IDS[-1]})
-    request = v1.QueryPointsRequest(
-        collection="expensive",
-        queries=[v1.QueryTree(nearest={"vector": large}, vector_name="multi")] * 10,
-    )
-    for node in cluster.nodes[:2]:  # at least one of these nodes does not host the shard
-        with grpc.insecure_channel(node.grpc_address) as channel:
-            query_points = grpc_api.stub(channel).QueryPoints
-            call = query_points.future(request, timeout=3600)
-            wait_for_searches(cluster, lambda running: running > 0)
-            assert call.cancel()
+    by_id = {"query": {"nearest": {"id": {"num": expensive.LARGE_IDS[-1]}}}, "using": "multi"}
+    query_batch = pb.QueryBatchPoints(collection_name="expensive", query_points=[by_id] * 10)
+    by_value = {"vector": [1, 1] * 100_000, "vector_name": "multi", "k": 10}
+    search = grpc_api.messages.SearchRequest(collection="expensive", queries=[by_value] * 10)
+    for make_stub, method, request in (
+        (pb.PointsStub, "QueryBatch", query_batch),
+        (grpc_api.stub, "Search", search),
+    ):
+        for node in cluster.nodes[:2]:  # at least one of these nodes does not host the shard
+            with grpc.insecure_channel(node.grpc_address) as channel:
+                call = getattr(make_stub(channel), method).future(request, timeout=3600)
+                wait_for_searches(cluster, lambda running: running > 0)
+                assert call.cancel()
+                wait_for_searches(cluster, lambda running: running == 0)
+        with grpc.insecure_channel(cluster.nodes[0].grpc_address) as channel:
+            with pytest.raises(grpc.RpcError) as raised:
+                getattr(make_stub(channel), method)(request, timeout=0.5)
+            assert raised.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
             wait_for_searches(cluster, lambda running: running == 0)
-    with grpc.insecure_channel(cluster.nodes[0].grpc_address) as channel:
-        with pytest.raises(grpc.RpcError) as raised:
-            grpc_api.stub(channel).QueryPoints(request, timeout=0.5)
-        assert raised.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
-        wait_for_searches(cluster, lambda running: running == 0)
 
 
 def test_every_replica_rejects_a_write_that_exceeds_the_work_budget(make_cluster):

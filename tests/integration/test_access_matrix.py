@@ -127,7 +127,6 @@ SHOES = {"collection": "shoes"}
 VECTOR = [0.1, 0.2, 0.3, 0.4]
 IDS = SHOES | {"ids": [{"number": 1}]}
 POINTS = SHOES | {"points": [{"id": {"number": 1}, "vector": VECTOR}]}
-NEAREST = {"nearest": {"vector": {"vector": {"values": VECTOR}}}, "limit": 3}
 CONFIG = {"name": "shoes", "vectors": [{"dimension": 4, "metric": "METRIC_L2"}]}
 
 # The rule and a valid request for each method.
@@ -147,12 +146,8 @@ GRPC_RULES = {
     "ScrollIdSet": (READ_ID_SETS, SHOES | {"name": "team-a", "limit": 3}),
     "GetVectors": (READ, IDS),
     "Search": (READ, SHOES | {"queries": [{"vector": VECTOR, "k": 3}]}),
-    "QueryPoints": (READ, SHOES | {"queries": [NEAREST]}),
-    "QueryGroups": (READ, SHOES | {"query": NEAREST, "group_by": "color", "group_size": 1}),
-    "DistanceMatrix": (READ, SHOES | {"sample_count": 2, "limit": 1}),
     "Scroll": (READ, SHOES | {"limit": 3}),
     "Count": (READ, SHOES),
-    "Facet": (READ, SHOES | {"path": "color", "limit": 3}),
     "GetCollection": (READ, {"name": "shoes"}),
     "ListCollections": (AUTHENTICATED, {}),
     "CreateCollection": (MANAGE, {"config": CONFIG}),

@@ -226,20 +226,6 @@ def test_invalid_query_is_rejected(stub, v1, collection, case):
     assert expected in message
 
 
-def test_recommend_examples_are_validated_before_averaging(stub, v1):
-    config = v1.CollectionConfig(
-        name="sparse_grpc", vectors=[v1.VectorConfig(name="words", kind=v1.VECTOR_KIND_SPARSE)]
-    )
-    stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
-    example = v1.VectorInput(vector={"values": [1], "indices": [1, 2, 3]})
-    query = v1.QueryTree(vector_name="words", recommend=v1.RecommendQuery(positive=[example]))
-    code, reason, message = expect_error(
-        stub.QueryPoints, v1.QueryPointsRequest(collection="sparse_grpc", queries=[query])
-    )
-    assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT")
-    assert "3 indices and 1 values" in message
-
-
 @pytest.mark.parametrize("name", ["../x", "", "x" * 256, "..", "a\\b", "a\nb", "\u202eb"])
 def test_invalid_collection_names_are_rejected(stub, v1, name):
     config = v1.CollectionConfig(

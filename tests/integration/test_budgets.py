@@ -7,6 +7,7 @@ import random
 
 import grpc
 import pytest
+from qdrant_client import grpc as pb
 
 from vectron_tools import expensive_requests as expensive
 
@@ -19,27 +20,30 @@ def send_expensive_grpc_requests(server, grpc_api):
     """Asserts that each request is rejected for exceeding its work or memory budget."""
     v1 = grpc_api.messages
     name = expensive.COLLECTION.rpartition("/")[2]
-    large = v1.VectorInput(id={"number": expensive.LARGE_IDS[-1]})
+    large = {"id": {"num": expensive.LARGE_IDS[-1]}}
     queries = {
-        "multivector": [v1.QueryTree(nearest={"vector": large}, vector_name="multi")],
-        "examples": [v1.QueryTree(recommend={"positive": [large] * 5_000}, vector_name="multi")],
-        "batch": [v1.QueryTree(limit=2**32 - 1)] * 1_000,
+        "multivector": [{"query": {"nearest": large}, "using": "multi"}],
+        "examples": [{"query": {"recommend": {"positive": [large] * 5_000}}, "using": "multi"}],
+        "batch": [{"limit": 2**32 - 1}] * 1_000,
     }
-    messages = {
-        case: v1.QueryPointsRequest(collection=name, queries=trees).SerializeToString()
-        for case, trees in queries.items()
+    requests = {
+        case: (
+            "/qdrant.Points/QueryBatch",
+            pb.QueryBatchPoints(collection_name=name, query_points=batch).SerializeToString(),
+        )
+        for case, batch in queries.items()
     }
     # These messages need far more memory once parsed than on the wire, where an empty submessage
     # takes two bytes and an unknown field takes three.
-    empty_query = v1.QueryPointsRequest(queries=[v1.QueryTree()]).SerializeToString()
-    messages["empty submessages"] = empty_query * 4_000_000
-    messages["unknown fields"] = b"\xc2\x3e\x00" * 4_000_000
+    search = "/vectron.v1.Vectron/Search"
+    empty_query = v1.SearchRequest(queries=[{}]).SerializeToString()
+    requests["empty submessages"] = search, empty_query * 4_000_000
+    requests["unknown fields"] = search, b"\xc2\x3e\x00" * 4_000_000
     options = [("grpc.max_send_message_length", -1)]
     with grpc.insecure_channel(server.grpc_address, options=options) as channel:
-        query_points = channel.unary_unary("/vectron.v1.Vectron/QueryPoints")
-        for case, message in messages.items():
+        for case, (method, message) in requests.items():
             with pytest.raises(grpc.RpcError) as raised:
-                query_points(message, timeout=60)
+                channel.unary_unary(method)(message, timeout=60)
             assert "budget" in raised.value.details(), (case, raised.value)
 
 

@@ -6,6 +6,7 @@ import uuid
 
 import grpc
 import pytest
+from qdrant_client import grpc as pb
 
 LARGE_INTEGER = 1_800_000_000_000_000_000
 INTEGERS = [
@@ -108,7 +109,8 @@ def test_integers_are_exact_over_grpc(shared_server, grpc_api):
     v1 = grpc_api.messages
 
     def unwrap(message):
-        return getattr(message, message.WhichOneof("value"))
+        [(_, value)] = message.ListFields()
+        return value
 
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
         db = grpc_api.stub(channel)
@@ -123,17 +125,16 @@ def test_integers_are_exact_over_grpc(shared_server, grpc_api):
             assert count(**{range_kind: {"lt": value}}) == i
             assert count(range={"lte": float(value)}) == sum(v <= float(value) for v in INTEGERS)
             assert count(any_of={kind + "s": [value]}) == 1
-            query = {"order_by": {"path": "v", "start_from": {kind: value}}, "limit": 99}
-            [result] = db.QueryPoints(
-                v1.QueryPointsRequest(collection=name, queries=[query])
-            ).results
-            assert [unwrap(hit.order_value) for hit in result.points] == INTEGERS[i:]
-        counts = db.Facet(v1.FacetRequest(collection=name, path="v", limit=99)).counts
-        groups = db.QueryGroups(
-            v1.QueryGroupsRequest(collection=name, group_by="v", query={"limit": 99})
-        ).groups
-        for listed in counts, groups:
-            assert [unwrap(each.value) for each in listed] == INTEGERS
+            order = {"path": "v", "start_from": {kind: value}}
+            points = db.Scroll(v1.ScrollRequest(collection=name, order_by=order, limit=99)).points
+            assert [unwrap(point.order_value) for point in points] == INTEGERS[i:]
+
+        qdrant = pb.PointsStub(channel)
+        request = pb.QueryPointGroups(collection_name=name, group_by="v", limit=99)
+        assert [unwrap(each.id) for each in qdrant.QueryGroups(request).result.groups] == INTEGERS
+        # Qdrant's facet values have no unsigned type.
+        hits = qdrant.Facet(pb.FacetCounts(collection_name=name, key="v", limit=99)).hits
+        assert [unwrap(hit.value) for hit in hits] == [v if v < 2**63 else str(v) for v in INTEGERS]
 
 
 def test_an_integral_float_equals_the_integer(shared_server):

@@ -108,10 +108,10 @@ def test_hits_and_groups_are_the_same_for_any_shard_count(rest, kind):
     assert results(1) == results(4) == results(16)
 
 
-def test_facets_are_the_same_for_any_shard_count(db, v1):
+def test_facets_are_the_same_for_any_shard_count(rest):
     for shards in SHARD_COUNTS:
-        counts = db.Facet(v1.FacetRequest(collection=f"c{shards}", path="group", limit=6)).counts
-        assert [(each.value.integer, each.point_count) for each in counts] == [
+        hits = rest("facet", {"key": "group", "limit": 6}, shards)["result"]["hits"]
+        assert [(hit["value"], hit["count"]) for hit in hits] == [
             (0, 16),
             (1, 16),
             (2, 16),
@@ -160,38 +160,25 @@ def test_explain_names_the_plan(rest, query, plan):
     assert {each["plan"] for each in explanations} == {plan}
 
 
+def test_explain_counts_the_matching_points(rest):
+    explained = rest("points/query", QUERIES_BY_KIND["order"] | {"explain": True})
+    assert [hit["order_value"] for hit in explained["result"]["points"][:4]] == [0, 1, 1, 2]
+    assert sum(each["matching_count"] for each in explained["explanations"]) == 200
+
+
 def test_grpc_results_match_rest(rest, db, v1):
-    dense = {
-        "nearest": {"vector": {"vector": {"values": DENSE["query"]}}},
-        "vector_name": "dense",
-        "limit": 20,
-    }
-    text = {
-        "nearest": {"vector": {"bm25": {"text": "red cats"}}},
-        "vector_name": "words",
-        "limit": 20,
-    }
-    examples = [
-        {"vector": {"id": {"number": each["example"]}}, "score": each["score"]}
-        for each in FEEDBACK["feedback"]
-    ]
-    trees = {
-        "bm25": text,
-        "rrf": {"prefetch": [dense, text], "fusion": {"kind": "KIND_RRF"}},
-        "feedback": {
-            "feedback": {"target": {"id": {"number": 3}}, "examples": examples},
-            "vector_name": "dense",
-            "limit": 20,
-        },
-        "order": {"order_by": {"path": "several"}, "explain": True},
-    }
-    response = db.QueryPoints(v1.QueryPointsRequest(collection="c4", queries=trees.values()))
-    for kind, result in zip(trees, response.results, strict=True):
-        expected = rest("points/query", QUERIES_BY_KIND[kind])["result"]["points"]
-        assert grpc_scores(result.points) == scores(expected), kind
-    assert [hit.order_value.integer for hit in response.results[3].points[:4]] == [0, 1, 1, 2]
-    assert {each.query for each in response.explanations} == {3}
+    text = {"bm25": {"text": "red cats"}, "vector_name": "words", "k": 20}
+    dense = {"vector": DENSE["query"], "vector_name": "dense", "k": 20, "explain": True}
+    response = db.Search(v1.SearchRequest(collection="c4", queries=[text, dense]))
+    for query, result in zip([TEXT, DENSE], response.results, strict=True):
+        assert grpc_scores(result.points) == scores(rest("points/query", query)["result"]["points"])
+    assert {each.query for each in response.explanations} == {1}
     assert sum(each.matching_count for each in response.explanations) == 200
+
+    stop_words = v1.SearchRequest(collection="c4", queries=[text | {"bm25": {"text": "the"}}])
+    assert not db.Search(stop_words).results[0].points
+    with pytest.raises(grpc.RpcError, match="either a vector or bm25 text"):
+        db.Search(v1.SearchRequest(collection="c4", queries=[text | dense]))
 
 
 def test_plain_search_over_grpc_applies_idf(rest, db, v1):
@@ -213,42 +200,30 @@ def test_plain_search_over_grpc_applies_idf(rest, db, v1):
     assert grpc_scores(found.results[0].points) == scores(expected)
 
 
-def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
-    groups = db.QueryGroups(
-        v1.QueryGroupsRequest(
-            collection="c4",
-            group_by="group",
-            select={"payload": True, "payload_include": ["group"]},
-            query={
-                "nearest": {"vector": {"id": {"number": 7}}},
-                "vector_name": "dense",
-                "lookup_from": {"collection": "c1"},
-            },
-            lookup={
-                "collection": "c1",
-                "select": {"payload": True, "payload_exclude": ["group", "several"]},
-            },
-        )
-    ).groups
+def test_groups_support_lookup_and_payload_selection(rest):
+    query = {
+        "query": 7,
+        "using": "dense",
+        "lookup_from": {"collection": "c1"},
+        "group_by": "group",
+        "with_payload": ["group"],
+        "with_lookup": {"collection": "c1", "with_payload": {"exclude": ["group", "several"]}},
+    }
+    groups = rest("points/query/groups", query)["result"]["groups"]
     assert len(groups) == 10
     for group in groups:
-        value = group.value.integer
-        assert [json.loads(hit.payload) for hit in group.points] == [{"group": value}] * 3
-        assert json.loads(group.lookup.payload) == {"n": value}
+        assert [hit["payload"] for hit in group["hits"]] == [{"group": group["id"]}] * 3
+        assert group["lookup"]["payload"] == {"n": group["id"]}
 
 
 def test_grpc_validates_the_payload_selector_before_reading(db, v1):
     # The collection does not exist, so a request that got as far as reading would fail with a
     # different error.
     select = {"payload": True, "payload_include": ["a..b"]}
-    nearest = {"nearest": {"vector": {"id": {"number": 7}}}}
-    groups = {"group_by": "group", "query": nearest}
     for call, request, fields in (
         (db.GetVectors, v1.GetVectorsRequest, {"ids": [{"number": 1}], "select": select}),
         (db.Scroll, v1.ScrollRequest, {"limit": 1, "select": select}),
-        (db.QueryPoints, v1.QueryPointsRequest, {"queries": [nearest], "select": select}),
-        (db.QueryGroups, v1.QueryGroupsRequest, groups | {"select": select}),
-        (db.QueryGroups, v1.QueryGroupsRequest, groups | {"lookup": {"select": select}}),
+        (db.Search, v1.SearchRequest, {"queries": [{"vector": [1], "k": 1}], "select": select}),
     ):
         with pytest.raises(grpc.RpcError, match="payload_include"):
             call(request(collection="missing", **fields))
@@ -267,15 +242,13 @@ def test_count_over_grpc_returns_the_session_token(db, v1):
     assert counted == db.Scroll(v1.ScrollRequest(collection="c4", limit=1)).token
 
 
-def test_distance_matrix_over_grpc_matches_rest(rest, db, v1):
-    rows = db.DistanceMatrix(
-        v1.DistanceMatrixRequest(collection="c4", vector_name="dense", sample_count=200)
-    ).rows
-    pairs = rest("points/search/matrix/pairs", {"using": "dense", "sample": 200})["result"]["pairs"]
-    assert len(pairs) == 600
-    assert [(row.id.number, hit.id.number) for row in rows for hit in row.nearest] == [
-        (pair["a"], pair["b"]) for pair in pairs
-    ]
+def test_distance_matrix_is_the_same_for_any_shard_count(rest):
+    def pairs(shards):
+        matrix = rest("points/search/matrix/pairs", {"using": "dense", "sample": 200}, shards)
+        return [(pair["a"], pair["b"]) for pair in matrix["result"]["pairs"]]
+
+    assert len(pairs(4)) == 600
+    assert pairs(1) == pairs(4) == pairs(16)
 
 
 def test_write_batch_over_grpc_runs_in_order_and_stops_at_the_first_error(db, v1):

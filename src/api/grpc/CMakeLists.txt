@@ -3,7 +3,6 @@ vectron_library(vectron_api_grpc
     grpc_cluster.cc
     grpc_convert.cc
     grpc_filter.cc
-    grpc_query.cc
     grpc_service.cc
     grpc_store_stream.cc
     grpc_write.cc
@@ -19,7 +18,7 @@ if(NOT VECTRON_SANITIZE MATCHES "thread")
     OPTIMIZED
     SOURCES
       grpc_cluster_test.cc
-      grpc_query_test.cc
+      grpc_filter_test.cc
       grpc_service_test.cc
       request_parser_test.cc
       grpc_response_test.cc

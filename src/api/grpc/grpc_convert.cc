@@ -13,6 +13,7 @@
 #include "model/payload/index_message.h"
 #include "model/payload/uuid.h"
 #include "model/text/analysis_json.h"
+#include "model/text/bm25.h"
 #include "model/validation.h"
 
 namespace vectron::api {
@@ -127,15 +128,6 @@ template <typename Message>
 void FillRecordFields(Record record, Message* out) {
   FillPointId(record.id, out->mutable_id());
   out->set_version(record.version);
-  if (record.order_value.has_value()) {
-    if (const auto* integer = std::get_if<int64_t>(&*record.order_value)) {
-      out->mutable_order_value()->set_integer(*integer);
-    } else if (const auto* large = std::get_if<uint64_t>(&*record.order_value)) {
-      out->mutable_order_value()->set_unsigned_integer(*large);
-    } else {
-      out->mutable_order_value()->set_number(std::get<double>(*record.order_value));
-    }
-  }
   if (!record.payload.empty()) out->set_payload(std::move(record.payload));
   for (NamedVector& vector : record.vectors) {
     if (vector.name.empty() && vector.vector_count == 0) {
@@ -150,21 +142,29 @@ void FillRecordFields(Record record, Message* out) {
   }
 }
 
-StatusOr<NamedVector> ToNamedVector(const v1::NamedVector& message) {
-  NamedVector vector{message.name(),
-                     ToFloats(message.values()),
-                     {message.indices().begin(), message.indices().end()},
-                     message.vector_count()};
-  if (!message.has_bm25()) return vector;
-  if (ContentBytes(vector) > 0)
-    return InvalidArgument("a vector must have either values or bm25 text, not both");
-  VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), TextRole::kDocument));
-  vector.values = std::move(embedding.values);
-  vector.indices = std::move(embedding.indices);
-  return vector;
+void FillOrderValue(const OrderValue& value, v1::OrderValue* out) {
+  if (const auto* integer = std::get_if<int64_t>(&value)) {
+    out->set_integer(*integer);
+  } else if (const auto* large = std::get_if<uint64_t>(&value)) {
+    out->set_unsigned_integer(*large);
+  } else {
+    out->set_number(std::get<double>(value));
+  }
 }
 
-}  // namespace
+void FillExplanation(const gateway::SearchResult::Explanation& explanation, v1::Explanation* out) {
+  out->set_query(static_cast<uint32_t>(explanation.query));
+  out->set_shard_id(explanation.shard.value());
+  out->set_plan(explanation.search.plan);
+  out->set_matching_count(explanation.search.matching_count);
+  out->set_compared_count(explanation.search.compared_count);
+  out->set_vector_read_count(explanation.search.vector_read_count);
+  for (const auto& [name, time_us] : explanation.search.phases_us) {
+    v1::Explanation::Phase* phase = out->add_phases();
+    phase->set_name(name);
+    phase->set_time_us(time_us);
+  }
+}
 
 StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, TextRole role) {
   Bm25Options options;
@@ -182,6 +182,55 @@ StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, TextRole role) {
       gateway::ChargeDecodedEmbedding(message.text(), embedding.indices.size()));
   return embedding;
 }
+
+StatusOr<NamedVector> ToNamedVector(const v1::NamedVector& message) {
+  NamedVector vector{message.name(),
+                     ToFloats(message.values()),
+                     {message.indices().begin(), message.indices().end()},
+                     message.vector_count()};
+  if (!message.has_bm25()) return vector;
+  if (ContentBytes(vector) > 0)
+    return InvalidArgument("a vector must have either values or bm25 text, not both");
+  VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), TextRole::kDocument));
+  vector.values = std::move(embedding.values);
+  vector.indices = std::move(embedding.indices);
+  return vector;
+}
+
+model::SearchParams ToSearchParams(const v1::Query& message) {
+  model::SearchParams params;
+  params.set_ef(message.ef());
+  params.set_exact(message.exact());
+  if (message.has_score_threshold()) params.set_score_threshold(message.score_threshold());
+  params.set_explain(message.explain());
+  params.set_ignore_quantization(message.quantization().ignore());
+  params.set_skip_rescoring(message.quantization().skip_rescoring());
+  params.set_oversampling(message.quantization().oversampling());
+  return params;
+}
+
+Status ConvertSearchQuery(const v1::Query& message, SearchQuery* query) {
+  query->vector_name = message.vector_name();
+  query->vector = ToFloats(message.vector());
+  query->indices = {message.indices().begin(), message.indices().end()};
+  if (message.has_bm25()) {
+    if (!query->vector.empty() || !query->indices.empty())
+      return InvalidArgument("a query must have either a vector or bm25 text, not both");
+    VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), TextRole::kQuery));
+    query->vector = std::move(embedding.values);
+    query->indices = std::move(embedding.indices);
+  }
+  query->k = message.k();
+  query->params = ToSearchParams(message);
+  VECTRON_ASSIGN_OR_RETURN(query->filter, ToFilter(message.filter()));
+  if (!message.has_after()) return OkStatus();
+  StatusOr<PointId> id = ToPointId(message.after().id());
+  if (!id.ok()) return Annotate(id.status(), "after");
+  query->after = {.score = message.after().score(), .id = *std::move(id)};
+  return OkStatus();
+}
+
+}  // namespace
 
 StatusOr<PointId> ToPointId(const v1::PointId& id) {
   switch (id.id_case()) {
@@ -328,22 +377,31 @@ StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& 
   VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(count * sizeof(SearchQuery)));
   std::vector<SearchQuery> values(count);
   for (int i = 0; i < queries.size(); ++i) {
-    const v1::Query& message = queries[i];
-    SearchQuery& query = values[static_cast<size_t>(i)];
-    query.vector_name = message.vector_name();
-    query.vector = ToFloats(message.vector());
-    query.k = message.k();
-    query.params = ToSearchParams(message);
-    query.indices = {message.indices().begin(), message.indices().end()};
-    StatusOr<FilterRef> filter = ToFilter(message.filter());
-    if (!filter.ok()) return Annotate(filter.status(), fmt::format("query {}", i));
-    query.filter = *std::move(filter);
-    if (!message.has_after()) continue;
-    StatusOr<PointId> id = ToPointId(message.after().id());
-    if (!id.ok()) return Annotate(id.status(), fmt::format("query {}: after", i));
-    query.after = {.score = message.after().score(), .id = *std::move(id)};
+    const Status status = ConvertSearchQuery(queries[i], &values[static_cast<size_t>(i)]);
+    if (!status.ok()) return Annotate(status, fmt::format("query {}", i));
   }
   return values;
+}
+
+StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& message) {
+  OrderBy order{.is_descending = message.descending()};
+  StatusOr<PayloadPath> path = gateway::DecodePayloadPath(message.path());
+  if (!path.ok()) return Annotate(path.status(), "path");
+  order.path = *std::move(path);
+  switch (message.start_from().value_case()) {
+    case v1::OrderValue::kInteger:
+      order.start_from = message.start_from().integer();
+      break;
+    case v1::OrderValue::kUnsignedInteger:
+      order.start_from = message.start_from().unsigned_integer();
+      break;
+    case v1::OrderValue::kNumber:
+      order.start_from = message.start_from().number();
+      break;
+    case v1::OrderValue::VALUE_NOT_SET:
+      break;
+  }
+  return order;
 }
 
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& message) {
@@ -442,16 +500,29 @@ void FillSessionToken(const SessionToken& token, v1::SessionToken* out) {
   }
 }
 
-void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out) {
-  out->set_score(scored.score);
-  FillRecordFields(std::move(scored.record), out);
+void FillSearchResponse(gateway::SearchResult result, v1::SearchResponse* out) {
+  for (std::vector<ScoredRecord>& hits : result.results) {
+    v1::SearchResponse::Result* hit_list = out->add_results();
+    for (ScoredRecord& hit : hits) {
+      v1::ScoredRecord* point = hit_list->add_points();
+      point->set_score(hit.score);
+      FillRecordFields(std::move(hit.record), point);
+    }
+  }
+  for (const ShardId shard : result.missing_shards) out->add_missing_shards(shard.value());
+  for (const auto& explanation : result.explanations)
+    FillExplanation(explanation, out->add_explanations());
+  FillSessionToken(result.token, out->mutable_token());
 }
-
-void FillRecord(Record record, v1::Record* out) { FillRecordFields(std::move(record), out); }
 
 void FillRecords(std::vector<Record> records, RepeatedPtrField<v1::Record>* out) {
   out->Reserve(static_cast<int>(records.size()));
-  for (Record& record : records) FillRecord(std::move(record), out->Add());
+  for (Record& record : records) {
+    v1::Record* point = out->Add();
+    if (record.order_value.has_value())
+      FillOrderValue(*record.order_value, point->mutable_order_value());
+    FillRecordFields(std::move(record), point);
+  }
 }
 
 void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out) {

@@ -6,7 +6,6 @@
 #include "base/error.h"
 #include "gateway/gateway.h"
 #include "model/data_ops.h"
-#include "model/text/bm25.h"
 #include "vectron/v1/vectron.pb.h"
 
 // Conversions between vectron.v1 messages and the gateway's types. Malformed messages, such as an
@@ -21,8 +20,6 @@ namespace v1 = ::vectron::v1;
 StatusOr<PointId> ToPointId(const v1::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(
     const google::protobuf::RepeatedPtrField<v1::PointId>& ids);
-// Computes the sparse BM25 vector of a document or query text.
-StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, TextRole role);
 StatusOr<std::vector<Point>> ToPoints(const google::protobuf::RepeatedPtrField<v1::Point>& points);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorRequest& request);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorsRequest& request);
@@ -34,21 +31,9 @@ StatusOr<std::vector<PayloadPath>> ToPaths(
 WriteSession ToWriteSession(const v1::WriteSession& session);
 // Sets the consistency and the session token of `options`.
 Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* options);
-// `Message` is v1::Query or v1::QueryTree.
-template <typename Message>
-model::SearchParams ToSearchParams(const Message& message) {
-  model::SearchParams params;
-  params.set_ef(message.ef());
-  params.set_exact(message.exact());
-  if (message.has_score_threshold()) params.set_score_threshold(message.score_threshold());
-  params.set_explain(message.explain());
-  params.set_ignore_quantization(message.quantization().ignore());
-  params.set_skip_rescoring(message.quantization().skip_rescoring());
-  params.set_oversampling(message.quantization().oversampling());
-  return params;
-}
 StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);
+StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& order);
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);
 StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request);
 // Applies the request's changes to `settings`. Returns INVALID_ARGUMENT if the request names an
@@ -58,8 +43,7 @@ Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
 
 void FillPointId(const PointId& id, v1::PointId* out);
 void FillSessionToken(const SessionToken& token, v1::SessionToken* out);
-void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out);
-void FillRecord(Record record, v1::Record* out);
+void FillSearchResponse(gateway::SearchResult result, v1::SearchResponse* out);
 void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);
 void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out);
 void FillStats(const ShardStats& stats, v1::Stats* out);

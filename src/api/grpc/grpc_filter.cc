@@ -178,10 +178,4 @@ StatusOr<FilterRef> ToFilter(const v1::Filter& filter) {
   return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 
-StatusOr<FilterRef> ToCondition(const v1::Condition& condition) {
-  model::Filter message;
-  VECTRON_RETURN_IF_ERROR(ConvertCondition(condition, message.add_must()));
-  return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
-}
-
 }  // namespace vectron::api

@@ -6,10 +6,9 @@
 
 namespace vectron::api {
 
-// These functions convert and validate a client's filter or condition. They return INVALID_ARGUMENT
-// for a malformed message. They also pass on errors from CompileFilter and from
-// gateway::ChargeDecodedBytes, which enforces the request's memory budget.
+// Converts and validates a client's filter. Returns INVALID_ARGUMENT for a malformed message. Also
+// passes on errors from CompileFilter and from gateway::ChargeDecodedBytes, which enforces the
+// request's memory budget.
 StatusOr<FilterRef> ToFilter(const ::vectron::v1::Filter& filter);
-StatusOr<FilterRef> ToCondition(const ::vectron::v1::Condition& condition);
 
 }  // namespace vectron::api

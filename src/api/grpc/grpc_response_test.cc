@@ -3,7 +3,7 @@
 #include <limits>
 #include <random>
 
-#include "api/grpc/grpc_query.h"
+#include "api/grpc/grpc_convert.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::api {

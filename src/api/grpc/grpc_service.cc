@@ -8,14 +8,13 @@
 #include "api/grpc/grpc_cluster.h"
 #include "api/grpc/grpc_convert.h"
 #include "api/grpc/grpc_filter.h"
-#include "api/grpc/grpc_query.h"
 #include "api/grpc/grpc_store_stream.h"
 #include "api/grpc/grpc_write.h"
 #include "api/grpc/payload_projection.h"
 #include "auth/session.h"
 #include "gateway/cluster_change.h"
 #include "gateway/partial_write.h"
-#include "gateway/query/group_lookup.h"
+#include "gateway/query/query_tree.h"
 #include "gateway/settings_change.h"
 #include "model/payload/index_message.h"
 #include "model/validation.h"
@@ -32,10 +31,6 @@ using WriteBatchCall = Call<v1::WriteBatchRequest, v1::WriteBatchResponse>;
 using ListIdSetsCall = Call<v1::ListIdSetsRequest, v1::ListIdSetsResponse>;
 using ScrollIdSetCall = Call<v1::ScrollIdSetRequest, v1::ScrollIdSetResponse>;
 using SearchCall = Call<v1::SearchRequest, v1::SearchResponse>;
-using QueryCall = Call<v1::QueryPointsRequest, v1::SearchResponse>;
-using GroupsCall = Call<v1::QueryGroupsRequest, v1::QueryGroupsResponse>;
-using MatrixCall = Call<v1::DistanceMatrixRequest, v1::DistanceMatrixResponse>;
-using FacetCall = Call<v1::FacetRequest, v1::FacetResponse>;
 using GetCall = Call<v1::GetVectorsRequest, v1::GetVectorsResponse>;
 using ScrollCall = Call<v1::ScrollRequest, v1::ScrollResponse>;
 using CountCall = Call<v1::CountRequest, v1::CountResponse>;
@@ -53,6 +48,16 @@ using ChangeClusterCall = Call<v1::ChangeClusterRequest, v1::ChangeClusterRespon
 using CreateApiKeyCall = Call<v1::CreateApiKeyRequest, v1::CreateApiKeyResponse>;
 using ListApiKeysCall = Call<v1::ListApiKeysRequest, v1::ListApiKeysResponse>;
 using RevokeApiKeyCall = Call<v1::RevokeApiKeyRequest, v1::RevokeApiKeyResponse>;
+
+gateway::QueryTree ToQueryTree(SearchQuery search) {
+  return {.query = gateway::NearestQuery{QueryVector{std::move(search.vector),
+                                                     std::move(search.indices)}},
+          .vector_name = std::move(search.vector_name),
+          .filter = std::move(search.filter),
+          .limit = search.k,
+          .params = std::move(search.params),
+          .after = std::move(search.after)};
+}
 
 // Each unary method converts the request, calls the gateway and converts the result. The gateway
 // may run the callback synchronously, before the method returns. The `call` pointer stays valid
@@ -75,10 +80,6 @@ class GrpcService final : public ClientService {
     Add("DeletePointVectors", &GrpcService::Write<v1::DeletePointVectorsRequest>);
     Add("WriteBatch", &GrpcService::WriteBatch);
     Add("Search", &GrpcService::Search);
-    Add("QueryPoints", &GrpcService::QueryPoints);
-    Add("QueryGroups", &GrpcService::QueryGroups);
-    Add("DistanceMatrix", &GrpcService::DistanceMatrix);
-    Add("Facet", &GrpcService::Facet);
     Add("GetVectors", &GrpcService::GetVectors);
     Add("Scroll", &GrpcService::Scroll);
     Add("Count", &GrpcService::Count);
@@ -178,97 +179,26 @@ class GrpcService final : public ClientService {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
     if (!queries.ok()) return FinishWithError(call, queries.status());
+    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
+    if (!projection.ok()) return FinishWithError(call, projection.status());
+    auto respond = WithProjection<gateway::SearchResult>(
+        call, *projection, [call](gateway::SearchResult result) {
+          FillSearchResponse(std::move(result), call->response());
+          call->Finish(grpc::Status::OK);
+        });
     // Sparse queries, which may need IDF weighting, and queries with `explain` must go through
     // Gateway::Query instead of Gateway::Search.
     const auto can_use_search = [](const SearchQuery& query) {
       return query.indices.empty() && !query.params.explain();
     };
-    if (!std::all_of(queries->begin(), queries->end(), can_use_search)) {
-      std::vector<gateway::QueryTree> trees;
-      for (SearchQuery& query : *queries) trees.push_back(ToQueryTree(std::move(query)));
-      return Query(call, std::move(trees), std::move(options));
+    if (std::all_of(queries->begin(), queries->end(), can_use_search)) {
+      return SessionOf(call)->Search(call->request().collection(), *std::move(queries),
+                                     projection->select(), std::move(options), std::move(respond));
     }
-    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
-    if (!projection.ok()) return FinishWithError(call, projection.status());
-    SessionOf(call)->Search(call->request().collection(), *std::move(queries), projection->select(),
-                            std::move(options), MakeSearchCallback(call, *projection));
-  }
-
-  void QueryPoints(QueryCall* call) {
-    gateway::RequestOptions options = RequestOptionsOf(*call);
-    options.allow_partial = call->request().allow_partial();
-    Status status = ParseReadOptions(call->request().read(), &options);
-    if (!status.ok()) return FinishWithError(call, status);
-    std::vector<gateway::QueryTree> queries;
-    for (const v1::QueryTree& message : call->request().queries()) {
-      StatusOr<gateway::QueryTree> query = ToQueryTree(message);
-      if (!query.ok()) return FinishWithError(call, query.status());
-      queries.push_back(*std::move(query));
-    }
-    Query(call, std::move(queries), std::move(options));
-  }
-
-  template <typename CallType>
-  void Query(CallType* call, std::vector<gateway::QueryTree> queries,
-             gateway::RequestOptions options) {
-    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
-    if (!projection.ok()) return FinishWithError(call, projection.status());
-    SessionOf(call)->Query(call->request().collection(), std::move(queries), projection->select(),
-                           std::move(options), MakeSearchCallback(call, *projection));
-  }
-
-  void QueryGroups(GroupsCall* call) {
-    gateway::RequestOptions options = RequestOptionsOf(*call);
-    Status status = ParseReadOptions(call->request().read(), &options);
-    if (!status.ok()) return FinishWithError(call, status);
-    StatusOr<gateway::GroupQuery> query = ToGroupQuery(call->request());
-    if (!query.ok()) return FinishWithError(call, query.status());
-    query->lookup_collection = call->request().lookup().collection();
-    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
-    if (!projection.ok()) return FinishWithError(call, projection.status());
-    const StatusOr<PayloadProjection> lookup =
-        PayloadProjection::Of(call->request().lookup().select());
-    if (!lookup.ok()) return FinishWithError(call, Annotate(lookup.status(), "lookup"));
-    std::optional<Select> lookup_select;
-    if (call->request().has_lookup()) lookup_select = lookup->select();
-    gateway::QueryGroupsWithLookup(
-        SessionOf(call), call->request().collection(), *std::move(query), projection->select(),
-        std::move(lookup_select), std::move(options),
-        [call, projection, lookup](StatusOr<gateway::GroupsWithLookup> result) {
-          Status projected = result.status();
-          if (projected.ok()) projected = ApplyProjection(*projection, &result->groups_result);
-          if (projected.ok()) projected = ApplyProjection(*lookup, &result->lookup_result);
-          if (!projected.ok()) return FinishWithError(call, projected);
-          FillGroups(std::move(result->groups_result), result->lookup_result, call->response());
-          call->Finish(grpc::Status::OK);
-        });
-  }
-
-  void DistanceMatrix(MatrixCall* call) {
-    gateway::RequestOptions options = RequestOptionsOf(*call);
-    Status status = ParseReadOptions(call->request().read(), &options);
-    if (!status.ok()) return FinishWithError(call, status);
-    const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request());
-    if (!query.ok()) return FinishWithError(call, query.status());
-    SessionOf(call)->QueryMatrix(call->request().collection(), *query, std::move(options),
-                                 MakeCallback<gateway::DistanceMatrixResult>(
-                                     call, [call](gateway::DistanceMatrixResult& matrix) {
-                                       FillMatrix(std::move(matrix), call->response());
-                                     }));
-  }
-
-  void Facet(FacetCall* call) {
-    const v1::FacetRequest& request = call->request();
-    gateway::RequestOptions options = RequestOptionsOf(*call);
-    Status status = ParseReadOptions(request.read(), &options);
-    if (!status.ok()) return FinishWithError(call, status);
-    StatusOr<AggregationQuery> query = ToFacetQuery(request);
-    if (!query.ok()) return FinishWithError(call, query.status());
-    SessionOf(call)->Aggregate(request.collection(), *std::move(query), std::move(options),
-                               MakeCallback<gateway::MergedAggregationResult>(
-                                   call, [call](const gateway::MergedAggregationResult& result) {
-                                     FillFacets(result, call->response());
-                                   }));
+    std::vector<gateway::QueryTree> trees;
+    for (SearchQuery& query : *queries) trees.push_back(ToQueryTree(std::move(query)));
+    SessionOf(call)->Query(call->request().collection(), std::move(trees), projection->select(),
+                           std::move(options), std::move(respond));
   }
 
   void GetVectors(GetCall* call) {
@@ -509,12 +439,6 @@ class GrpcService final : public ClientService {
     };
   }
 
-  template <typename Result>
-  static Status ApplyProjection(const PayloadProjection& projection, Result* result) {
-    return RunWithBudget(result->memory == nullptr ? nullptr : result->memory->budget(),
-                         [&] { return projection.Apply(result); });
-  }
-
   // Returns a callback that applies `projection` to the gateway's result and then passes the result
   // to `on_success`. If the request or the projection fails, it finishes the call with the error.
   template <typename Result, typename CallType, typename OnSuccess>
@@ -522,20 +446,11 @@ class GrpcService final : public ClientService {
                                          OnSuccess on_success) {
     return [call, projection, on_success = std::move(on_success)](StatusOr<Result> result) mutable {
       if (!result.ok()) return FinishWithError(call, result.status());
-      const Status status = ApplyProjection(projection, &*result);
+      Budget* const budget = result->memory == nullptr ? nullptr : result->memory->budget();
+      const Status status = RunWithBudget(budget, [&] { return projection.Apply(&*result); });
       if (!status.ok()) return FinishWithError(call, status);
       on_success(*std::move(result));
     };
-  }
-
-  template <typename CallType>
-  static Callback<gateway::SearchResult> MakeSearchCallback(CallType* call,
-                                                            const PayloadProjection& projection) {
-    return WithProjection<gateway::SearchResult>(
-        call, projection, [call](gateway::SearchResult result) {
-          FillSearchResponse(std::move(result), call->response());
-          call->Finish(grpc::Status::OK);
-        });
   }
 
   // Returns the point ids that a write request lists, in order. The request must already have been

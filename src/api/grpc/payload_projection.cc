@@ -61,13 +61,6 @@ Status PayloadProjection::Apply(gateway::SearchResult* result) const {
   return OkStatus();
 }
 
-Status PayloadProjection::Apply(gateway::GroupsResult* result) const {
-  for (gateway::GroupsResult::Group& group : result->groups) {
-    for (ScoredRecord& hit : group.hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
-  }
-  return OkStatus();
-}
-
 Status PayloadProjection::Apply(gateway::RecordsResult* result) const {
   for (Record& record : result->records) VECTRON_RETURN_IF_ERROR(Apply(&record));
   return OkStatus();

@@ -18,7 +18,6 @@ class PayloadProjection {
   const Select& select() const { return select_; }
 
   Status Apply(gateway::SearchResult* result) const;
-  Status Apply(gateway::GroupsResult* result) const;
   Status Apply(gateway::RecordsResult* result) const;
 
  private:

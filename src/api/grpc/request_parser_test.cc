@@ -37,10 +37,10 @@ TEST(RequestParserTest, VectorsAndPayloadsDoNotCountAgainstMemoryLimit) {
 }
 
 TEST(RequestParserTest, RejectsMessageWhoseParsedSizeWouldExceedMemoryLimit) {
-  v1::QueryPointsRequest sent;
-  v1::QueryTree* const query = sent.add_queries();
-  for (int i = 0; i < 20'000; ++i) query->add_prefetch();
-  v1::QueryPointsRequest received;
+  v1::SearchRequest sent;
+  v1::Filter* const filter = sent.add_queries()->mutable_filter();
+  for (int i = 0; i < 20'000; ++i) filter->add_must()->mutable_filter();
+  v1::SearchRequest received;
   EXPECT_EQ(ParseWithinOneMebibyte(sent.SerializeAsString(), &received), Reason::kLimitExceeded);
   EXPECT_EQ(received.queries_size(), 0);
 
