@@ -17,4 +17,4 @@ vectron_test(auth_test
     jwt_test.cc
     rate_limiter_test.cc
     tenant_scope_test.cc
-  DEPS vectron_auth OpenSSL::Crypto)
+  DEPS vectron_auth vectron_gateway_testing OpenSSL::Crypto)

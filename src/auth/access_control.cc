@@ -48,7 +48,8 @@ AccessControl::AccessControl(AccessControlOptions options)
     : options_(std::move(options)),
       api_key_hash_(HashIfSet(options_.api_key)),
       read_only_hash_(HashIfSet(options_.read_only_api_key)),
-      requires_credentials_(!api_key_hash_.empty() || !read_only_hash_.empty()) {
+      requires_credentials_(!api_key_hash_.empty() || !read_only_hash_.empty()),
+      gateway_(options_.gateway) {
   if (options_.metrics == nullptr) return;
   denial_counters_ =
       &prometheus::BuildCounter()
@@ -69,10 +70,25 @@ StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestAuth
     principal.client = principal.is_anonymous ? ClientIdOf("anonymous:" + std::string(ip))
                                               : ClientIdOf(principal.name);
   }
-  if (status.ok()) return std::make_shared<Session>(this, std::move(principal), auth_info);
   if (IsDenial(status))
     RecordDenial({principal.name, auth_info.peer, auth_info.operation, ""}, status);
-  return status;
+  VECTRON_RETURN_IF_ERROR(status);
+  gateway::Gateway* const gateway = gateway_.load();
+  if (gateway == nullptr && (auth_info.needs_gateway || principal.required_point.has_value())) {
+    return StartingError();
+  }
+  return std::make_shared<Session>(this, gateway, std::move(principal), auth_info);
+}
+
+Status AccessControl::StartingError() const {
+  MutexLock lock(mutex_);
+  return MakeError(Reason::kStarting, "the server is starting: " + startup_progress_,
+                   {{"retry_after_ms", "1000"}});
+}
+
+void AccessControl::SetStartupProgress(std::string progress) {
+  MutexLock lock(mutex_);
+  startup_progress_ = std::move(progress);
 }
 
 Status AccessControl::Identify(std::string_view credential, Principal* principal) {
@@ -108,7 +124,9 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
 
 // The lookup's timing depends only on the hash, so it does not leak the secret.
 Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* principal) {
-  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->ClusterMapForAuth());
+  const gateway::Gateway* const gateway = gateway_.load();
+  if (gateway == nullptr) return StartingError();
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, gateway->ClusterMapForAuth());
   const auto found = map->api_keys.find(hash);
   if (found == map->api_keys.end()) return InvalidApiKeyError();
   const ApiKey& key = found->second;

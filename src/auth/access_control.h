@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/metrics.h"
+#include "base/mutex.h"
 #include "gateway/gateway.h"
 
 namespace vectron::auth {
@@ -19,7 +20,7 @@ class Session;
 
 struct AccessControlOptions {
   // Not owned. Must outlive the AccessControl.
-  gateway::Gateway* gateway = nullptr;
+  gateway::Gateway* gateway = nullptr;  // Null if the node is still starting. See Open.
   const Clock* clock = nullptr;
   MetricsRegistry* metrics = nullptr;  // May be null.
   AuditLog* audit = nullptr;           // May be null.
@@ -37,6 +38,9 @@ struct RequestAuthInfo {
   std::string_view authorization;  // The `Authorization` header.
   std::string_view operation;      // For the audit log: the route or the gRPC method.
   std::string_view peer;           // The client's address, as IP:PORT or [V6]:PORT.
+  // False if the node handles the request without the gateway, and so can serve it while starting.
+  // The request must then not call its session's Gateway methods.
+  bool needs_gateway = true;
 };
 
 // Whether `status` is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.
@@ -50,9 +54,16 @@ class AccessControl {
   explicit AccessControl(AccessControlOptions options);
 
   // Identifies the sender of one request and counts it toward their rate limit. Does not block.
-  // Errors: UNAUTHENTICATED or RATE_LIMITED. For a named API key, also any error from
-  // Gateway::ClusterMapForAuth, which provides the cluster metadata that stores these keys.
+  // Errors: UNAUTHENTICATED, RATE_LIMITED or StartingError. For a named API key, also any error
+  // from Gateway::ClusterMapForAuth, which provides the cluster metadata that stores these keys.
   StatusOr<std::shared_ptr<Session>> Authenticate(const RequestAuthInfo& auth_info);
+
+  // The ports open before the gateway exists. Until Open supplies it, Authenticate fails with
+  // StartingError if the request or its credential needs the gateway.
+  void Open(gateway::Gateway* gateway) { gateway_ = gateway; }
+  // Returns STARTING, with the text of the latest SetStartupProgress.
+  Status StartingError() const;
+  void SetStartupProgress(std::string progress);
 
   bool requires_credentials() const { return requires_credentials_.load(); }
   // Permanently ends anonymous access, also for sessions that exist already.
@@ -71,9 +82,12 @@ class AccessControl {
   const std::string api_key_hash_;  // Empty if the key is not configured.
   const std::string read_only_hash_;
   std::atomic<bool> requires_credentials_;
+  std::atomic<gateway::Gateway*> gateway_;  // Never changes once it is set.
   prometheus::Family<prometheus::Counter>* denial_counters_ = nullptr;
   RateLimiter key_rate_limiter_;
   RateLimiter collection_rate_limiter_;
+  mutable Mutex mutex_;
+  std::string startup_progress_ ABSL_GUARDED_BY(mutex_) = "opening the data directory";
 };
 
 }  // namespace vectron::auth

@@ -66,9 +66,10 @@ std::string_view RemovalOf(const WriteOp& op) {
 
 }  // namespace
 
-Session::Session(AccessControl* control, Principal principal, const RequestAuthInfo& auth_info)
+Session::Session(AccessControl* control, gateway::Gateway* gateway, Principal principal,
+                 const RequestAuthInfo& auth_info)
     : control_(*control),
-      gateway_(*control->options_.gateway),
+      gateway_(gateway),
       principal_(std::move(principal)),
       is_authenticated_(!principal_.required_point.has_value()) {
   if (principal_.permissions.tenant.has_value()) tenant_.emplace(*principal_.permissions.tenant);
@@ -82,7 +83,7 @@ void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(St
   // A JWT with a `value_exists` claim is valid only while some point matches the claim, so look for
   // one. Origin::kInternalRead exempts this read from the collection's request limits (strict
   // mode).
-  gateway_.Scroll(
+  gateway_->Scroll(
       principal_.required_point->collection,
       {.limit = 1, .filter = principal_.required_point->filter}, {},
       {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
@@ -234,20 +235,20 @@ void Session::CreateCollection(cluster::CollectionSettings settings, Deadline de
   done = WithChangeAudit("create collection " + name, std::move(done));
   if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
     return done(status);
-  gateway_.CreateCollection(std::move(settings), deadline, std::move(done));
+  gateway_->CreateCollection(std::move(settings), deadline, std::move(done));
 }
 
 void Session::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   done = WithChangeAudit("drop collection " + name, std::move(done));
   if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
     return done(status);
-  gateway_.DropCollection(std::move(name), deadline, std::move(done));
+  gateway_->DropCollection(std::move(name), deadline, std::move(done));
 }
 
 void Session::ListCollections(Deadline deadline,
                               Callback<std::vector<cluster::CollectionInfo>> done) {
   if (Status status = CheckIdentity(); !status.ok()) return done(status);
-  gateway_.ListCollections(
+  gateway_->ListCollections(
       deadline, [self = shared_from_this(), done = std::move(done)](
                     StatusOr<std::vector<cluster::CollectionInfo>> infos) mutable {
         if (infos.ok()) {
@@ -288,7 +289,7 @@ void Session::GetCollectionReport(std::string name, Deadline deadline,
     if (!report.ok() || !self->tenant_.has_value()) return done(std::move(report));
     self->CountTenantPoints(*std::move(report), deadline, std::move(done));
   };
-  gateway_.GetCollection(std::move(name), deadline, std::move(authorize));
+  gateway_->GetCollection(std::move(name), deadline, std::move(authorize));
 }
 
 // Replaces the statistics, which cover all tenants, with this tenant's point count.
@@ -310,7 +311,7 @@ void Session::CountTenantPoints(gateway::CollectionInfoWithStats report, Deadlin
 void Session::FindCollection(std::string name, RequestOptions options,
                              Callback<cluster::CollectionInfo> done) {
   AttachGuard(Access::kRead, name, &options, &done);
-  gateway_.FindCollection(std::move(name), std::move(options), std::move(done));
+  gateway_->FindCollection(std::move(name), std::move(options), std::move(done));
 }
 
 // Writes --------------------------------------------------------------------
@@ -326,7 +327,7 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
   if (tenant_.has_value()) {
     return WriteAsTenant(std::move(collection), std::move(op), std::move(options), std::move(done));
   }
-  gateway_.Write(std::move(collection), std::move(op), std::move(options), std::move(done));
+  gateway_->Write(std::move(collection), std::move(op), std::move(options), std::move(done));
 }
 
 Callback<gateway::MergedWriteResult> Session::OnWriteByFilter(
@@ -363,8 +364,8 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
                                std::move(done));
     }
   }
-  gateway_.Write(std::move(collection), std::move(op), std::move(options),
-                 FailOnSkippedPoints(required_count, std::move(done)));
+  gateway_->Write(std::move(collection), std::move(op), std::move(options),
+                  FailOnSkippedPoints(required_count, std::move(done)));
 }
 
 // Converts a write by id into a write by filter, so that the tenant filter applies to it. Other
@@ -402,8 +403,8 @@ void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots
   // See Write.
   if (principal_.HighestAccess() < access)
     return done(CheckCollection(access, collection, collection));
-  gateway_.Embed(std::move(collection), std::move(slots), role, std::move(options),
-                 std::move(done));
+  gateway_->Embed(std::move(collection), std::move(slots), role, std::move(options),
+                  std::move(done));
 }
 
 // Reads ---------------------------------------------------------------------
@@ -412,16 +413,16 @@ void Session::Search(std::string collection, std::vector<SearchQuery> queries, S
                      RequestOptions options, Callback<gateway::SearchResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   for (SearchQuery& query : queries) query.filter = Restrict(std::move(query.filter));
-  gateway_.Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
-                  std::move(done));
+  gateway_->Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
+                   std::move(done));
 }
 
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
                   RequestOptions options, Callback<gateway::RecordsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
   if (!tenant_.has_value()) {
-    return gateway_.Get(std::move(collection), std::move(ids), std::move(select),
-                        std::move(options), std::move(done));
+    return gateway_->Get(std::move(collection), std::move(ids), std::move(select),
+                         std::move(options), std::move(done));
   }
   if (ids.size() < 2 || !select.includes_payload_or_vectors() ||
       options.origin != RequestOptions::Origin::kClient) {
@@ -453,8 +454,8 @@ void Session::GetTenantPoints(std::string collection, std::vector<PointId> ids, 
                               : result.status();
     status.ok() ? done(std::move(result)) : done(status);
   };
-  gateway_.Get(std::move(collection), std::move(ids), tenant_->WithTenantField(std::move(select)),
-               std::move(options), std::move(drop_other_tenants));
+  gateway_->Get(std::move(collection), std::move(ids), tenant_->WithTenantField(std::move(select)),
+                std::move(options), std::move(drop_other_tenants));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,
@@ -462,15 +463,15 @@ void Session::Scroll(std::string collection, ScrollQuery query, Select select,
   AttachGuard(Access::kRead, collection, &options, &done);
   if (tenant_.has_value() && !query.id_set.empty()) return done(IdSetAccessDenied());
   query.filter = Restrict(std::move(query.filter));
-  gateway_.Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
-                  std::move(done));
+  gateway_->Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
+                   std::move(done));
 }
 
 void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
                     Callback<gateway::CountResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  gateway_.Count(std::move(collection), Restrict(std::move(filter)), std::move(options),
-                 std::move(done));
+  gateway_->Count(std::move(collection), Restrict(std::move(filter)), std::move(options),
+                  std::move(done));
 }
 
 void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
@@ -480,7 +481,7 @@ void Session::Aggregate(std::string collection, AggregationQuery query, RequestO
     return done(IdSetAccessDenied());
   }
   query.filter = Restrict(std::move(query.filter));
-  gateway_.Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
+  gateway_->Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
 }
 
 // Query, QueryGroups and QueryMatrix need not add the tenant filter. The gateway executes them as
@@ -490,29 +491,29 @@ void Session::Aggregate(std::string collection, AggregationQuery query, RequestO
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  gateway_.Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
-                 std::move(done));
+  gateway_->Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
+                  std::move(done));
 }
 
 void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                           RequestOptions options, Callback<gateway::GroupsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  gateway_.QueryGroups(std::move(collection), std::move(query), std::move(select),
-                       std::move(options), std::move(done));
+  gateway_->QueryGroups(std::move(collection), std::move(query), std::move(select),
+                        std::move(options), std::move(done));
 }
 
 void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                           RequestOptions options, Callback<gateway::DistanceMatrixResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  gateway_.QueryMatrix(std::move(collection), std::move(query), std::move(options),
-                       std::move(done));
+  gateway_->QueryMatrix(std::move(collection), std::move(query), std::move(options),
+                        std::move(done));
 }
 
 // Cluster administration ----------------------------------------------------
 
 void Session::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
   if (Status status = RequireGlobalAccess(Access::kRead); !status.ok()) return done(status);
-  gateway_.ClusterStatus(deadline, std::move(done));
+  gateway_->ClusterStatus(deadline, std::move(done));
 }
 
 void Session::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
@@ -535,13 +536,13 @@ void Session::SubmitChange(cluster::ClusterChange change, Deadline deadline,
                            Callback<uint64_t> done) {
   done = WithChangeAudit(DescribeChange(change), std::move(done));
   if (Status status = CheckChange(change); !status.ok()) return done(status);
-  gateway_.ChangeCluster(std::move(change), deadline, std::move(done));
+  gateway_->ChangeCluster(std::move(change), deadline, std::move(done));
 }
 
 void Session::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                           Callback<gateway::VerifyReport> done) {
   if (Status status = RequireGlobalAccess(Access::kManage); !status.ok()) return done(status);
-  gateway_.VerifyShard(std::move(collection), shard, std::move(options), std::move(done));
+  gateway_->VerifyShard(std::move(collection), shard, std::move(options), std::move(done));
 }
 
 void Session::CompactShard(std::string collection, ShardId shard, RequestOptions options,
@@ -549,12 +550,12 @@ void Session::CompactShard(std::string collection, ShardId shard, RequestOptions
   done = WithChangeAudit(fmt::format("compact shard {} of {}", shard.value(), collection),
                          std::move(done));
   if (Status status = CheckGlobal(Access::kManage); !status.ok()) return done(status);
-  gateway_.CompactShard(std::move(collection), shard, std::move(options), std::move(done));
+  gateway_->CompactShard(std::move(collection), shard, std::move(options), std::move(done));
 }
 
 void Session::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
   if (Status status = RequireGlobalAccess(Access::kManage); !status.ok()) return done(status);
-  gateway_.ListApiKeys(deadline, std::move(done));
+  gateway_->ListApiKeys(deadline, std::move(done));
 }
 
 StatusOr<cluster::ClusterMapPtr> Session::ClusterMapForAuth() const {

@@ -29,7 +29,8 @@ namespace vectron::auth {
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
  public:
   // Do not call this directly. Use AccessControl::Authenticate.
-  Session(AccessControl* control, Principal principal, const RequestAuthInfo& auth_info);
+  Session(AccessControl* control, gateway::Gateway* gateway, Principal principal,
+          const RequestAuthInfo& auth_info);
 
   // A JWT with a `value_exists` claim is valid only while a point that matches the claim exists.
   // For such a JWT, this method looks up the point, and all calls are denied until it is found. For
@@ -90,7 +91,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
   // Always denied: the cluster map contains the API key hashes, which only AccessControl may read.
   StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const override;
-  NodeId node() const override { return gateway_.node(); }
+  NodeId node() const override { return gateway_->node(); }
 
  private:
   // Checks that the principal has `access` to each collection that a call uses.
@@ -145,7 +146,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   FilterRef Restrict(FilterRef filter) const;
 
   AccessControl& control_;
-  gateway::Gateway& gateway_;
+  gateway::Gateway* const gateway_;  // May be null unless RequestAuthInfo::needs_gateway was set.
   const Principal principal_;
   std::optional<const TenantScope> tenant_;
   std::string operation_;  // operation_ and peer_ are set only if there is an audit log.

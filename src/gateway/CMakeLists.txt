@@ -31,7 +31,6 @@ vectron_library(vectron_gateway
     retry.cc
     routing.cc
     settings_change.cc
-    starting_gateway.cc
     strict_mode.cc
     text_embedding.cc
     write_request.cc

@@ -323,7 +323,7 @@ class Gateway {
     return done;
   }
 
-  // Returns this node's id, or 0 if it is not known yet.
+  // Returns this node's id.
   virtual NodeId node() const = 0;
 };
 

@@ -7,7 +7,6 @@
 #include <thread>
 
 #include "base/thread.h"
-#include "gateway/starting_gateway.h"
 #include "gateway/testing/gateway_fixture.h"
 
 namespace vectron::gateway {
@@ -284,28 +283,6 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   // A transient error fails the request instead of being listed as a failed shard.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kOverloaded, "busy")});
   EXPECT_EQ(ReasonOf(get().status()), Reason::kOverloaded);
-}
-
-TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
-  StartingGateway starting_gateway;
-  const auto count = [&] {
-    return Await<CountResult>(
-        [&](auto done) { starting_gateway.Count(kName, {}, {}, std::move(done)); });
-  };
-  const Status early = count().status();
-  EXPECT_EQ(ReasonOf(early), Reason::kStarting);
-  EXPECT_EQ(DetailsOf(early), (ErrorDetails{{"retry_after_ms", "1000"}}));
-  starting_gateway.SetProgress("shard 17 is being replayed");
-  const auto written = Await<MergedWriteResult>(
-      [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
-  EXPECT_EQ(MessageOf(written.status()), "the server is starting: shard 17 is being replayed");
-
-  Create(Config(2));
-  starting_gateway.Open(gateway_.get());
-  const auto result = Await<MergedWriteResult>(
-      [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
-  EXPECT_TRUE(result->status.ok());
-  EXPECT_EQ(count()->count, 3u);
 }
 
 TEST_F(GatewayTest, AsksPlacementDriverBeforeReturningCollectionNotFound) {

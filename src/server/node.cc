@@ -21,7 +21,6 @@
 #include "consensus/host.h"
 #include "embedding/http_embedder.h"
 #include "gateway/gateway.h"
-#include "gateway/starting_gateway.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/service.h"
 #include "server/membership/address_change.h"
@@ -170,7 +169,6 @@ Node::Node(const ServeConfig& config, const DataDir* dir)
       file_budget_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
       housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), &memory_, metrics_.get())),
-      frontend_(std::make_unique<gateway::StartingGateway>()),
       ready_gauge_(prometheus::BuildGauge()
                        .Name("vectron_ready")
                        .Help("1 while /readyz reports ready")
@@ -279,7 +277,7 @@ Status Node::PollJoin() {
                                    server == nullptr ? nullptr : &server->hello()});
   }
   Status status = joiner_->Poll(&identity_);
-  if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
+  if (!status.ok()) access_->SetStartupProgress(std::string(status.message()));
   return status;
 }
 
@@ -344,7 +342,7 @@ Status Node::PollOpenLog() {
       "{}. This node will be rebuilt once the placement group has a quorum without it. If that is "
       "impossible, see `vectron admin salvage`",
       std::string(log_damage_.message()));
-  frontend_->SetProgress(message);
+  access_->SetStartupProgress(message);
   return MakeError(Reason::kUnavailable, message);
 }
 
@@ -511,7 +509,7 @@ Status Node::PollStartup() {
     // All peers may have changed their addresses since the last run.
     for (const Peer& peer : joiner_->FindPeers(identity_)) network_->OverrideAddress(peer);
   }
-  if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
+  if (!status.ok()) access_->SetStartupProgress(std::string(status.message()));
   return status;
 }
 
@@ -549,7 +547,7 @@ void Node::Serve() {
       .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
   });
   RequireAuthIfKeysExist();
-  frontend_->Open(gateway_.get());
+  access_->Open(gateway_.get());
   backups_->Start({
       .clock = &SystemClock(),
       .cluster_id = identity_.cluster_id,
@@ -642,7 +640,7 @@ void Node::PublishReadiness(StatusOr<std::string> readiness) {
 StatusOr<std::string> Node::Readiness() const {
   MutexLock lock(mutex_);
   if (readiness_.has_value()) return *readiness_;
-  return frontend_->StartingError();
+  return access_->StartingError();
 }
 
 Status Node::ListenAll() {
@@ -660,8 +658,7 @@ Status Node::ListenAll() {
     VECTRON_ASSIGN_OR_RETURN(audit_log_, auth::AuditLog::Open(config_.audit_log, &SystemClock()));
   }
   access_ = std::make_unique<auth::AccessControl>(
-      auth::AccessControlOptions{.gateway = frontend_.get(),
-                                 .clock = &SystemClock(),
+      auth::AccessControlOptions{.clock = &SystemClock(),
                                  .metrics = metrics_.get(),
                                  .audit = audit_log_.get(),
                                  .api_key = config_.api_key,

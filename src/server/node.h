@@ -30,8 +30,7 @@ class Host;
 }
 namespace vectron::gateway {
 class Gateway;
-class StartingGateway;
-}  // namespace vectron::gateway
+}
 namespace vectron::api::rest {
 class RestServer;
 }
@@ -214,7 +213,6 @@ class Node {
   std::unique_ptr<worker::Worker> worker_;
   std::unique_ptr<embedding::HttpEmbedder> embedder_;  // null if there are no models
   std::unique_ptr<gateway::Gateway> gateway_;
-  const std::unique_ptr<gateway::StartingGateway> frontend_;  // called by REST and gRPC
   std::unique_ptr<backup::BackupEngine> backups_;
   std::unique_ptr<ReadinessChecker> readiness_checker_;
   prometheus::Gauge& ready_gauge_;

@@ -50,9 +50,8 @@ def test_starting_server_listens_immediately_and_reports_starting(server, vector
         ]
         server.spawn()
         server.wait_ports()
-        assert request(server.http_port, "GET", "/livez")[0] == 200
-        assert request(server.http_port, "GET", "/healthz")[0] == 200
-        assert request(server.http_port, "GET", "/metrics")[0] == 200
+        for path in "/livez", "/healthz", "/", "/metrics", "/models", "/openapi.json":
+            assert request(server.http_port, "GET", path)[0] == 200, path
         for method, path, body in [
             ("GET", "/readyz", None),
             ("GET", "/collections", None),

@@ -53,10 +53,10 @@ void SendConsoleFile(std::span<const ConsoleFile> files, std::string_view name, 
 }  // namespace
 
 void AddConsoleRoutes(std::span<const ConsoleFile> files, Router* router) {
-  router->AddPublic("/dashboard", [files](const CallPtr& call) {
+  router->AddGet("/dashboard", RouteNeeds::kNothing, [files](const CallPtr& call) {
     SendConsoleFile(files, kConsoleIndex, call.get());
   });
-  router->AddPublic("/dashboard/{file}", [files](const CallPtr& call) {
+  router->AddGet("/dashboard/{file}", RouteNeeds::kNothing, [files](const CallPtr& call) {
     SendConsoleFile(files, call->param(0), call.get());
   });
 }

@@ -18,16 +18,18 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessContro
   http.on_server_generated_response = [router](int status) { router->CountRejected(status); };
   http.authenticate = [access, router, check_host = options.check_host](
                           const HttpRequestHead& head) -> StatusOr<HttpCaller> {
+    const RouteNeeds needs = router->NeedsOf(head.method, head.target);
     // A public route needs no authentication, unless the request has a body: the server must not
     // buffer a body for an unauthenticated client.
-    if (!head.has_body && router->IsPublic(head.method, head.target)) return HttpCaller();
+    if (!head.has_body && needs == RouteNeeds::kNothing) return HttpCaller();
     if (check_host != nullptr) VECTRON_RETURN_IF_ERROR(check_host(head.host));
     // `operation` appears in the audit log, so omit the query string, which may contain secrets.
     const std::string operation =
         fmt::format("{} {}", head.method, head.target.substr(0, head.target.find('?')));
     VECTRON_ASSIGN_OR_RETURN(
         std::shared_ptr<auth::Session> session,
-        access->Authenticate({head.api_key, head.authorization, operation, head.peer}));
+        access->Authenticate({head.api_key, head.authorization, operation, head.peer,
+                              /*needs_gateway=*/needs == RouteNeeds::kGateway}));
     const ClientId client = session->client();
     return HttpCaller{std::move(session), client};
   };

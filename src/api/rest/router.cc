@@ -50,7 +50,7 @@ struct Router::Entry {
   std::vector<std::string> segments;
   RouteBody body = RouteBody::kNone;
   bool supported = true;
-  bool is_public = false;
+  RouteNeeds needs = RouteNeeds::kGateway;
   RouteHandler handler;
   std::unique_ptr<RouteMetrics> metrics;
 
@@ -95,17 +95,18 @@ void Router::Add(std::string_view method, std::string_view pattern, RouteBody bo
   entries_.push_back(std::move(entry));
 }
 
-void Router::AddPublic(std::string_view pattern, RouteHandler handler) {
+void Router::AddGet(std::string_view pattern, RouteNeeds needs, RouteHandler handler) {
   Add("GET", pattern, RouteBody::kNone, std::move(handler));
-  entries_.back()->is_public = true;
+  entries_.back()->needs = needs;
 }
 
-bool Router::IsPublic(std::string_view method, std::string_view target) const {
-  if (method != "GET" && method != "HEAD") return method == "OPTIONS";
+RouteNeeds Router::NeedsOf(std::string_view method, std::string_view target) const {
+  if (method == "OPTIONS") return RouteNeeds::kNothing;
+  if (method != "GET" && method != "HEAD") return RouteNeeds::kGateway;
   const auto parsed = ParseTarget(target);
   std::vector<std::string> allowed_methods;
   const Entry* entry = parsed.ok() ? Find("GET", parsed->segments, &allowed_methods) : nullptr;
-  return entry != nullptr && entry->is_public;
+  return entry != nullptr ? entry->needs : RouteNeeds::kGateway;
 }
 
 bool Router::StreamsBody(std::string_view method, std::string_view target) const {
@@ -195,7 +196,8 @@ void Router::Route(const HttpExchangePtr& exchange) {
   const Status content_type_status =
       entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!content_type_status.ok()) return call->SendError(content_type_status);
-  if (entry->is_public || call->session()->is_authenticated()) return Dispatch(entry, call);
+  if (entry->needs == RouteNeeds::kNothing || call->session()->is_authenticated())
+    return Dispatch(entry, call);
   call->session()->FinishAuthentication(DeadlineOf(*call, default_timeout_),
                                         [this, call, entry](const Status& status) {
                                           if (!status.ok()) return call->SendError(status);
@@ -205,7 +207,8 @@ void Router::Route(const HttpExchangePtr& exchange) {
 
 void Router::Dispatch(const Entry* entry, const CallPtr& call) {
   call->Run(nullptr, [this, call, entry] {
-    const ClientId client = entry->is_public ? ClientId() : call->session()->client();
+    const ClientId client =
+        entry->needs == RouteNeeds::kNothing ? ClientId() : call->session()->client();
     const std::shared_ptr<MemoryCharge> memory =
         gateway::MakeDecodeCharge(decode_budget_, client, DeadlineOf(*call, default_timeout_),
                                   call->exchange().client_disconnected());

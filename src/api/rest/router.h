@@ -17,6 +17,13 @@ namespace vectron::api::rest {
 // handler reads it with HttpExchange::ReadBodyChunk.
 enum class RouteBody { kNone, kJson, kStreamed };
 
+// What a route needs in order to serve a request.
+enum class RouteNeeds {
+  kNothing,     // A public route. Its handler gets no auth::Session.
+  kCredential,  // The handler does not use the gateway, so it also runs while the node is starting.
+  kGateway,     // A credential and the gateway.
+};
+
 // Dispatches requests to route handlers. All routes must be added before the first request. After
 // that the router is read-only and thread-safe.
 class Router {
@@ -29,15 +36,15 @@ class Router {
   // Adds a route such as "/collections/{name}/points". A segment in braces matches any segment, and
   // literal segments take precedence. With kJson, other content types are rejected.
   void Add(std::string_view method, std::string_view pattern, RouteBody body, RouteHandler handler);
-  // Adds a GET route that needs no credential. Its handler gets no auth::Session.
-  void AddPublic(std::string_view pattern, RouteHandler handler);
+  // Adds a GET route that needs less than RouteNeeds::kGateway, which Add implies.
+  void AddGet(std::string_view pattern, RouteNeeds needs, RouteHandler handler);
   // Adds a route of Qdrant's REST API that Vectron does not implement. Requests for it get an error
   // that names the route.
   void AddUnsupported(std::string_view method, std::string_view pattern);
 
-  // Whether the request is allowed without a credential. Always true for OPTIONS, because
-  // browsers send no credentials in a CORS preflight.
-  bool IsPublic(std::string_view method, std::string_view target) const;
+  // Returns kGateway for an unknown route. Returns kNothing for OPTIONS, because browsers send no
+  // credentials in a CORS preflight.
+  RouteNeeds NeedsOf(std::string_view method, std::string_view target) const;
 
   // Whether the request is for a kStreamed route. For speed, it first searches the undecoded
   // `target` for the route's last path segment, so it returns false if the client percent-encoded

@@ -41,21 +41,23 @@ void SendModels(const RestContext& context, const CallPtr& call) {
 }  // namespace
 
 void AddServiceRoutes(const RestContext& context, Router* router) {
-  router->Add("GET", "/", RouteBody::kNone, SendVersion);
+  router->AddGet("/", RouteNeeds::kCredential, SendVersion);
   for (const char* path : {"/healthz", "/livez"}) {
-    router->AddPublic(path, [](const CallPtr& call) {
+    router->AddGet(path, RouteNeeds::kNothing, [](const CallPtr& call) {
       SendText(call, 200, "healthz check passed", "text/plain");
     });
   }
-  router->AddPublic("/readyz", [&context](const CallPtr& call) { SendReadiness(context, call); });
-  router->Add("GET", "/metrics", RouteBody::kNone, [&context](const CallPtr& call) {
+  router->AddGet("/readyz", RouteNeeds::kNothing,
+                 [&context](const CallPtr& call) { SendReadiness(context, call); });
+  router->AddGet("/metrics", RouteNeeds::kCredential, [&context](const CallPtr& call) {
     const Status access_status = call->session()->RequireGlobalAccess(Access::kRead);
     if (!access_status.ok()) return call->SendError(access_status);
     SendText(call, 200, RenderMetrics(*context.registry),
              "text/plain; version=0.0.4; charset=utf-8");
   });
-  RouteAdder(context, router)("GET", "/models", RouteBody::kNone, SendModels);
-  router->Add("GET", "/openapi.json", RouteBody::kNone, [](const CallPtr& call) {
+  router->AddGet("/models", RouteNeeds::kCredential,
+                 [&context](const CallPtr& call) { SendModels(context, call); });
+  router->AddGet("/openapi.json", RouteNeeds::kCredential, [](const CallPtr& call) {
     SendText(call, 200, std::string(OpenApiJson()), "application/json");
   });
 }
