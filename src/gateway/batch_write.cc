@@ -16,7 +16,7 @@ namespace vectron::gateway {
 namespace {
 
 struct Batch {
-  Gateway* gateway = nullptr;
+  DataGateway* gateway = nullptr;
   std::string collection;
   std::vector<WriteRequest> requests;
   RequestOptions options;
@@ -67,7 +67,7 @@ void ContinueBatch(const std::shared_ptr<Batch>& batch) {
 
 }  // namespace
 
-void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
+void RunWrite(DataGateway* gateway, std::string collection, WriteRequest request,
               RequestOptions options, Callback<MergedWriteResult> done) {
   std::vector<TextSlot> slots;
   TakeTexts(&request.op, &slots);
@@ -99,7 +99,7 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
                 std::move(options), std::move(done));
 }
 
-void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
+void RunWrites(DataGateway* gateway, std::string collection, std::vector<WriteRequest> requests,
                RequestOptions options, Callback<BatchResult> done, CallbackWrapper wrap_callback) {
   options.write_session = {};
   // All writes of the batch use the same version of the collection's metadata. The version is fixed

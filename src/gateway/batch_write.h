@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 
 // Entry points for client writes, shared by the gRPC and REST front ends. `gateway` must outlive
 // each write. They embed all texts before they write anything.
@@ -17,7 +17,7 @@ struct WriteRequest {
   WriteOp op;
   FilterRef filter = {};
 };
-void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
+void RunWrite(DataGateway* gateway, std::string collection, WriteRequest request,
               RequestOptions options, Callback<MergedWriteResult> done);
 
 struct BatchResult {
@@ -32,7 +32,7 @@ using CallbackWrapper = std::function<Callback<MergedWriteResult>(Callback<Merge
 // previous ones. `options.write_session`, which deduplicates a client's retries, is ignored. If
 // `wrap_callback` is not null, it wraps the callback of each write, for example to start the next
 // write on another thread.
-void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
+void RunWrites(DataGateway* gateway, std::string collection, std::vector<WriteRequest> requests,
                RequestOptions options, Callback<BatchResult> done,
                CallbackWrapper wrap_callback = nullptr);
 

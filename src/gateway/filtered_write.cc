@@ -29,7 +29,7 @@ constexpr int kConflictsMax = 100;
 // in flight at a time, and the thread that delivers its response issues the next one.
 class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
  public:
-  FilteredWrite(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
+  FilteredWrite(DataGateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                 RequestOptions options, Callback<MergedWriteResult> done)
       : gateway_(*gateway),
         collection_(std::move(collection)),
@@ -166,7 +166,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     Run();
   }
 
-  Gateway& gateway_;
+  DataGateway& gateway_;
   const std::string collection_;
   const RequestOptions options_;
   const WriteOp op_;
@@ -189,7 +189,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
 
 }  // namespace
 
-void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
+void WriteByFilter(DataGateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                    RequestOptions options, Callback<MergedWriteResult> done) {
   // The client's session deduplicates retries of one write. Each page is a separate write, so the
   // pages cannot use that session.

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 
 namespace vectron::gateway {
 
@@ -14,7 +14,7 @@ namespace vectron::gateway {
 //
 // If the write fails after changing some points, `done` receives a result whose status is a
 // PartialWriteError. The result says how many points changed, but not which.
-void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
+void WriteByFilter(DataGateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                    RequestOptions options, Callback<MergedWriteResult> done);
 
 }  // namespace vectron::gateway

@@ -36,46 +36,316 @@ class GatewayImpl final : public Gateway {
  public:
   explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {}
 
-  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
-                        Callback<cluster::CollectionInfo> done) override;
-  void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
-  void ListCollections(Deadline deadline,
-                       Callback<std::vector<cluster::CollectionInfo>> done) override;
-  void GetCollection(std::string name, Deadline deadline,
-                     Callback<CollectionInfoWithStats> done) override;
+  // Data calls ---------------------------------------------------------------
+
   void FindCollection(std::string name, RequestOptions options,
-                      Callback<cluster::CollectionInfo> done) override;
+                      Callback<cluster::CollectionInfo> done) override {
+    auto reply = WithMetrics(Operation::kFindCollection, std::move(done));
+    auto find = [this, name = std::move(name)](const RequestOptions& attempt_options,
+                                               Callback<cluster::CollectionInfo> finish) {
+      const StatusOr<CollectionView> view = Resolve(name, attempt_options);
+      view.ok() ? finish(*view->info) : finish(view.status());
+    };
+    if (options.catalog != nullptr) return find(options, std::move(reply));
+    options.deadline = ReadDeadline(options.deadline);
+    EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+    std::make_shared<CatalogCheckedRead<cluster::CollectionInfo>>(&core_, std::move(options),
+                                                                  std::move(find), std::move(reply))
+        ->Run();
+  }
+
   void Write(std::string collection, WriteOp op, RequestOptions options,
-             Callback<MergedWriteResult> done) override;
+             Callback<MergedWriteResult> done) override {
+    options.deadline = WriteDeadline(options.deadline);
+    const bool needs_count = !WrittenPoints(op).empty() && HasSizeLimit(collection);
+    const Deadline deadline = options.deadline;
+    WriteOperation write(std::move(collection), std::move(op), std::move(options),
+                         WithMetrics(Operation::kWrite, std::move(done)));
+    if (!needs_count) return RunOperation(&core_, std::move(write));
+    // Measure the collection first. WriteOperation compares its size with the size limit after it
+    // has authorized the request. An error from counting is ignored, because its cause, such as a
+    // missing collection, normally makes the write fail too.
+    std::string name = write.collection;
+    auto run = [this,
+                write = std::move(write)](const StatusOr<CollectionInfoWithStats>& report) mutable {
+      if (report.ok()) write.set_stored(report->stats);
+      RunOperation(&core_, std::move(write));
+    };
+    RunOperation(&core_, StatsOperation(std::move(name), FilterRef(),
+                                        {.deadline = deadline,
+                                         .origin = RequestOptions::Origin::kInternalRead},
+                                        std::move(run)));
+  }
+
   void Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
-             RequestOptions options, Callback<EmbedResult> done) override;
+             RequestOptions options, Callback<EmbedResult> done) override {
+    options.deadline = WriteDeadline(options.deadline);
+    EmbedTexts(&core_, std::move(collection), std::move(slots), role, std::move(options),
+               std::move(done));
+  }
+
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-              RequestOptions options, Callback<SearchResult> done) override;
+              RequestOptions options, Callback<SearchResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    done = WithBudget(collection, &options, std::move(done));
+    RunOperation(&core_, SearchOperation(std::move(collection), std::move(queries),
+                                         std::move(select), std::move(options),
+                                         WithMetrics(Operation::kSearch, std::move(done))));
+  }
+
   void Get(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
-           Callback<RecordsResult> done) override;
+           Callback<RecordsResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    done = WithBudget(collection, &options, std::move(done));
+    RunOperation(
+        &core_,
+        GetOperation(std::move(collection), std::move(ids), std::move(select), std::move(options),
+                     [reply = WithMetrics(Operation::kGet, std::move(done))](
+                         StatusOr<RecordsResult> result) mutable { reply(std::move(result)); }));
+  }
+
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-              Callback<RecordsResult> done) override;
+              Callback<RecordsResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    done = WithBudget(collection, &options, std::move(done));
+    RunOperation(&core_, ScrollOperation(std::move(collection), std::move(query), std::move(select),
+                                         std::move(options),
+                                         WithMetrics(Operation::kScroll, std::move(done))));
+  }
+
   void Count(std::string collection, FilterRef filter, RequestOptions options,
-             Callback<CountResult> done) override;
+             Callback<CountResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    RunOperation(
+        &core_,
+        StatsOperation(std::move(collection), std::move(filter), std::move(options),
+                       [reply = WithMetrics(Operation::kCount, std::move(done))](
+                           StatusOr<CollectionInfoWithStats> report) mutable {
+                         if (!report.ok()) return reply(report.status());
+                         if (!report->failed_shards.empty()) {
+                           return reply(report->failed_shards.front().second);
+                         }
+                         reply(CountResult{report->stats.point_count, std::move(report->token)});
+                       }));
+  }
+
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                 Callback<MergedAggregationResult> done) override;
+                 Callback<MergedAggregationResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    done = WithBudget(collection, &options, std::move(done));
+    RunOperation(&core_,
+                 AggregationOperation(std::move(collection), std::move(query), std::move(options),
+                                      WithMetrics(Operation::kAggregate, std::move(done))));
+  }
+
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
-             RequestOptions options, Callback<SearchResult> done) override;
+             RequestOptions options, Callback<SearchResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    const bool isolates_errors =
+        std::any_of(queries.begin(), queries.end(), std::mem_fn(&QueryTree::may_fail_alone));
+    if (!isolates_errors && std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
+      DataGateway* const stages = GatewayForStages(options);
+      return RunQueries(stages, core_.limits(), std::move(collection), std::move(queries),
+                        std::move(select), std::move(options),
+                        WithMetrics(Operation::kQuery, std::move(done)));
+    }
+    auto reply = WithMetrics(Operation::kQuery, WithBudget(collection, &options, std::move(done)));
+    const auto run = [this, collection, select, isolates_errors](std::vector<QueryTree> trees,
+                                                                 const RequestOptions& stage,
+                                                                 Callback<SearchResult> finish) {
+      core_.RunOnComputePool(
+          SchedulingKeyOf(collection), stage.budget,
+          [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
+            if (isolates_errors) {
+              return RunQueriesIsolatingErrors(GatewayForStages(stage), core_.limits(), collection,
+                                               std::move(trees), select, stage, std::move(finish));
+            }
+            RunQueries(GatewayForStages(stage), core_.limits(), collection, std::move(trees),
+                       select, stage, std::move(finish));
+          });
+    };
+    if (options.origin == RequestOptions::Origin::kInternalRead) {
+      return run(std::move(queries), options, std::move(reply));
+    }
+    RunStages<SearchResult>(collection, std::move(queries), std::move(options),
+                            std::mem_fn(&StrictModeChecker::CheckQueries), run, std::move(reply));
+  }
+
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
-                   Callback<GroupsResult> done) override;
+                   Callback<GroupsResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    done = WithBudget(collection, &options, std::move(done));
+    auto reply = WithMetrics(Operation::kQuery, std::move(done));
+    const auto run = [this, collection, select](const GroupQuery& groups,
+                                                const RequestOptions& stage,
+                                                Callback<GroupsResult> finish) {
+      auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
+        RunGroups(GatewayForStages(stage), core_.limits(), collection, groups, select, stage,
+                  std::move(finish));
+      };
+      if (groups.lookup_collection.empty()) return search(true);
+      // After grouping, the query fetches one point per group from `lookup_collection`. By then it
+      // is too late to restart the query, so first ask that collection's shards to confirm that its
+      // cached metadata is current. If they cannot, RunStages asks the placement driver afterwards.
+      ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
+    };
+    RunStages<GroupsResult>(collection, std::move(query), std::move(options),
+                            std::mem_fn(&StrictModeChecker::CheckGroups), run, std::move(reply));
+  }
+
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                   Callback<DistanceMatrixResult> done) override;
-  void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
+                   Callback<DistanceMatrixResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    done = WithBudget(collection, &options, std::move(done));
+    RunStages<DistanceMatrixResult>(
+        collection, std::move(query), std::move(options),
+        std::mem_fn(&StrictModeChecker::CheckMatrix),
+        [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
+          ComputeDistanceMatrix(GatewayForStages(stage), core_.limits(), collection, matrix, stage,
+                                std::move(finish));
+        },
+        std::move(done));
+  }
+
+  // Administration -----------------------------------------------------------
+
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override {
+    auto reply = WithMetrics(Operation::kCreateCollection, std::move(done));
+    deadline = WriteDeadline(deadline);
+    const auto owned = std::make_shared<cluster::CollectionSettings>(std::move(settings));
+    ProbeModels(&core_, /*before=*/nullptr, &owned->config, deadline,
+                [this, owned, deadline, reply = std::move(reply)](Status status) mutable {
+                  if (!status.ok()) return reply(std::move(status));
+                  CheckAndCreateCollection(std::move(*owned), deadline, std::move(reply));
+                });
+  }
+
+  void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override {
+    auto reply = WithMetrics(Operation::kDropCollection, std::move(done));
+    Status status = ValidateCollectionName(name);
+    if (!status.ok()) return reply(std::move(status));
+    deadline = WriteDeadline(deadline);
+    core_.placement().DropCollection(
+        std::move(name), deadline,
+        [this, deadline, reply = std::move(reply)](StatusOr<bool> existed) mutable {
+          if (!existed.ok()) return reply(std::move(existed));
+          RefreshMapAndReply(deadline, *existed, std::move(reply));
+        });
+  }
+
+  void ListCollections(Deadline deadline,
+                       Callback<std::vector<cluster::CollectionInfo>> done) override {
+    auto list = [reply = WithMetrics(Operation::kListCollections, std::move(done))](
+                    StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return reply(map.status());
+      std::vector<cluster::CollectionInfo> infos;
+      for (const auto& [name, info] : (*map)->collections) {
+        if (!IsStagingName(name)) infos.push_back(info);
+      }
+      std::sort(infos.begin(), infos.end(),
+                [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
+      reply(std::move(infos));
+    };
+    ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
+  }
+
+  void GetCollection(std::string name, Deadline deadline,
+                     Callback<CollectionInfoWithStats> done) override {
+    auto reply = WithMetrics(Operation::kGetCollection, std::move(done));
+    Status status = ValidateCollectionName(name);
+    if (!status.ok()) return reply(std::move(status));
+    RequestOptions options{.deadline = ReadDeadline(deadline),
+                           .origin = RequestOptions::Origin::kInternalRead};
+    EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
+    ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
+  }
+
+  void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override {
+    Callback<cluster::ClusterStatus> with_cluster_id =
+        [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
+          const std::string& id = core_.options().cluster_id;
+          if (status.ok() && !id.empty()) status->cluster_id = id;
+          done(std::move(status));
+        };
+    auto reply = WithMetrics(Operation::kClusterStatus, std::move(with_cluster_id));
+    const auto& local_status = core_.options().local_status;
+    deadline = ReadDeadline(deadline);
+    if (local_status) {
+      cluster::ClusterStatus local = local_status();
+      if (!local.placement_error.empty()) return reply(std::move(local));
+      // Leave time to return the local view before the caller's deadline.
+      const TimePoint now = core_.clock().Now();
+      deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
+    }
+    core_.placement().GetStatus(deadline, [&local_status, reply = std::move(reply)](
+                                              StatusOr<cluster::ClusterStatus> status) mutable {
+      if (status.ok() || !local_status) return reply(std::move(status));
+      cluster::ClusterStatus local = local_status();
+      if (local.placement_error.empty()) {
+        local.placement_error =
+            fmt::format("the placement driver (cluster metadata) is not responding: {}",
+                        std::string(status.status().message()));
+      }
+      reply(std::move(local));
+    });
+  }
+
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
-                     Callback<uint64_t> done) override;
-  void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
+                     Callback<uint64_t> done) override {
+    const bool is_index = std::holds_alternative<cluster::SetPayloadIndex>(change);
+    auto reply = WithMetrics(is_index ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
+                             std::move(done));
+    deadline = WriteDeadline(deadline);
+    if (!std::holds_alternative<cluster::ChangeSettings>(change)) {
+      return CheckAndChangeCluster(std::move(change), deadline, std::move(reply));
+    }
+    const auto owned = std::make_shared<cluster::ClusterChange>(std::move(change));
+    auto& settings = std::get<cluster::ChangeSettings>(*owned);
+    ProbeModels(&core_, &settings.from.config, &settings.to.config, deadline,
+                [this, owned, deadline, reply = std::move(reply)](Status status) mutable {
+                  if (!status.ok()) return reply(std::move(status));
+                  CheckAndChangeCluster(std::move(*owned), deadline, std::move(reply));
+                });
+  }
+
+  void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override {
+    auto list = [reply = WithMetrics(Operation::kListApiKeys, std::move(done))](
+                    StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return reply(map.status());
+      std::vector<ApiKey> keys;
+      for (const auto& [hash, key] : (*map)->api_keys) keys.push_back(key);
+      std::sort(keys.begin(), keys.end(),
+                [](const ApiKey& a, const ApiKey& b) { return a.name < b.name; });
+      reply(std::move(keys));
+    };
+    ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
+  }
+
   StatusOr<cluster::ClusterMapPtr> ClusterMapForAuth() const override {
     return core_.routing().ClusterMapForAuth();
   }
-  void CompactShard(std::string collection, ShardId shard, RequestOptions options,
-                    Callback<CompactReport> done) override;
+
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
-                   Callback<VerifyReport> done) override;
+                   Callback<VerifyReport> done) override {
+    const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
+    // Verification first commits a Raft log entry, and then every replica hashes its data as of
+    // that entry. The commit has the normal write timeout. Hashing is slow and may run until `end`.
+    options.deadline = std::min(end, WriteDeadline(kNoDeadline));
+    RunOperation(&core_,
+                 VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
+                                          WithMetrics(Operation::kVerifyShard, std::move(done))));
+  }
+
+  void CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                    Callback<CompactReport> done) override {
+    const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
+    options.deadline = std::min(end, WriteDeadline(kNoDeadline));
+    RunOperation(&core_,
+                 VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
+                                          WithMetrics(Operation::kCompactShard, std::move(done))));
+  }
+
   NodeId node() const override { return core_.options().node; }
 
  private:
@@ -135,15 +405,73 @@ class GatewayImpl final : public Gateway {
 
   // Confirms that the cached metadata of the collection is current, then collects its statistics.
   void ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
-                                  InstrumentedCallback<CollectionInfoWithStats> reply);
+                                  InstrumentedCallback<CollectionInfoWithStats> reply) {
+    ConfirmOrRefreshMetadata(
+        &core_, name, options,
+        [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
+          if (!confirmed.ok()) return reply(confirmed.status());
+          if (options.catalog->FindUnconfirmed().has_value()) {
+            return ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
+          }
+          // Use eventual consistency, so that a shard without a quorum still reports its
+          // statistics.
+          options.consistency = Consistency::kEventual;
+          RunOperation(&core_,
+                       StatsOperation(name, FilterRef(), std::move(options), std::move(reply)));
+        });
+  }
+
   void CheckAndCreateCollection(cluster::CollectionSettings settings, Deadline deadline,
-                                InstrumentedCallback<cluster::CollectionInfo> reply);
+                                InstrumentedCallback<cluster::CollectionInfo> reply) {
+    Status status = ValidateCollectionConfig(settings.config);
+    if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
+    if (!status.ok()) return reply(std::move(status));
+    core_.placement().CreateCollection(
+        std::move(settings), deadline,
+        [this, deadline, reply = std::move(reply)](StatusOr<cluster::CollectionInfo> info) mutable {
+          if (!info.ok()) return reply(std::move(info));
+          RefreshMapAndReply(deadline, *std::move(info), std::move(reply));
+        });
+  }
+
   void CheckAndChangeCluster(cluster::ClusterChange change, Deadline deadline,
-                             InstrumentedCallback<uint64_t> reply);
-  void SendClusterChange(cluster::ClusterChange change, Deadline deadline,
-                         InstrumentedCallback<uint64_t> reply);
+                             InstrumentedCallback<uint64_t> reply) {
+    auto* const index = std::get_if<cluster::SetPayloadIndex>(&change);
+    Status status = NormalizeClusterChange(&change);
+    if (!status.ok()) return reply(std::move(status));
+    if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(reply));
+    SendClusterChange(std::move(change), deadline, std::move(reply));
+  }
+
+  // Resolves aliases and enforces strict mode here, because the placement driver does neither.
   void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
-                       InstrumentedCallback<uint64_t> reply);
+                       InstrumentedCallback<uint64_t> reply) {
+    auto send = [this, change = std::move(change), deadline,
+                 reply = std::move(reply)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return reply(map.status());
+      const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
+      if (!view) return reply(CollectionNotFound(change.collection));
+      const Status allowed =
+          EnforceStrictMode(*view.info, {}, [&](const StrictModeChecker& strict) {
+            return change.index.has_value() ? strict.CheckNewPayloadIndex(change.field)
+                                            : OkStatus();
+          });
+      if (!allowed.ok()) return reply(allowed);
+      change.collection = view->config.name;
+      SendClusterChange(std::move(change), deadline, std::move(reply));
+    };
+    ReadCurrentMap(&core_, deadline, std::move(send));
+  }
+
+  void SendClusterChange(cluster::ClusterChange change, Deadline deadline,
+                         InstrumentedCallback<uint64_t> reply) {
+    core_.placement().ChangeCluster(
+        std::move(change), deadline,
+        [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
+          if (!version.ok()) return reply(std::move(version));
+          RefreshMapAndReply(deadline, *version, std::move(reply));
+        });
+  }
 
   // Looks up the collection in the request's snapshot of the metadata, which may be outdated.
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
@@ -166,7 +494,7 @@ class GatewayImpl final : public Gateway {
            (mode.has_max_points_count() || mode.has_max_collection_vector_size_bytes());
   }
 
-  Gateway* GatewayForStages(const RequestOptions& options) {
+  DataGateway* GatewayForStages(const RequestOptions& options) {
     return options.subrequest_gateway != nullptr ? options.subrequest_gateway : this;
   }
 
@@ -213,373 +541,6 @@ class GatewayImpl final : public Gateway {
 
   Core core_;
 };
-
-void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
-                                   Callback<cluster::CollectionInfo> done) {
-  auto reply = WithMetrics(Operation::kCreateCollection, std::move(done));
-  deadline = WriteDeadline(deadline);
-  const auto owned = std::make_shared<cluster::CollectionSettings>(std::move(settings));
-  ProbeModels(&core_, /*before=*/nullptr, &owned->config, deadline,
-              [this, owned, deadline, reply = std::move(reply)](Status status) mutable {
-                if (!status.ok()) return reply(std::move(status));
-                CheckAndCreateCollection(std::move(*owned), deadline, std::move(reply));
-              });
-}
-
-void GatewayImpl::CheckAndCreateCollection(cluster::CollectionSettings settings, Deadline deadline,
-                                           InstrumentedCallback<cluster::CollectionInfo> reply) {
-  Status status = ValidateCollectionConfig(settings.config);
-  if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
-  if (!status.ok()) return reply(std::move(status));
-  core_.placement().CreateCollection(
-      std::move(settings), deadline,
-      [this, deadline, reply = std::move(reply)](StatusOr<cluster::CollectionInfo> info) mutable {
-        if (!info.ok()) return reply(std::move(info));
-        RefreshMapAndReply(deadline, *std::move(info), std::move(reply));
-      });
-}
-
-void GatewayImpl::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  auto reply = WithMetrics(Operation::kDropCollection, std::move(done));
-  Status status = ValidateCollectionName(name);
-  if (!status.ok()) return reply(std::move(status));
-  deadline = WriteDeadline(deadline);
-  core_.placement().DropCollection(
-      std::move(name), deadline,
-      [this, deadline, reply = std::move(reply)](StatusOr<bool> existed) mutable {
-        if (!existed.ok()) return reply(std::move(existed));
-        RefreshMapAndReply(deadline, *existed, std::move(reply));
-      });
-}
-
-void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
-                                Callback<uint64_t> done) {
-  const bool is_index = std::holds_alternative<cluster::SetPayloadIndex>(change);
-  auto reply = WithMetrics(is_index ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
-                           std::move(done));
-  deadline = WriteDeadline(deadline);
-  if (!std::holds_alternative<cluster::ChangeSettings>(change)) {
-    return CheckAndChangeCluster(std::move(change), deadline, std::move(reply));
-  }
-  const auto owned = std::make_shared<cluster::ClusterChange>(std::move(change));
-  auto& settings = std::get<cluster::ChangeSettings>(*owned);
-  ProbeModels(&core_, &settings.from.config, &settings.to.config, deadline,
-              [this, owned, deadline, reply = std::move(reply)](Status status) mutable {
-                if (!status.ok()) return reply(std::move(status));
-                CheckAndChangeCluster(std::move(*owned), deadline, std::move(reply));
-              });
-}
-
-void GatewayImpl::CheckAndChangeCluster(cluster::ClusterChange change, Deadline deadline,
-                                        InstrumentedCallback<uint64_t> reply) {
-  auto* const index = std::get_if<cluster::SetPayloadIndex>(&change);
-  Status status = NormalizeClusterChange(&change);
-  if (!status.ok()) return reply(std::move(status));
-  if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(reply));
-  SendClusterChange(std::move(change), deadline, std::move(reply));
-}
-
-// Resolves aliases and enforces strict mode here, because the placement driver does neither.
-void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
-                                  InstrumentedCallback<uint64_t> reply) {
-  auto send = [this, change = std::move(change), deadline,
-               reply = std::move(reply)](StatusOr<cluster::ClusterMapPtr> map) mutable {
-    if (!map.ok()) return reply(map.status());
-    const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
-    if (!view) return reply(CollectionNotFound(change.collection));
-    const Status allowed = EnforceStrictMode(*view.info, {}, [&](const StrictModeChecker& strict) {
-      return change.index.has_value() ? strict.CheckNewPayloadIndex(change.field) : OkStatus();
-    });
-    if (!allowed.ok()) return reply(allowed);
-    change.collection = view->config.name;
-    SendClusterChange(std::move(change), deadline, std::move(reply));
-  };
-  ReadCurrentMap(&core_, deadline, std::move(send));
-}
-
-void GatewayImpl::SendClusterChange(cluster::ClusterChange change, Deadline deadline,
-                                    InstrumentedCallback<uint64_t> reply) {
-  core_.placement().ChangeCluster(
-      std::move(change), deadline,
-      [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
-        if (!version.ok()) return reply(std::move(version));
-        RefreshMapAndReply(deadline, *version, std::move(reply));
-      });
-}
-
-void GatewayImpl::ListCollections(Deadline deadline,
-                                  Callback<std::vector<cluster::CollectionInfo>> done) {
-  auto list = [reply = WithMetrics(Operation::kListCollections, std::move(done))](
-                  StatusOr<cluster::ClusterMapPtr> map) mutable {
-    if (!map.ok()) return reply(map.status());
-    std::vector<cluster::CollectionInfo> infos;
-    for (const auto& [name, info] : (*map)->collections) {
-      if (!IsStagingName(name)) infos.push_back(info);
-    }
-    std::sort(infos.begin(), infos.end(),
-              [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
-    reply(std::move(infos));
-  };
-  ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
-}
-
-void GatewayImpl::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
-  auto list = [reply = WithMetrics(Operation::kListApiKeys, std::move(done))](
-                  StatusOr<cluster::ClusterMapPtr> map) mutable {
-    if (!map.ok()) return reply(map.status());
-    std::vector<ApiKey> keys;
-    for (const auto& [hash, key] : (*map)->api_keys) keys.push_back(key);
-    std::sort(keys.begin(), keys.end(),
-              [](const ApiKey& a, const ApiKey& b) { return a.name < b.name; });
-    reply(std::move(keys));
-  };
-  ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
-}
-
-void GatewayImpl::GetCollection(std::string name, Deadline deadline,
-                                Callback<CollectionInfoWithStats> done) {
-  auto reply = WithMetrics(Operation::kGetCollection, std::move(done));
-  Status status = ValidateCollectionName(name);
-  if (!status.ok()) return reply(std::move(status));
-  RequestOptions options{.deadline = ReadDeadline(deadline),
-                         .origin = RequestOptions::Origin::kInternalRead};
-  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
-  ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
-}
-
-void GatewayImpl::ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
-                                             InstrumentedCallback<CollectionInfoWithStats> reply) {
-  ConfirmOrRefreshMetadata(
-      &core_, name, options,
-      [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
-        if (!confirmed.ok()) return reply(confirmed.status());
-        if (options.catalog->FindUnconfirmed().has_value()) {
-          return ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
-        }
-        // Use eventual consistency, so that a shard without a quorum still reports its statistics.
-        options.consistency = Consistency::kEventual;
-        RunOperation(&core_,
-                     StatsOperation(name, FilterRef(), std::move(options), std::move(reply)));
-      });
-}
-
-void GatewayImpl::FindCollection(std::string name, RequestOptions options,
-                                 Callback<cluster::CollectionInfo> done) {
-  auto reply = WithMetrics(Operation::kFindCollection, std::move(done));
-  auto find = [this, name = std::move(name)](const RequestOptions& attempt_options,
-                                             Callback<cluster::CollectionInfo> finish) {
-    const StatusOr<CollectionView> view = Resolve(name, attempt_options);
-    view.ok() ? finish(*view->info) : finish(view.status());
-  };
-  if (options.catalog != nullptr) return find(options, std::move(reply));
-  options.deadline = ReadDeadline(options.deadline);
-  EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
-  std::make_shared<CatalogCheckedRead<cluster::CollectionInfo>>(&core_, std::move(options),
-                                                                std::move(find), std::move(reply))
-      ->Run();
-}
-
-void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions options,
-                        Callback<MergedWriteResult> done) {
-  options.deadline = WriteDeadline(options.deadline);
-  const bool needs_count = !WrittenPoints(op).empty() && HasSizeLimit(collection);
-  const Deadline deadline = options.deadline;
-  WriteOperation write(std::move(collection), std::move(op), std::move(options),
-                       WithMetrics(Operation::kWrite, std::move(done)));
-  if (!needs_count) return RunOperation(&core_, std::move(write));
-  // Measure the collection first. WriteOperation compares its size with the size limit after it
-  // has authorized the request. An error from counting is ignored, because its cause, such as a
-  // missing collection, normally makes the write fail too.
-  std::string name = write.collection;
-  auto run = [this,
-              write = std::move(write)](const StatusOr<CollectionInfoWithStats>& report) mutable {
-    if (report.ok()) write.set_stored(report->stats);
-    RunOperation(&core_, std::move(write));
-  };
-  RunOperation(&core_, StatsOperation(
-                           std::move(name), FilterRef(),
-                           {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
-                           std::move(run)));
-}
-
-void GatewayImpl::Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
-                        RequestOptions options, Callback<EmbedResult> done) {
-  options.deadline = WriteDeadline(options.deadline);
-  EmbedTexts(&core_, std::move(collection), std::move(slots), role, std::move(options),
-             std::move(done));
-}
-
-void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-                         RequestOptions options, Callback<SearchResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  done = WithBudget(collection, &options, std::move(done));
-  RunOperation(&core_, SearchOperation(std::move(collection), std::move(queries), std::move(select),
-                                       std::move(options),
-                                       WithMetrics(Operation::kSearch, std::move(done))));
-}
-
-void GatewayImpl::Get(std::string collection, std::vector<PointId> ids, Select select,
-                      RequestOptions options, Callback<RecordsResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  done = WithBudget(collection, &options, std::move(done));
-  RunOperation(
-      &core_,
-      GetOperation(std::move(collection), std::move(ids), std::move(select), std::move(options),
-                   [reply = WithMetrics(Operation::kGet, std::move(done))](
-                       StatusOr<RecordsResult> result) mutable { reply(std::move(result)); }));
-}
-
-void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select select,
-                         RequestOptions options, Callback<RecordsResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  done = WithBudget(collection, &options, std::move(done));
-  RunOperation(&core_, ScrollOperation(std::move(collection), std::move(query), std::move(select),
-                                       std::move(options),
-                                       WithMetrics(Operation::kScroll, std::move(done))));
-}
-
-void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions options,
-                        Callback<CountResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  RunOperation(
-      &core_,
-      StatsOperation(std::move(collection), std::move(filter), std::move(options),
-                     [reply = WithMetrics(Operation::kCount, std::move(done))](
-                         StatusOr<CollectionInfoWithStats> report) mutable {
-                       if (!report.ok()) return reply(report.status());
-                       if (!report->failed_shards.empty()) {
-                         return reply(report->failed_shards.front().second);
-                       }
-                       reply(CountResult{report->stats.point_count, std::move(report->token)});
-                     }));
-}
-
-void GatewayImpl::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                            Callback<MergedAggregationResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  done = WithBudget(collection, &options, std::move(done));
-  RunOperation(&core_,
-               AggregationOperation(std::move(collection), std::move(query), std::move(options),
-                                    WithMetrics(Operation::kAggregate, std::move(done))));
-}
-
-void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, Select select,
-                        RequestOptions options, Callback<SearchResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  const bool isolates_errors =
-      std::any_of(queries.begin(), queries.end(), std::mem_fn(&QueryTree::may_fail_alone));
-  if (!isolates_errors && std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
-    Gateway* const stages = GatewayForStages(options);
-    return RunQueries(stages, core_.limits(), std::move(collection), std::move(queries),
-                      std::move(select), std::move(options),
-                      WithMetrics(Operation::kQuery, std::move(done)));
-  }
-  auto reply = WithMetrics(Operation::kQuery, WithBudget(collection, &options, std::move(done)));
-  const auto run = [this, collection, select, isolates_errors](std::vector<QueryTree> trees,
-                                                               const RequestOptions& stage,
-                                                               Callback<SearchResult> finish) {
-    core_.RunOnComputePool(
-        SchedulingKeyOf(collection), stage.budget,
-        [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
-          if (isolates_errors) {
-            return RunQueriesIsolatingErrors(GatewayForStages(stage), core_.limits(), collection,
-                                             std::move(trees), select, stage, std::move(finish));
-          }
-          RunQueries(GatewayForStages(stage), core_.limits(), collection, std::move(trees), select,
-                     stage, std::move(finish));
-        });
-  };
-  if (options.origin == RequestOptions::Origin::kInternalRead) {
-    return run(std::move(queries), options, std::move(reply));
-  }
-  RunStages<SearchResult>(collection, std::move(queries), std::move(options),
-                          std::mem_fn(&StrictModeChecker::CheckQueries), run, std::move(reply));
-}
-
-void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select select,
-                              RequestOptions options, Callback<GroupsResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  done = WithBudget(collection, &options, std::move(done));
-  auto reply = WithMetrics(Operation::kQuery, std::move(done));
-  const auto run = [this, collection, select](const GroupQuery& groups, const RequestOptions& stage,
-                                              Callback<GroupsResult> finish) {
-    auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
-      RunGroups(GatewayForStages(stage), core_.limits(), collection, groups, select, stage,
-                std::move(finish));
-    };
-    if (groups.lookup_collection.empty()) return search(true);
-    // After grouping, the query fetches one point per group from `lookup_collection`. By then it is
-    // too late to restart the query, so first ask that collection's shards to confirm that its
-    // cached metadata is current. If they cannot, RunStages asks the placement driver afterwards.
-    ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
-  };
-  RunStages<GroupsResult>(collection, std::move(query), std::move(options),
-                          std::mem_fn(&StrictModeChecker::CheckGroups), run, std::move(reply));
-}
-
-void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                              Callback<DistanceMatrixResult> done) {
-  options.deadline = ReadDeadline(options.deadline);
-  done = WithBudget(collection, &options, std::move(done));
-  RunStages<DistanceMatrixResult>(
-      collection, std::move(query), std::move(options),
-      std::mem_fn(&StrictModeChecker::CheckMatrix),
-      [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
-        ComputeDistanceMatrix(GatewayForStages(stage), core_.limits(), collection, matrix, stage,
-                              std::move(finish));
-      },
-      std::move(done));
-}
-
-void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
-  Callback<cluster::ClusterStatus> with_cluster_id =
-      [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
-        const std::string& id = core_.options().cluster_id;
-        if (status.ok() && !id.empty()) status->cluster_id = id;
-        done(std::move(status));
-      };
-  auto reply = WithMetrics(Operation::kClusterStatus, std::move(with_cluster_id));
-  const auto& local_status = core_.options().local_status;
-  deadline = ReadDeadline(deadline);
-  if (local_status) {
-    cluster::ClusterStatus local = local_status();
-    if (!local.placement_error.empty()) return reply(std::move(local));
-    // Leave time to return the local view before the caller's deadline.
-    const TimePoint now = core_.clock().Now();
-    deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
-  }
-  core_.placement().GetStatus(deadline, [&local_status, reply = std::move(reply)](
-                                            StatusOr<cluster::ClusterStatus> status) mutable {
-    if (status.ok() || !local_status) return reply(std::move(status));
-    cluster::ClusterStatus local = local_status();
-    if (local.placement_error.empty()) {
-      local.placement_error =
-          fmt::format("the placement driver (cluster metadata) is not responding: {}",
-                      std::string(status.status().message()));
-    }
-    reply(std::move(local));
-  });
-}
-
-void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOptions options,
-                               Callback<CompactReport> done) {
-  const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
-  options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunOperation(&core_,
-               VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
-                                        WithMetrics(Operation::kCompactShard, std::move(done))));
-}
-
-void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
-                              Callback<VerifyReport> done) {
-  const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
-  // Verification first commits a Raft log entry, and then every replica hashes its data as of that
-  // entry. The commit has the normal write timeout. Hashing is slow and may run until `end`.
-  options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunOperation(&core_,
-               VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
-                                        WithMetrics(Operation::kVerifyShard, std::move(done))));
-}
 
 }  // namespace
 

@@ -1,14 +1,10 @@
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
-#include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -18,7 +14,7 @@
 #include "base/metrics.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
-#include "gateway/query/query_tree.h"
+#include "gateway/data_gateway.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
 #include "model/limits.h"
@@ -26,177 +22,7 @@
 
 namespace vectron::gateway {
 
-class CatalogSnapshot;
 class Embedder;
-class Gateway;
-
-// Decides whether a request may use a collection. The gateway calls it whenever the request or one
-// of its stages (the internal reads that make up a query) resolves a collection name. The guard
-// checks the same metadata that the gateway routes with, so a concurrent alias change cannot
-// redirect the request to an unchecked collection. Thread-safe.
-class CollectionGuard {
- public:
-  virtual ~CollectionGuard() = default;
-
-  // `name` is a collection's name or an alias, and `info` is null if no such collection exists.
-  // If the gateway's metadata turns out to be outdated, the gateway calls Admit again, unless Admit
-  // returned RATE_LIMITED.
-  virtual Status Admit(const std::string& name, const cluster::CollectionInfo* info) = 0;
-};
-
-// An embedding model that a request used for a vector field.
-struct FieldModel {
-  std::string field;
-  std::string model;
-};
-
-struct RequestOptions {
-  // kNoDeadline selects the gateway's default timeout.
-  Deadline deadline = kNoDeadline;
-  // Reads only. May be null. The caller sets the flag to true to cancel the request, which then
-  // usually fails with CANCELLED. Must remain valid until the callback runs.
-  const std::atomic<bool>* cancelled = nullptr;
-  Consistency consistency = Consistency::kLinearizable;
-  SessionToken session;        // Used with Consistency::kSession.
-  bool allow_partial = false;  // Searches only: skip shards that do not respond.
-  // Reads only. If true, the work must not run inline, because the calling thread has other
-  // requests to serve.
-  bool must_offload = false;
-  // Writes only. The client's exactly-once session, which lets the client retry safely after the
-  // gateway has stopped retrying. If the session id is 0, the gateway uses one of its own sessions.
-  WriteSession write_session;
-  // Only for writes that list point ids. If not null, holds the version at which the caller read
-  // each point. The write skips points that have been modified or deleted since then.
-  std::shared_ptr<const std::map<PointId, uint64_t>> expected_versions;
-  // Writes only. The models that computed the write's vectors, from EmbedResult. The write is
-  // rejected if one of the fields records another model by now.
-  std::vector<FieldModel> embedding_models = {};
-  std::optional<uint64_t> timeout_s;  // The timeout that the client specified, if any.
-  // Who issued the request: a client, or the server itself, either as part of a write by filter or
-  // as another internal read, such as a stage of a query. kInternalRead requests are exempt from
-  // strict mode (a collection's limits on requests).
-  enum class Origin : uint8_t { kClient, kFilteredWrite, kInternalRead };
-  Origin origin = Origin::kClient;
-  // The request's work and memory limits. Set by the gateway and shared by all reads that make up a
-  // query.
-  std::shared_ptr<Budget> budget = nullptr;
-  // The metadata shared by all stages of one client request. If null, the request creates its own.
-  std::shared_ptr<CatalogSnapshot> catalog = nullptr;
-  std::shared_ptr<CollectionGuard> guard = nullptr;  // Null allows every collection.
-  // If not null, a query sends its stages to this wrapper of the gateway, which may apply access
-  // restrictions to them. Must remain valid until the callback runs.
-  Gateway* subrequest_gateway = nullptr;
-  // Whether the caller's credential restricts the request and its stages to one tenant's points.
-  bool is_tenant_scoped = false;
-  // If true, reads normalize the returned vectors of fields that use the cosine metric, as Qdrant
-  // does. If false, they return the vectors as they were written.
-  bool normalize_cosine = false;
-  ClientId client = {};  // Whose share of the node's request memory `budget` uses.
-};
-
-// The result of a write. If every shard applied it, `status` is OK and the lists are empty.
-// Otherwise, every id in the request is in exactly one list.
-struct MergedWriteResult {
-  Status status;
-  std::vector<PointId> done;
-  std::vector<PointId> not_done;
-  std::vector<PointId> unknown;
-  uint64_t changed_count = 0;
-  SessionToken token;
-  // One entry for each shard that committed its part of the write: the ids sent to the shard, and
-  // the shard's result. Filled only if RequestOptions::expected_versions is set.
-  struct CommittedPart {
-    std::vector<PointId> ids;
-    WriteResult result;
-  };
-  std::vector<CommittedPart> committed_parts = {};
-};
-
-// Counts a request's result against its memory budget until the REST or gRPC handler has encoded
-// the result. May be null.
-using ResultMemory = std::shared_ptr<MemoryCharge>;
-
-// A text in a request, and the place for its embedding. `field` and `vector` point into the
-// request.
-struct TextSlot {
-  std::string_view field;  // The name of the vector field.
-  TextInputPtr input;
-  std::vector<float>* vector = nullptr;
-};
-
-struct EmbedResult {
-  std::vector<FieldModel> models;
-  ResultMemory memory = nullptr;  // Covers the vectors.
-};
-
-// How a hit fared in one node of a query tree.
-struct PrefetchResult {
-  bool is_found = false;                   // Whether the node returned the point.
-  std::optional<float> score = {};         // Absent if the node does not score its hits.
-  std::vector<PrefetchResult> inner = {};  // If found, one for each of the node's prefetches.
-};
-
-// An error that one query of a batch caused.
-struct QueryError {
-  Status status;
-  std::optional<PointId> missing_point = {};
-};
-
-struct SearchResult {
-  std::vector<std::vector<ScoredRecord>> results;  // One list per query, best first.
-  std::vector<ShardId> missing_shards;             // Empty unless allow_partial is set.
-  SessionToken token;
-  // How one shard executed a query that has `explain` set.
-  struct Explanation {
-    size_t query = 0;
-    ShardId shard;
-    SearchExplanation search;
-  };
-  std::vector<Explanation> explanations = {};
-  ResultMemory memory = nullptr;
-  // Both are keyed by the index of a query. A query that requested prefetch results has one for
-  // each hit, which describes the root. A query with an error has no hits.
-  std::map<size_t, std::vector<PrefetchResult>> prefetch_results = {};
-  std::map<size_t, QueryError> errors = {};
-};
-
-// The result of a distance matrix query.
-struct DistanceMatrixResult {
-  std::vector<PointId> ids;                        // The sampled points, sorted.
-  std::vector<std::vector<ScoredRecord>> nearest;  // The neighbors of each id, excluding itself.
-  SessionToken token;
-  ResultMemory memory = nullptr;
-};
-
-struct GroupsResult {
-  struct Group {
-    AggregationValue value;
-    std::vector<ScoredRecord> hits;  // Best first.
-  };
-  std::vector<Group> groups;  // Ordered by their best hit.
-  SessionToken token;
-  std::vector<SearchResult::Explanation> explanations = {};
-  ResultMemory memory = nullptr;
-};
-
-struct MergedAggregationResult {
-  AggregationResult aggregation;  // Merged over all shards.
-  SessionToken token;
-  ResultMemory memory = nullptr;
-};
-
-struct CountResult {
-  uint64_t count = 0;
-  SessionToken token;
-};
-
-struct RecordsResult {
-  std::vector<Record> records;
-  std::optional<PointId> next;  // Scrolls only: the start of the next page.
-  SessionToken token;
-  std::vector<SearchResult::Explanation> explanations = {};
-  ResultMemory memory = nullptr;
-};
 
 struct CollectionInfoWithStats {
   cluster::CollectionInfo info;
@@ -231,14 +57,10 @@ struct CompactReport {
   std::vector<Replica> replicas;
 };
 
-// The client-facing API, shared by the gRPC service and the REST handlers. It validates requests,
-// routes them using the cached ClusterMap, fans them out to shards and merges the responses. It
-// retries after NOT_LEADER, STALE_EPOCH and SHARD_NOT_FOUND. It also retries a write whose response
-// was lost, which is safe because shards deduplicate writes by their write session. Thread-safe.
-class Gateway {
+// The client-facing API, shared by the gRPC and REST front ends: the data calls, and the
+// administration of collections and of the cluster. Thread-safe.
+class Gateway : public DataGateway {
  public:
-  virtual ~Gateway() = default;
-
   virtual void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                                 Callback<cluster::CollectionInfo> done) = 0;
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
@@ -249,42 +71,6 @@ class Gateway {
   // asking the placement driver or, if that is down, the collection's shards.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionInfoWithStats> done) = 0;
-  // Like GetCollection, but without shard statistics. If `options.catalog` is set, the result comes
-  // from that snapshot, and the caller must confirm that the snapshot is current.
-  virtual void FindCollection(std::string name, RequestOptions options,
-                              Callback<cluster::CollectionInfo> done) = 0;
-
-  // The callback receives an error only if the whole request was rejected before anything was sent,
-  // such as INVALID_ARGUMENT for an invalid point. Other errors are in MergedWriteResult::status.
-  virtual void Write(std::string collection, WriteOp op, RequestOptions options,
-                     Callback<MergedWriteResult> done) = 0;
-
-  // Fills in the vectors of `slots`, which must stay valid until `done` is called. Documents need
-  // write access to the collection. Write does not accept text, so RunWrite calls this first. Query
-  // and QueryGroups call it themselves. Errors: INVALID_ARGUMENT if a text does not fit its vector
-  // field, LIMIT_EXCEEDED, COLLECTION_NOT_FOUND, and those of Embedder::Embed.
-  virtual void Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
-                     RequestOptions options, Callback<EmbedResult> done) = 0;
-
-  virtual void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
-                      RequestOptions options, Callback<SearchResult> done) = 0;
-  virtual void Get(std::string collection, std::vector<PointId> ids, Select select,
-                   RequestOptions options, Callback<RecordsResult> done) = 0;
-  virtual void Scroll(std::string collection, ScrollQuery query, Select select,
-                      RequestOptions options, Callback<RecordsResult> done) = 0;
-  virtual void Count(std::string collection, FilterRef filter, RequestOptions options,
-                     Callback<CountResult> done) = 0;
-
-  virtual void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
-                         Callback<MergedAggregationResult> done) = 0;
-
-  // Runs query trees. SearchResult::results has one list per query.
-  virtual void Query(std::string collection, std::vector<QueryTree> queries, Select select,
-                     RequestOptions options, Callback<SearchResult> done) = 0;
-  virtual void QueryGroups(std::string collection, GroupQuery query, Select select,
-                           RequestOptions options, Callback<GroupsResult> done) = 0;
-  virtual void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
-                           Callback<DistanceMatrixResult> done) = 0;
 
   // Returns the status from the placement driver. If that is unavailable, returns this node's local
   // view with placement_error set.
@@ -314,14 +100,6 @@ class Gateway {
   // the same as for VerifyShard.
   virtual void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                             Callback<CompactReport> done) = 0;
-
-  // RunWrite calls this when a client's write by filter begins, and then uses the returned callback
-  // in place of `done`. A wrapper of the gateway otherwise sees only the write's separate batches.
-  virtual Callback<MergedWriteResult> OnWriteByFilter(const std::string& /*collection*/,
-                                                      const WriteOp& /*op*/,
-                                                      Callback<MergedWriteResult> done) {
-    return done;
-  }
 
   // Returns this node's id.
   virtual NodeId node() const = 0;

@@ -15,7 +15,7 @@ namespace {
 // Runs one nearest neighbor query per sampled point, in consecutive batches.
 class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
  public:
-  MatrixExecutor(Gateway* gateway, size_t batch_queries_max, std::string collection,
+  MatrixExecutor(DataGateway* gateway, size_t batch_queries_max, std::string collection,
                  MatrixQuery request, RequestOptions options, Callback<DistanceMatrixResult> done)
       : gateway_(gateway),
         batch_queries_max_(batch_queries_max),
@@ -91,7 +91,7 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
     done_(std::move(matrix_));
   }
 
-  Gateway* const gateway_;
+  DataGateway* const gateway_;
   const size_t batch_queries_max_;
   const std::string collection_;
   const MatrixQuery request_;
@@ -106,9 +106,9 @@ class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
 
 }  // namespace
 
-void ComputeDistanceMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
-                           const MatrixQuery& request, RequestOptions options,
-                           Callback<DistanceMatrixResult> done) {
+void ComputeDistanceMatrix(DataGateway* gateway, const Limits& limits,
+                           const std::string& collection, const MatrixQuery& request,
+                           RequestOptions options, Callback<DistanceMatrixResult> done) {
   QueryTree sample;
   sample.query = SampleQuery{};
   sample.limit = request.sample_count;

@@ -79,8 +79,9 @@ uint32_t SaturatingProduct(uint32_t a, uint32_t b, uint32_t max) {
 
 class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
  public:
-  GroupExecutor(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-                Select select, RequestOptions options, Callback<GroupsResult> reply)
+  GroupExecutor(DataGateway* gateway, const Limits& limits, std::string collection,
+                GroupQuery query, Select select, RequestOptions options,
+                Callback<GroupsResult> reply)
       : gateway_(gateway),
         limits_(limits),
         collection_(std::move(collection)),
@@ -169,7 +170,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
     reply_(std::move(result_));
   }
 
-  Gateway* const gateway_;
+  DataGateway* const gateway_;
   const Limits limits_;
   const std::string collection_;
   const GroupQuery query_;
@@ -188,7 +189,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
 
 }  // namespace
 
-void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
+void RunGroups(DataGateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
                Select select, RequestOptions options, Callback<GroupsResult> reply) {
   if (query.query.limit == 0 || query.group_size == 0) {
     return reply(InvalidArgument("limit and group_size must be at least 1"));

@@ -10,7 +10,7 @@
 
 namespace vectron::gateway {
 
-void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery query,
+void QueryGroupsWithLookup(DataGateway* gateway, std::string collection, GroupQuery query,
                            Select select, std::optional<Select> lookup, RequestOptions options,
                            Callback<GroupsWithLookup> done) {
   EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);

@@ -3,7 +3,7 @@
 #include <optional>
 #include <string>
 
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 
 namespace vectron::gateway {
 
@@ -20,7 +20,7 @@ struct GroupsWithLookup {
 // `select` says which fields to return for the hits, and `lookup` says which to return for the
 // looked-up points. Both steps use the same snapshot of the cluster's metadata. `gateway` must
 // outlive the call.
-void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery query,
+void QueryGroupsWithLookup(DataGateway* gateway, std::string collection, GroupQuery query,
                            Select select, std::optional<Select> lookup, RequestOptions options,
                            Callback<GroupsWithLookup> done);
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/budget.h"
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 #include "model/payload/filter_ref.h"
 #include "model/payload/path.h"
 #include "model/payload/predicate.h"

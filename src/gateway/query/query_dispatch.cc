@@ -16,7 +16,7 @@
 namespace vectron::gateway {
 namespace {
 
-void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryTree> trees,
+void SearchDirectly(DataGateway* gateway, std::string collection, std::vector<QueryTree> trees,
                     Select select, RequestOptions options, Callback<SearchResult> reply) {
   std::vector<SearchQuery> searches;
   std::vector<uint32_t> offsets;
@@ -88,7 +88,7 @@ void AppendResults(SearchResult next, SearchResult* all) {
 
 }  // namespace
 
-void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
+void RunQueries(DataGateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Callback<SearchResult> reply) {
   const bool are_plain = std::all_of(queries.begin(), queries.end(), IsPlainSearch);
@@ -106,7 +106,7 @@ void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
   executor->Start(*std::move(nodes));
 }
 
-void RunQueriesIsolatingErrors(Gateway* gateway, const Limits& limits,
+void RunQueriesIsolatingErrors(DataGateway* gateway, const Limits& limits,
                                const std::string& collection, std::vector<QueryTree> queries,
                                const Select& select, const RequestOptions& options,
                                Callback<SearchResult> reply) {

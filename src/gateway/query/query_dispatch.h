@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 #include "model/limits.h"
 
 namespace vectron::gateway {
@@ -11,16 +11,16 @@ namespace vectron::gateway {
 // For all functions, `gateway` must outlive the call, and `options` must have a deadline.
 
 // Runs a batch of queries, each of which may have nested subqueries. If all of them are plain
-// nearest neighbor searches (see IsPlainSearch), the batch goes directly to Gateway::Search.
+// nearest neighbor searches (see IsPlainSearch), the batch goes directly to DataGateway::Search.
 // Otherwise a QueryExecutor runs it.
-void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
+void RunQueries(DataGateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Callback<SearchResult> reply);
 
 // Like RunQueries, but an invalid query, or one that refers to a missing point or collection, does
 // not fail the others if it has `may_fail_alone`. After such an error, each half of the batch is
 // run again, until the queries that cause it are found.
-void RunQueriesIsolatingErrors(Gateway* gateway, const Limits& limits,
+void RunQueriesIsolatingErrors(DataGateway* gateway, const Limits& limits,
                                const std::string& collection, std::vector<QueryTree> queries,
                                const Select& select, const RequestOptions& options,
                                Callback<SearchResult> reply);
@@ -32,7 +32,7 @@ void RunQueriesIsolatingErrors(Gateway* gateway, const Limits& limits,
 // candidates for MMR (maximal marginal relevance) reranking. The groups of such a query contain
 // only those candidates, ranked as they would be without grouping. Prefetches without a limit of
 // their own return as many candidates as the groups need, within a bound.
-void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
+void RunGroups(DataGateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
                Select select, RequestOptions options, Callback<GroupsResult> reply);
 
 }  // namespace vectron::gateway

@@ -104,7 +104,7 @@ PrefetchResult PrefetchResultOf(const QueryNode& node, const PointId& id) {
 
 }  // namespace
 
-QueryExecutor::QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
+QueryExecutor::QueryExecutor(DataGateway* gateway, const Limits& limits, std::string collection,
                              std::vector<QueryTree> trees, Select select, RequestOptions options,
                              Callback<SearchResult> reply)
     : gateway_(gateway),

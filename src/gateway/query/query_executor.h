@@ -5,8 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
+#include "model/limits.h"
 
 namespace vectron::gateway {
 
@@ -26,7 +27,7 @@ namespace vectron::gateway {
 class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
  public:
   // `gateway` must outlive the executor.
-  QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
+  QueryExecutor(DataGateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> trees, Select select, RequestOptions options,
                 Callback<SearchResult> reply);
 
@@ -96,7 +97,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   FilterRef FilterOf(const QueryNode& node) const;
   Select SelectFor(const QueryNode& node) const;
 
-  Gateway* const gateway_;
+  DataGateway* const gateway_;
   const Limits limits_;
   const std::string collection_;
   std::vector<QueryTree> trees_;

@@ -32,7 +32,7 @@ Status ExampleNotFound(const PointId& id) {
 
 class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
  public:
-  VectorLookup(Gateway* gateway, std::string collection,
+  VectorLookup(DataGateway* gateway, std::string collection,
                const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
                RequestOptions options, Callback<VectorLookupResult> done)
       : gateway_(gateway),
@@ -194,7 +194,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     return InvalidArgument(fmt::format("point {} has no vector '{}'", id.ToString(), name));
   }
 
-  Gateway* const gateway_;
+  DataGateway* const gateway_;
   const std::string collection_;
   const std::vector<std::unique_ptr<QueryNode>>& nodes_;
   const RequestOptions options_;
@@ -205,7 +205,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
 
 }  // namespace
 
-void LookUpVectors(Gateway* gateway, std::string collection,
+void LookUpVectors(DataGateway* gateway, std::string collection,
                    const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
                    RequestOptions options, Callback<VectorLookupResult> done) {
   std::make_shared<VectorLookup>(gateway, std::move(collection), nodes, query_count,

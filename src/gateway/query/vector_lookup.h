@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "gateway/gateway.h"
+#include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
 
 namespace vectron::gateway {
@@ -23,7 +23,7 @@ struct VectorLookupResult {
 // come from other collections. `nodes` are the nodes of the query plan, and are modified in place.
 // Errors: COLLECTION_NOT_FOUND; POINT_NOT_FOUND; INVALID_ARGUMENT if a point has no value for the
 // vector field. `gateway` and `nodes` must stay valid until `done` runs.
-void LookUpVectors(Gateway* gateway, std::string collection,
+void LookUpVectors(DataGateway* gateway, std::string collection,
                    const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
                    RequestOptions options, Callback<VectorLookupResult> done);
 
