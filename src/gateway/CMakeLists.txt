@@ -31,6 +31,7 @@ vectron_library(vectron_gateway
     retry.cc
     routing.cc
     settings_change.cc
+    shard_call.cc
     strict_mode.cc
     text_embedding.cc
     write_request.cc

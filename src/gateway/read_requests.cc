@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "gateway/merge.h"
+#include "gateway/retry.h"
 #include "model/cluster_version.h"
 #include "model/validation.h"
 
@@ -50,7 +51,7 @@ template <typename Op>
 ServingNodeByShard SourcesOf(const std::vector<Part<Op>*>& parts) {
   ServingNodeByShard sources;
   for (const Part<Op>* part : parts) {
-    if (part->shard->replicas.size() > 1) sources.emplace(part->shard->id, part->target);
+    if (part->shard().replicas.size() > 1) sources.emplace(part->shard().id, part->target());
   }
   return sources;
 }
@@ -287,7 +288,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
                            Deadline deadline, Callback<cluster::SearchResponse> done) const {
-  worker.Search({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_queries_,
+  worker.Search({part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_queries_,
                  fetch_top_hits_ ? Select{} : select_, ef_search_},
                 std::move(done));
 }
@@ -309,7 +310,7 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
     }
     const Status& status = part->outcome.status();
     if (!options.allow_partial || !IsShardFailure(status)) return reply_(status);
-    result.missing_shards.push_back(part->shard->id);
+    result.missing_shards.push_back(part->shard().id);
     failed = part;
   }
   if (succeeded == nullptr) return reply_(failed->outcome.status());
@@ -318,7 +319,7 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   const Status merged = MergeWithBudget(options, [&] { Merge(parts, &result); });
   if (!merged.ok()) return reply_(merged);
   if (fetch_top_hits_) {
-    return FetchTopHits(core, succeeded->collection->id, SourcesOf(parts), std::move(result));
+    return FetchTopHits(core, succeeded->collection()->id, SourcesOf(parts), std::move(result));
   }
   // Each shard has checked only its own results against the response size limit.
   const Status size_status =
@@ -334,7 +335,7 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
     std::vector<SearchExplanation>& explanations = part->outcome->explanations;
     for (size_t i = 0; i < explanations.size() && i < queries_.size(); ++i) {
       if (!queries_[i].params.explain()) continue;
-      result->explanations.push_back({i, part->shard->id, std::move(explanations[i])});
+      result->explanations.push_back({i, part->shard().id, std::move(explanations[i])});
     }
   }
   if (parts.size() == 1) {
@@ -350,7 +351,7 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
     }
   }
   result->results.resize(queries_.size());
-  const CollectionConfig& config = parts[0]->collection->config;
+  const CollectionConfig& config = parts[0]->collection()->config;
   std::vector<std::vector<ScoredRecord>*> lists;
   for (size_t i = 0; i < queries_.size(); ++i) {
     lists.clear();
@@ -451,7 +452,7 @@ std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> GetOpera
 void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& part,
                         Deadline deadline, Callback<cluster::GetResponse> done) const {
   worker.Get(
-      {part.Route(), ShardReadOptions(part.shard->id, options, deadline), part.input, select_},
+      {part.Route(), ShardReadOptions(part.shard().id, options, deadline), part.input, select_},
       std::move(done));
 }
 
@@ -509,7 +510,7 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
 
 void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
                            Deadline deadline, Callback<cluster::ScrollResponse> done) const {
-  worker.Scroll({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_query_,
+  worker.Scroll({part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_query_,
                  fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
@@ -521,7 +522,7 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   std::vector<ScrollPage*> pages;
   for (Part<ScrollOperation>* part : parts) {
     const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
-    if (explanation.has_value()) result.explanations.push_back({0, part->shard->id, *explanation});
+    if (explanation.has_value()) result.explanations.push_back({0, part->shard().id, *explanation});
   }
   if (IsOrdered(query_)) return FinishOrdered(core, parts, pages, std::move(result));
   ScrollPage page;
@@ -539,7 +540,7 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   std::vector<PointId> ids;
   ids.reserve(page.records.size());
   for (Record& record : page.records) ids.push_back(std::move(record.id));
-  FetchTarget target{collection, parts[0]->collection->id, std::move(ids), SourcesOf(parts)};
+  FetchTarget target{collection, parts[0]->collection()->id, std::move(ids), SourcesOf(parts)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
                                                   attempt_, std::move(result), std::move(reply_)}));
@@ -565,7 +566,7 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
   }
   std::vector<PointId> ids;
   for (const Record& record : result.records) ids.push_back(record.id);
-  FetchTarget target{collection, parts[0]->collection->id, DeduplicateIds(std::move(ids)),
+  FetchTarget target{collection, parts[0]->collection()->id, DeduplicateIds(std::move(ids)),
                      SourcesOf(parts)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
@@ -580,7 +581,7 @@ StatsOperation::StatsOperation(std::string collection, FilterRef filter, Request
 
 void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part,
                           Deadline deadline, Callback<cluster::CountResponse> done) const {
-  worker.Count({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_filter_},
+  worker.Count({part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_filter_},
                std::move(done));
 }
 
@@ -593,7 +594,7 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // A corrupt shard would make every retry fail too, so list it in the report and continue.
       if (!IsDataCorruption(status)) return done_(status);
-      report.failed_shards.emplace_back(part->shard->id, status);
+      report.failed_shards.emplace_back(part->shard().id, status);
       continue;
     }
     const ShardStats& stats = part->outcome->stats;

@@ -29,7 +29,7 @@ SessionToken SessionTokenOf(const std::vector<Part<Op>*>& parts) {
   SessionToken token;
   token.seen.reserve(parts.size());
   for (const Part<Op>* part : parts) {
-    if (part->outcome.ok()) token.seen.emplace_back(part->shard->id, part->outcome->seen_index);
+    if (part->outcome.ok()) token.seen.emplace_back(part->shard().id, part->outcome->seen_index);
   }
   return token;
 }

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <atomic>
 
+#include "gateway/retry.h"
+
 namespace vectron::gateway {
 namespace {
 
@@ -133,7 +135,7 @@ void VerifyOrCompactOperation::Finish(Core& core,
   read.cancelled = options.cancelled;
   const LogIndex marker_index = part.outcome->index;
   if (auto* verify_reply = std::get_if<InstrumentedCallback<VerifyReport>>(&reply_)) {
-    return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &cluster::WorkerApi::Verify,
+    return CallAllReplicas<VerifyReport>(core, part.shard().replicas, &cluster::WorkerApi::Verify,
                                          {part.Route(), read, marker_index},
                                          std::move(*verify_reply));
   }
@@ -151,7 +153,7 @@ void VerifyOrCompactOperation::Finish(Core& core,
           reply(std::move(report));
         });
   };
-  CallAllReplicas<CompactReport>(core, part.shard->replicas, &cluster::WorkerApi::Compact,
+  CallAllReplicas<CompactReport>(core, part.shard().replicas, &cluster::WorkerApi::Compact,
                                  {part.Route(), read, marker_index}, std::move(on_compacted));
 }
 

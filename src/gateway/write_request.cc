@@ -128,7 +128,7 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
   }
   // Send a copy, because the part may be retried.
   WriteOp op = part.input;
-  RoundVectorsToDatatype(part.collection->config, &op);
+  RoundVectorsToDatatype(part.collection()->config, &op);
   worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index}, std::move(done));
 }
 
@@ -154,7 +154,7 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
   for (const Part<WriteOperation>* part : parts) {
     if (part->outcome.ok()) {
       result.changed_count += part->outcome->changed_count;
-      result.token.seen.emplace_back(part->shard->id, part->outcome->index);
+      result.token.seen.emplace_back(part->shard().id, part->outcome->index);
       if (options.expected_versions != nullptr) {
         result.committed_parts.push_back({IdsOf(part->input), *part->outcome});
       }
