@@ -31,7 +31,7 @@ vectron_library(vectron_gateway
     retry.cc
     routing.cc
     settings_change.cc
-    starting_gateway.cc
+    shard_call.cc
     strict_mode.cc
     text_embedding.cc
     write_request.cc
