@@ -91,7 +91,7 @@ vectron_proto(vectron_proto_peer PROTOS vectron/peer/placement.proto
                                         vectron/peer/raft.proto
                                         vectron/peer/worker.proto
               COLD vectron/peer/placement.proto
-              DEPS vectron_proto_internal vectron_proto_model)
+              DEPS vectron_proto_internal vectron_proto_model vectron_proto_v1)
 # Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto
                                         grpc/reflection/v1/reflection.proto COLD)

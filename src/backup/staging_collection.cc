@@ -10,6 +10,7 @@
 #include "base/random.h"
 #include "base/sync_call.h"
 #include "model/cluster_version.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::backup {
 namespace {
@@ -28,26 +29,27 @@ StatusOr<size_t> CountMissingVoters(const cluster::ClusterStatus& status, const 
                                     size_t voter_count) {
   size_t missing_count = 0;
   bool exists = false;
-  for (const cluster::ClusterStatus::Group& group : status.groups) {
-    if (group.collection != name) continue;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() != name) continue;
     exists = true;
     size_t count = 0;
-    for (const cluster::ClusterStatus::Replica& replica : group.replicas) {
-      if (!replica.live) {
+    for (const v1::GroupStatus::Replica& replica : group.replicas()) {
+      if (!replica.live()) {
         return MakeError(
             Reason::kUnavailable,
-            fmt::format("the replica of shard {} on node {} is unavailable: {}",
-                        group.group.value(), replica.info.node.value(),
-                        replica.failure.empty() ? "its node is down" : replica.failure));
+            fmt::format("the replica of shard {} on node {} is unavailable: {}", group.shard_id(),
+                        replica.node_id(),
+                        replica.failure().empty() ? "its node is down" : replica.failure()));
       }
-      count += replica.info.state == cluster::ReplicaState::kMember ? 1 : 0;
+      count += replica.state() == v1::MEMBER_STATE_MEMBER ? 1 : 0;
     }
     missing_count += voter_count - std::min(voter_count, count);
   }
   if (!exists) return MakeError(Reason::kUnavailable, "the staging collection was dropped");
   const auto alive_count = static_cast<size_t>(
-      std::count_if(status.nodes.begin(), status.nodes.end(), [](const auto& node) {
-        return node.alive && node.info.roles.worker && node.info.state == cluster::NodeState::kUp;
+      std::count_if(status.workers().begin(), status.workers().end(), [](const auto& node) {
+        return node.alive() && cluster::HasRole(node, v1::ROLE_WORKER) &&
+               node.state() == v1::WORKER_STATE_UP;
       }));
   if (missing_count == 0 || alive_count >= voter_count) return missing_count;
   return MakeError(Reason::kUnavailable,

@@ -2,7 +2,7 @@
 vectron_library(vectron_catalog_proto
   COLD
   SOURCES catalog_proto.cc
-  DEPS vectron_model vectron_proto_internal)
+  DEPS vectron_model vectron_proto_internal vectron_proto_v1)
 
 vectron_library(vectron_cluster
   SOURCES

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -20,6 +21,7 @@
 #include "model/fence.h"
 #include "model/payload/index.h"
 #include "model/settings.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::cluster {
 
@@ -242,48 +244,24 @@ struct RegisterResponse {
   std::string cluster_id;
 };
 
-struct ClusterStatus {
-  std::string cluster_id;
-  uint64_t map_version = 0;
-  std::optional<NodeId> placement_leader;
-  struct Node {
-    NodeInfo info;
-    bool alive = false;
-    std::optional<int64_t> last_heartbeat_ms_ago;
-    std::vector<ReplicaReport> replicas;
-  };
-  std::vector<Node> nodes;
+// The status has the form of the public API from the placement driver to the client. Its enums are
+// open: a newer node may send a value that this release does not know.
+using ClusterStatus = v1::ClusterStatusResponse;
 
-  // The status of one replica of a group. A membership change is in progress while any replica is
-  // not in state kMember.
-  struct Replica {
-    ShardReplica info;
-    bool live = false;  // The node is alive and the replica is not known to have failed.
-    LogIndex applied;   // 0 if unknown.
-    uint64_t lag = 0;   // Entries applied by the leader but not yet by this replica.
-    uint64_t store_bytes = 0;
-    std::string failure;  // Why the replica cannot serve.
-    uint64_t point_count = 0;
-  };
-  struct Group {
-    std::string collection;  // Empty for the placement driver's Raft group.
-    GroupId group;
-    Epoch epoch;
-    uint32_t replica_count = 0;    // Desired number of replicas.
-    std::optional<NodeId> leader;  // nullopt if no leader is known.
-    Term term;
-    std::vector<Replica> replicas;
-    // Why the group cannot reach its desired state. Empty if it is not blocked.
-    std::string blocked_reason;
-    HashRange range;  // Set for shards only.
-  };
-  // The placement driver's Raft group first, then the shards sorted by collection and hash range.
-  std::vector<Group> groups;
-  // Why the placement driver is unavailable. If set, the other fields hold only the local view of
-  // the responding node. Empty if the placement driver produced this status.
-  std::string placement_error = {};
-  ClusterVersion cluster_version = 0;  // 0 if unknown.
-};
+inline bool IsPlacementGroup(const v1::GroupStatus& group) { return group.shard_id() == 0; }
+
+inline bool HasRole(const v1::WorkerStatus& node, v1::Role role) {
+  return std::find(node.roles().begin(), node.roles().end(), role) != node.roles().end();
+}
+
+inline void FillStats(const ShardStats& stats, v1::Stats* out) {
+  out->set_point_count(stats.point_count);
+  out->set_indexed_vector_count(stats.indexed_vector_count);
+  out->set_unindexed_vector_count(stats.unindexed_vector_count);
+  out->set_unindexed_payload_count(stats.unindexed_payload_count);
+  out->set_index_bytes(stats.index_bytes);
+  out->set_store_bytes(stats.store_bytes);
+}
 
 // Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
 // the format of PayloadPath::ToString. Errors: COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.

@@ -36,7 +36,7 @@ vectron_library(vectron_gateway
     text_embedding.cc
     write_request.cc
     write_sessions.cc
-  DEPS vectron_model)
+  DEPS vectron_model vectron_proto_v1)
 
 if(VECTRON_BUILD_TESTS)
   vectron_library(vectron_gateway_testing

@@ -535,7 +535,7 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStat
   Callback<cluster::ClusterStatus> with_cluster_id =
       [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
         const std::string& id = core_.options().cluster_id;
-        if (status.ok() && !id.empty()) status->cluster_id = id;
+        if (status.ok() && !id.empty()) status->set_cluster_id(id);
         done(std::move(status));
       };
   auto reply = WithMetrics(Operation::kClusterStatus, std::move(with_cluster_id));
@@ -543,7 +543,7 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStat
   deadline = ReadDeadline(deadline);
   if (local_status) {
     cluster::ClusterStatus local = local_status();
-    if (!local.placement_error.empty()) return reply(std::move(local));
+    if (!local.placement_error().empty()) return reply(std::move(local));
     // Leave time to return the local view before the caller's deadline.
     const TimePoint now = core_.clock().Now();
     deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
@@ -552,10 +552,10 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStat
                                             StatusOr<cluster::ClusterStatus> status) mutable {
     if (status.ok() || !local_status) return reply(std::move(status));
     cluster::ClusterStatus local = local_status();
-    if (local.placement_error.empty()) {
-      local.placement_error =
+    if (local.placement_error().empty()) {
+      local.set_placement_error(
           fmt::format("the placement driver (cluster metadata) is not responding: {}",
-                      std::string(status.status().message()));
+                      std::string(status.status().message())));
     }
     reply(std::move(local));
   });

@@ -246,8 +246,8 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.local_status = [&] {
     cluster::ClusterStatus local;
-    local.cluster_id = "local view";
-    local.placement_error = error;
+    local.set_cluster_id("local view");
+    local.set_placement_error(error);
     return local;
   };
   const auto gateway = MakeGateway(std::move(options));
@@ -255,10 +255,10 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
     return Await<cluster::ClusterStatus>(
         [&](auto done) { gateway->ClusterStatus(kNoDeadline, std::move(done)); });
   };
-  EXPECT_NE(status()->cluster_id, "local view");
+  EXPECT_NE(status()->cluster_id(), "local view");
   error = "no majority";
-  EXPECT_EQ(status()->cluster_id, "local view");
-  EXPECT_EQ(status()->placement_error, error);
+  EXPECT_EQ(status()->cluster_id(), "local view");
+  EXPECT_EQ(status()->placement_error(), error);
 }
 
 TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {

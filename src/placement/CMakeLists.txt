@@ -24,7 +24,7 @@ vectron_library(vectron_placement
     recovery.cc
     salvage.cc
     scheduler.cc
-  DEPS vectron_model vectron_consensus
+  DEPS vectron_model vectron_consensus vectron_proto_v1
   PRIVATE_DEPS vectron_catalog_proto)
 
 if(VECTRON_BUILD_TESTS)

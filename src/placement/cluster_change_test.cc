@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "placement/cluster_status.h"
 #include "placement/testing/placement_fixture.h"
+#include "vectron/v1/vectron.pb.h"
 
 // End-to-end tests of the placement driver: admin commands, and workers that join or leave.
 
@@ -117,11 +119,13 @@ TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
   CreateAndWait(Config("a", 1, 3));
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   const cluster::ClusterStatus status = Status();
-  ASSERT_EQ(status.groups.size(), 2u);
-  EXPECT_EQ(status.groups[0].group, kPlacementGroup);
-  EXPECT_EQ(status.groups[0].blocked_reason, "");
-  EXPECT_EQ(status.groups[1].replica_count, 3u);
-  EXPECT_EQ(status.groups[1].blocked_reason, "has 1 of 3 replicas: 2 more workers are needed");
+  ASSERT_EQ(status.groups_size(), 2);
+  // The placement group is not a shard, so it has no shard id or hash range.
+  EXPECT_EQ(status.groups(0).shard_id(), 0u);
+  EXPECT_EQ(status.groups(0).hash_last(), 0u);
+  EXPECT_EQ(status.groups(0).blocked_reason(), "");
+  EXPECT_EQ(status.groups(1).replica_count(), 3u);
+  EXPECT_EQ(status.groups(1).blocked_reason(), "has 1 of 3 replicas: 2 more workers are needed");
   const Nodes all{NodeId(1), Join(2), Join(3)};
   EXPECT_TRUE(HeartbeatUntil(all, [&] { return Members() == all; }));
   EXPECT_EQ(Map()->collections.at("a").shards[0].epoch, (Epoch{1, 2}));
@@ -148,19 +152,49 @@ TEST_F(ClusterChangeTest, StatusShowsLeadersAndLag) {
   CreateAndWait(Config("a", 1, 3));
   SendHeartbeats(all, all[0]);
   cluster::ClusterStatus status = Status();
-  EXPECT_EQ(status.placement_leader, NodeId(1));
-  ASSERT_EQ(status.groups.size(), 2u);
-  const cluster::ClusterStatus::Group& shard = status.groups[1];
-  EXPECT_EQ(shard.collection, "a");
-  EXPECT_EQ(shard.leader, NodeId(1));
-  EXPECT_EQ(shard.term, Term(1));
-  ASSERT_EQ(shard.replicas.size(), 3u);
-  for (const cluster::ClusterStatus::Replica& replica : shard.replicas) {
-    EXPECT_TRUE(replica.live);
-    EXPECT_EQ(replica.lag, replica.info.node == NodeId(1) ? 0u : 10u);
+  EXPECT_EQ(status.placement_leader_node_id(), 1u);
+  ASSERT_EQ(status.groups_size(), 2);
+  const v1::GroupStatus& shard = status.groups(1);
+  EXPECT_EQ(shard.collection(), "a");
+  EXPECT_EQ(shard.leader_node_id(), 1u);
+  EXPECT_EQ(shard.term(), 1u);
+  ASSERT_EQ(shard.replicas_size(), 3);
+  for (const v1::GroupStatus::Replica& replica : shard.replicas()) {
+    EXPECT_TRUE(replica.live());
+    EXPECT_EQ(replica.lag(), replica.node_id() == 1 ? 0u : 10u);
   }
-  ASSERT_EQ(status.nodes.size(), 3u);
-  EXPECT_EQ(status.nodes[2].replicas.size(), 1u);
+  ASSERT_EQ(status.workers_size(), 3);
+  EXPECT_EQ(status.workers(2).replicas_size(), 1);
+}
+
+TEST_F(ClusterChangeTest, StatusWithBinaryFailureMessageCanBeParsed) {
+  const Nodes all{NodeId(1), Join(2)};
+  SendHeartbeats(all, all[0]);
+  const cluster::ShardInfo shard = CreateAndWait(Config("a", 1, 1)).shards[0];
+  const cluster::ReplicaReport report{
+      .shard = shard.id, .replica = shard.replicas[0].replica, .failure = "bad \xff"};
+  ASSERT_TRUE(Heartbeat({shard.replicas[0].node, Map()->version, {report}}).ok());
+  cluster::ClusterStatus parsed;
+  ASSERT_TRUE(parsed.ParseFromString(Status().SerializeAsString()));
+  EXPECT_EQ(parsed.groups(1).replicas(0).failure(), "bad \\xff");
+}
+
+TEST(ClusterStatusTest, DescribesNodesShardsAndReplicas) {
+  cluster::ClusterStatus status;
+  const cluster::NodeInfo node{
+      .node = NodeId(3), .addresses = {"h:1", "h:2", "h:3"}, .roles = {false, true, true}};
+  const v1::WorkerStatus* worker = AddNodeStatus(node, {}, &status);
+  EXPECT_EQ(std::vector<int>(worker->roles().begin(), worker->roles().end()),
+            (std::vector<int>{v1::ROLE_WORKER, v1::ROLE_GATEWAY}));
+  EXPECT_EQ(worker->grpc_address(), "h:3");
+  v1::GroupStatus group;
+  FillShardStatus({.config = Config("c")}, {.id = ShardId(17), .range = {8, 15}, .epoch = {2, 5}},
+                  &group);
+  AddReplicaStatus({ReplicaId(4), NodeId(3), ReplicaState::kJoining}, &group);
+  EXPECT_EQ(group.ShortDebugString(),
+            "collection: \"c\" shard_id: 17 hash_first: 8 hash_last: 15 "
+            "epoch { version: 2 conf_version: 5 } "
+            "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING }");
 }
 
 TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
@@ -217,7 +251,7 @@ TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
             "address h:3 is in use by live node 3: use a different address, or stop that node and "
             "retry after 1 s");
   const Nodes others{all[0], all[1]};
-  ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().nodes[2].alive; }));
+  ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().workers(2).alive(); }));
   EXPECT_EQ(Join(33, "h:3"), NodeId(4));
   EXPECT_EQ(Map()->nodes[2].state, cluster::NodeState::kRemoved);
   const Nodes expected{all[0], all[1], NodeId(4)};
@@ -233,7 +267,7 @@ TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
   SendHeartbeats({NodeId(1)}, NodeId(1));
   SendHeartbeats({second}, second);
   ASSERT_TRUE(created.get().ok());
-  ASSERT_TRUE(HeartbeatUntil({NodeId(1)}, [&] { return !Status().nodes[1].alive; }));
+  ASSERT_TRUE(HeartbeatUntil({NodeId(1)}, [&] { return !Status().workers(1).alive(); }));
   // The node is started with an empty directory by mistake...
   EXPECT_EQ(Join(44, "h:2"), NodeId(3));
   EXPECT_EQ(Map()->nodes[1].state, cluster::NodeState::kUp);

@@ -1,9 +1,12 @@
 #include "placement/cluster_status.h"
 
+#include <absl/strings/escaping.h>
 #include <fmt/format.h>
+#include <simdjson.h>
 
 #include <algorithm>
 #include <map>
+#include <string>
 
 namespace vectron::placement {
 namespace {
@@ -12,53 +15,49 @@ namespace {
 // lags are normal: heartbeat intervals, elections and full queues cause them.
 constexpr std::chrono::seconds kLagReportThreshold{10};
 
-cluster::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
-                                                const ClusterView::Replica& replica) {
-  cluster::ClusterStatus::Replica out;
-  out.info = replica.info;
-  out.live = replica.live;
-  const bool is_leader =
-      group.leader.has_value() && &replica == &group.replicas[group.leader->replica];
-  if (is_leader) out.applied = group.leader->applied;
-  if (replica.report == nullptr) return out;
-  out.applied = replica.report->stats.applied;
-  out.store_bytes = replica.report->stats.store_bytes;
-  out.point_count = replica.report->stats.point_count;
-  out.failure = replica.report->failure;
-  if (group.leader.has_value()) {
-    const uint64_t leader_applied = group.leader->applied.value();
-    out.lag = leader_applied - std::min(leader_applied, out.applied.value());
-  }
-  return out;
+// Protobuf refuses to parse a string field that is not UTF-8, so one such byte in a node's report,
+// for example in a file name, would make the whole status unreadable.
+std::string EscapeUnlessUtf8(const std::string& text) {
+  return simdjson::validate_utf8(text) ? text : absl::CHexEscape(text);
 }
 
-cluster::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
-  cluster::ClusterStatus::Group out;
-  out.group = group.group;
-  out.epoch.conf_version = group.conf_version;
-  out.replica_count = group.target_size;
-  if (!group.is_placement()) {
-    out.collection = group.collection->config.name;
-    out.epoch = group.shard->epoch;
-    out.range = group.shard->range;
-  }
+void DescribeReplica(const ClusterView::Group& group, const ClusterView::Replica& replica,
+                     v1::GroupStatus::Replica* out) {
+  out->set_live(replica.live);
+  const bool is_leader =
+      group.leader.has_value() && &replica == &group.replicas[group.leader->replica];
+  if (is_leader) out->set_applied_index(group.leader->applied.value());
+  if (replica.report == nullptr) return;
+  out->set_applied_index(replica.report->stats.applied.value());
+  out->set_store_bytes(replica.report->stats.store_bytes);
+  out->set_point_count(replica.report->stats.point_count);
+  out->set_failure(EscapeUnlessUtf8(replica.report->failure));
   if (group.leader.has_value()) {
-    out.leader = group.replicas[group.leader->replica].info.node;
-    out.term = group.leader->term;
+    const uint64_t leader_applied = group.leader->applied.value();
+    out->set_lag(leader_applied - std::min(leader_applied, out->applied_index()));
+  }
+}
+
+void DescribeGroup(const ClusterView::Group& group, v1::GroupStatus* out) {
+  out->mutable_epoch()->set_conf_version(group.conf_version);
+  out->set_replica_count(group.target_size);
+  if (!group.is_placement()) FillShardStatus(*group.collection, *group.shard, out);
+  if (group.leader.has_value()) {
+    out->set_leader_node_id(group.replicas[group.leader->replica].info.node.value());
+    out->set_term(group.leader->term.value());
   }
   const size_t live = group.live_voter_count();
   if (!group.leader.has_value() && 2 * live <= group.voter_count()) {
-    out.blocked_reason =
-        fmt::format("no quorum: only {} of {} members are alive", live, group.voter_count());
+    out->set_blocked_reason(
+        fmt::format("no quorum: only {} of {} members are alive", live, group.voter_count()));
   } else if (!group.leader.has_value() && !group.has_quorum_after_change()) {
-    out.blocked_reason =
+    out->set_blocked_reason(
         "a membership change is in progress, and the new members have no quorum: restart their "
-        "nodes, or see `vectron admin recover-shard`";
+        "nodes, or see `vectron admin recover-shard`");
   }
   for (const ClusterView::Replica& replica : group.replicas) {
-    out.replicas.push_back(DescribeReplica(group, replica));
+    DescribeReplica(group, replica, AddReplicaStatus(replica.info, out));
   }
-  return out;
 }
 
 // Describes the first of the group's nodes that has a disk or memory problem; empty if none has.
@@ -81,15 +80,15 @@ std::string DescribeResourceAlarm(const ClusterView::Group& group, const Cluster
 }
 
 // Describes the first lagging replica; empty if there is none.
-std::string DescribeLag(const cluster::ClusterStatus::Group& group, const LagMeter& lags,
+std::string DescribeLag(GroupId id, const v1::GroupStatus& group, const LagMeter& lags,
                         TimePoint now) {
-  for (const cluster::ClusterStatus::Replica& replica : group.replicas) {
-    const Duration lag = lags.LagOf(group.group, replica.info.replica, now);
+  for (const v1::GroupStatus::Replica& replica : group.replicas()) {
+    const Duration lag = lags.LagOf(id, ReplicaId(replica.replica_id()), now);
     if (lag < kLagReportThreshold) continue;
     return fmt::format(
         "the replica on node {} has lagged behind its leader for {} s and is {} entries behind",
-        replica.info.node.value(), std::chrono::duration_cast<std::chrono::seconds>(lag).count(),
-        replica.lag);
+        replica.node_id(), std::chrono::duration_cast<std::chrono::seconds>(lag).count(),
+        replica.lag());
   }
   return {};
 }
@@ -100,33 +99,80 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
                                        const Liveness& liveness, const LagMeter& lags,
                                        TimePoint now) {
   cluster::ClusterStatus status;
-  status.cluster_id = view.catalog().cluster_id;
-  status.map_version = view.catalog().map_version;
-  status.cluster_version = view.catalog().cluster_version;
+  status.set_cluster_id(view.catalog().cluster_id);
+  status.set_map_version(view.catalog().map_version);
+  status.set_cluster_version(view.catalog().cluster_version);
   for (const ClusterView::Node& node : view.nodes()) {
-    cluster::ClusterStatus::Node& out = status.nodes.emplace_back();
-    out.info = *node.info;
-    out.alive = node.alive;
+    v1::WorkerStatus* out = AddNodeStatus(*node.info, liveness.Replicas(node.info->node), &status);
+    out->set_alive(node.alive);
     if (const auto last_contact = liveness.LastContact(node.info->node)) {
-      out.last_heartbeat_ms_ago =
-          std::chrono::duration_cast<std::chrono::milliseconds>(now - *last_contact).count();
+      out->set_last_heartbeat_ms_ago(
+          std::chrono::duration_cast<std::chrono::milliseconds>(now - *last_contact).count());
     }
-    out.replicas = liveness.Replicas(node.info->node);
-    std::erase_if(out.replicas, [](const cluster::ReplicaReport& report) {
-      return GroupOf(report.shard) == kPlacementGroup;
-    });
   }
   std::map<GroupId, const std::string*> reasons;
   for (const BlockedGroup& blocked : plan.blocked) reasons[blocked.group] = &blocked.reason;
   for (const ClusterView::Group& group : view.groups()) {
-    cluster::ClusterStatus::Group& out = status.groups.emplace_back(DescribeGroup(group));
-    const auto reason = reasons.find(group.group);
-    if (reason != reasons.end()) out.blocked_reason = *reason->second;
-    if (out.blocked_reason.empty()) out.blocked_reason = DescribeResourceAlarm(group, view);
-    if (out.blocked_reason.empty()) out.blocked_reason = DescribeLag(out, lags, now);
+    v1::GroupStatus* out = status.add_groups();
+    DescribeGroup(group, out);
+    std::string& reason = *out->mutable_blocked_reason();
+    const auto planned = reasons.find(group.group);
+    if (planned != reasons.end()) reason = EscapeUnlessUtf8(*planned->second);
+    if (reason.empty()) reason = DescribeResourceAlarm(group, view);
+    if (reason.empty()) reason = DescribeLag(group.group, *out, lags, now);
+    if (group.is_placement() && out->has_leader_node_id()) {
+      status.set_placement_leader_node_id(out->leader_node_id());
+    }
   }
-  status.placement_leader = status.groups.front().leader;
   return status;
+}
+
+v1::WorkerStatus* AddNodeStatus(const cluster::NodeInfo& info,
+                                const std::vector<cluster::ReplicaReport>& reports,
+                                cluster::ClusterStatus* status) {
+  v1::WorkerStatus* out = status->add_workers();
+  out->set_node_id(info.node.value());
+  out->set_internal_address(EscapeUnlessUtf8(info.addresses.internal));
+  out->set_http_address(EscapeUnlessUtf8(info.addresses.http));
+  out->set_grpc_address(EscapeUnlessUtf8(info.addresses.grpc));
+  if (info.roles.placement) out->add_roles(v1::ROLE_PLACEMENT);
+  if (info.roles.worker) out->add_roles(v1::ROLE_WORKER);
+  if (info.roles.gateway) out->add_roles(v1::ROLE_GATEWAY);
+  out->set_state(static_cast<v1::WorkerState>(info.state));
+  for (const auto& [key, value] : info.labels) (*out->mutable_labels())[key] = value;
+  out->set_version_min(info.versions.min);
+  out->set_version_max(info.versions.max);
+  for (const cluster::ReplicaReport& report : reports) {
+    if (GroupOf(report.shard) == kPlacementGroup) continue;
+    v1::ReplicaStatus* replica = out->add_replicas();
+    replica->set_shard_id(report.shard.value());
+    replica->set_replica_id(report.replica.value());
+    replica->set_is_leader(report.is_leader);
+    replica->set_term(report.term.value());
+    replica->set_applied_index(report.stats.applied.value());
+    replica->set_failure(EscapeUnlessUtf8(report.failure));
+    cluster::FillStats(report.stats, replica->mutable_stats());
+  }
+  return out;
+}
+
+void FillShardStatus(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
+                     v1::GroupStatus* out) {
+  out->set_collection(collection.config.name);
+  out->set_shard_id(shard.id.value());
+  out->set_hash_first(shard.range.first);
+  out->set_hash_last(shard.range.last);
+  out->mutable_epoch()->set_version(shard.epoch.version);
+  out->mutable_epoch()->set_conf_version(shard.epoch.conf_version);
+}
+
+v1::GroupStatus::Replica* AddReplicaStatus(const cluster::ShardReplica& info,
+                                           v1::GroupStatus* group) {
+  v1::GroupStatus::Replica* out = group->add_replicas();
+  out->set_replica_id(info.replica.value());
+  out->set_node_id(info.node.value());
+  out->set_state(static_cast<v1::MemberState>(info.state));
+  return out;
 }
 
 }  // namespace vectron::placement

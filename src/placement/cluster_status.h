@@ -1,11 +1,14 @@
 #pragma once
 
+#include <vector>
+
 #include "base/clock.h"
 #include "cluster/placement_api.h"
 #include "placement/cluster_view.h"
 #include "placement/lag_meter.h"
 #include "placement/liveness.h"
 #include "placement/scheduler.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::placement {
 
@@ -15,5 +18,14 @@ namespace vectron::placement {
 cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
                                        const Liveness& liveness, const LagMeter& lags,
                                        TimePoint now);
+
+// These fill in the parts of a status that do not depend on who observes the cluster.
+v1::WorkerStatus* AddNodeStatus(const cluster::NodeInfo& info,
+                                const std::vector<cluster::ReplicaReport>& reports,
+                                cluster::ClusterStatus* status);
+void FillShardStatus(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
+                     v1::GroupStatus* out);
+v1::GroupStatus::Replica* AddReplicaStatus(const cluster::ShardReplica& info,
+                                           v1::GroupStatus* group);
 
 }  // namespace vectron::placement

@@ -33,7 +33,7 @@ class LagMeterTest : public ::testing::Test {
   }
   // The shard's message in the cluster status.
   std::string StatusMessage() const {
-    return DescribeCluster(View(), {}, liveness_, meter_, now_).groups[1].blocked_reason;
+    return DescribeCluster(View(), {}, liveness_, meter_, now_).groups(1).blocked_reason();
   }
   Duration Lag() const {
     return meter_.LagOf(GroupOf(shard_.id), shard_.replicas[1].replica, now_);

@@ -483,12 +483,12 @@ TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
   const auto status = SyncCall<cluster::ClusterStatus>(
       [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
   ASSERT_TRUE(status.ok());
-  EXPECT_EQ(status->placement_leader, NodeId(1));
-  ASSERT_EQ(status->nodes.size(), 1u);
-  EXPECT_TRUE(status->nodes[0].alive);
-  EXPECT_TRUE(status->nodes[0].last_heartbeat_ms_ago.has_value());
-  EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
-  EXPECT_EQ(status->nodes[0].info.addresses.internal, "h:1");
+  EXPECT_EQ(status->placement_leader_node_id(), 1u);
+  ASSERT_EQ(status->workers_size(), 1);
+  EXPECT_TRUE(status->workers(0).alive());
+  EXPECT_TRUE(status->workers(0).has_last_heartbeat_ms_ago());
+  EXPECT_EQ(status->workers(0).replicas_size(), 3);
+  EXPECT_EQ(status->workers(0).internal_address(), "h:1");
 }
 
 // The driver's periodic maintenance task and its heartbeat handler both ask the Raft host who the
@@ -511,7 +511,7 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
     const auto status = SyncCall<cluster::ClusterStatus>(
         [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
     ASSERT_TRUE(status.ok()) << status.status();
-    EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
+    EXPECT_EQ(status->workers(0).replicas_size(), 3);
     Mutex mutex;
     CondVar never_notified;
     MutexLock lock(mutex);

@@ -14,7 +14,7 @@ vectron_library(vectron_worker
     worker.cc
     worker_metrics.cc
     admission_control.cc
-  DEPS vectron_model vectron_consensus vectron_shard vectron_storage)
+  DEPS vectron_model vectron_consensus vectron_proto_v1 vectron_shard vectron_storage)
 
 if(VECTRON_BUILD_TESTS)
   vectron_test(worker_test

@@ -4,68 +4,8 @@
 
 #include <algorithm>
 
-#include "api/grpc/grpc_convert.h"
-
 namespace vectron::api {
 namespace {
-
-void FillReplicaStatus(const cluster::ReplicaReport& replica, v1::ReplicaStatus* out) {
-  out->set_shard_id(replica.shard.value());
-  out->set_replica_id(replica.replica.value());
-  out->set_is_leader(replica.is_leader);
-  out->set_term(replica.term.value());
-  out->set_applied_index(replica.stats.applied.value());
-  out->set_failure(replica.failure);
-  FillStats(replica.stats, out->mutable_stats());
-}
-
-void FillNode(const cluster::ClusterStatus::Node& node, v1::WorkerStatus* out) {
-  out->set_node_id(node.info.node.value());
-  out->set_internal_address(node.info.addresses.internal);
-  out->set_http_address(node.info.addresses.http);
-  out->set_grpc_address(node.info.addresses.grpc);
-  if (node.info.roles.placement) out->add_roles(v1::ROLE_PLACEMENT);
-  if (node.info.roles.worker) out->add_roles(v1::ROLE_WORKER);
-  if (node.info.roles.gateway) out->add_roles(v1::ROLE_GATEWAY);
-  out->set_state(static_cast<v1::WorkerState>(node.info.state));
-  for (const auto& [key, value] : node.info.labels) (*out->mutable_labels())[key] = value;
-  out->set_version_min(node.info.versions.min);
-  out->set_version_max(node.info.versions.max);
-  out->set_alive(node.alive);
-  if (node.last_heartbeat_ms_ago.has_value()) {
-    out->set_last_heartbeat_ms_ago(*node.last_heartbeat_ms_ago);
-  }
-  for (const cluster::ReplicaReport& replica : node.replicas) {
-    FillReplicaStatus(replica, out->add_replicas());
-  }
-}
-
-void FillGroup(const cluster::ClusterStatus::Group& group, v1::GroupStatus* out) {
-  if (!group.collection.empty()) {
-    out->set_collection(group.collection);
-    out->set_shard_id(group.group.value());
-    out->set_hash_first(group.range.first);
-    out->set_hash_last(group.range.last);
-  }
-  out->mutable_epoch()->set_version(group.epoch.version);
-  out->mutable_epoch()->set_conf_version(group.epoch.conf_version);
-  if (group.leader.has_value()) out->set_leader_node_id(group.leader->value());
-  out->set_term(group.term.value());
-  out->set_replica_count(group.replica_count);
-  out->set_blocked_reason(group.blocked_reason);
-  for (const cluster::ClusterStatus::Replica& replica : group.replicas) {
-    v1::GroupStatus::Replica* message = out->add_replicas();
-    message->set_replica_id(replica.info.replica.value());
-    message->set_node_id(replica.info.node.value());
-    message->set_state(static_cast<v1::MemberState>(replica.info.state));
-    message->set_live(replica.live);
-    message->set_applied_index(replica.applied.value());
-    message->set_lag(replica.lag);
-    message->set_point_count(replica.point_count);
-    message->set_store_bytes(replica.store_bytes);
-    message->set_failure(replica.failure);
-  }
-}
 
 StatusOr<Access> ToAccess(v1::AccessLevel level) {
   if (v1::AccessLevel_IsValid(level)) return static_cast<Access>(level);
@@ -73,19 +13,6 @@ StatusOr<Access> ToAccess(v1::AccessLevel level) {
 }
 
 }  // namespace
-
-void FillClusterStatus(const cluster::ClusterStatus& status, v1::ClusterStatusResponse* out) {
-  out->set_cluster_id(status.cluster_id);
-  out->set_map_version(status.map_version);
-  out->set_cluster_version(status.cluster_version);
-  if (status.placement_leader.has_value()) {
-    out->set_placement_leader_node_id(status.placement_leader->value());
-  }
-  for (const cluster::ClusterStatus::Node& node : status.nodes) FillNode(node, out->add_workers());
-  for (const cluster::ClusterStatus::Group& group : status.groups)
-    FillGroup(group, out->add_groups());
-  out->set_placement_error(status.placement_error);
-}
 
 void FillVerifyReport(const gateway::VerifyReport& report, v1::VerifyShardResponse* out) {
   out->set_log_index(report.index.value());

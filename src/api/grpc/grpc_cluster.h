@@ -10,9 +10,6 @@
 
 namespace vectron::api {
 
-void FillClusterStatus(const cluster::ClusterStatus& status,
-                       ::vectron::v1::ClusterStatusResponse* out);
-
 void FillVerifyReport(const gateway::VerifyReport& report, ::vectron::v1::VerifyShardResponse* out);
 void FillCompactReport(const gateway::CompactReport& report,
                        ::vectron::v1::CompactShardResponse* out);

@@ -8,46 +8,6 @@ namespace {
 
 namespace v1 = ::vectron::v1;
 
-TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
-  cluster::ClusterStatus status;
-  cluster::ClusterStatus::Node& node = status.nodes.emplace_back();
-  node.info.node = NodeId(3);
-  node.info.addresses = {"h:1", "h:2", "h:3"};
-  node.info.roles = {false, true, true};
-  status.groups.emplace_back().group = kPlacementGroup;
-  cluster::ClusterStatus::Group& group = status.groups.emplace_back();
-  group.collection = "c";
-  group.group = GroupId(17);
-  group.epoch = {2, 5};
-  group.range = {8, 15};
-  group.replica_count = 3;
-  group.term = Term(6);
-  group.blocked_reason = "more workers";
-  cluster::ClusterStatus::Replica& replica = group.replicas.emplace_back();
-  replica.info = {ReplicaId(4), NodeId(3), cluster::ReplicaState::kJoining};
-  replica.live = true;
-  replica.applied = LogIndex(100);
-  replica.lag = 7;
-  replica.point_count = 50;
-  replica.store_bytes = 4096;
-  replica.failure = "corrupt";
-
-  v1::ClusterStatusResponse message;
-  FillClusterStatus(status, &message);
-  EXPECT_THAT(message.workers(0).roles(), testing::ElementsAre(v1::ROLE_WORKER, v1::ROLE_GATEWAY));
-  EXPECT_EQ(message.workers(0).grpc_address(), "h:3");
-  ASSERT_EQ(message.groups_size(), 2);
-  // The placement driver's Raft group is not a shard, so it has no shard id or hash range.
-  EXPECT_EQ(message.groups(0).shard_id(), 0u);
-  EXPECT_EQ(message.groups(0).hash_last(), 0u);
-  EXPECT_EQ(message.groups(1).ShortDebugString(),
-            "collection: \"c\" shard_id: 17 hash_first: 8 hash_last: 15 "
-            "epoch { version: 2 conf_version: 5 } term: 6 "
-            "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING live: true "
-            "applied_index: 100 lag: 7 point_count: 50 store_bytes: 4096 failure: \"corrupt\" } "
-            "replica_count: 3 blocked_reason: \"more workers\"");
-}
-
 TEST(GrpcClusterTest, ConvertsEveryKindOfChange) {
   const auto convert = [](auto fill) {
     v1::ChangeClusterRequest request;

@@ -484,15 +484,6 @@ void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out) {
   }
 }
 
-void FillStats(const ShardStats& stats, v1::Stats* out) {
-  out->set_point_count(stats.point_count);
-  out->set_indexed_vector_count(stats.indexed_vector_count);
-  out->set_unindexed_vector_count(stats.unindexed_vector_count);
-  out->set_unindexed_payload_count(stats.unindexed_payload_count);
-  out->set_index_bytes(stats.index_bytes);
-  out->set_store_bytes(stats.store_bytes);
-}
-
 void FillFailedShards(const gateway::CollectionInfoWithStats& report,
                       v1::GetCollectionResponse* out) {
   for (const auto& [shard, status] : report.failed_shards) {

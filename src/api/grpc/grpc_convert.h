@@ -62,7 +62,6 @@ void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out);
 void FillRecord(Record record, v1::Record* out);
 void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);
 void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out);
-void FillStats(const ShardStats& stats, v1::Stats* out);
 void FillFailedShards(const gateway::CollectionInfoWithStats& report,
                       v1::GetCollectionResponse* out);
 

@@ -354,7 +354,7 @@ class GrpcService final : public ClientService {
         MakeCallback<gateway::CollectionInfoWithStats>(
             call, [call](const gateway::CollectionInfoWithStats& report) {
               FillCollection(report.info, call->response()->mutable_collection());
-              FillStats(report.stats, call->response()->mutable_stats());
+              cluster::FillStats(report.stats, call->response()->mutable_stats());
               FillFailedShards(report, call->response());
             }));
   }
@@ -420,9 +420,8 @@ class GrpcService final : public ClientService {
   void ClusterStatus(ClusterStatusCall* call) {
     SessionOf(call)->ClusterStatus(
         call->DeadlineFromNow(*options_.clock),
-        MakeCallback<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& s) {
-          FillClusterStatus(s, call->response());
-        }));
+        MakeCallback<cluster::ClusterStatus>(
+            call, [call](const cluster::ClusterStatus& s) { *call->response() = s; }));
   }
 
   void ChangeCluster(ChangeClusterCall* call) {

@@ -1,20 +1,23 @@
 #include "api/rest/testing/rest_fixture.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::api::rest {
 namespace {
 
-using cluster::ReplicaState;
 using testing::HasSubstr;
 using testing::MatchesRegex;
 
 class ClusterRoutesTest : public RestFixture {
  protected:
   using Status = cluster::ClusterStatus;
+  using Replica = v1::GroupStatus::Replica;
 
-  static Status::Replica ReplicaOnNode(uint64_t node, ReplicaState state = ReplicaState::kMember) {
-    Status::Replica replica;
-    replica.info = {ReplicaId(node), NodeId(node), state};
-    replica.live = true;
+  static Replica* AddReplica(v1::GroupStatus* group, uint64_t node,
+                             v1::MemberState state = v1::MEMBER_STATE_MEMBER) {
+    Replica* replica = group->add_replicas();
+    replica->set_node_id(node);
+    replica->set_state(state);
+    replica->set_live(true);
     return replica;
   }
 
@@ -22,27 +25,26 @@ class ClusterRoutesTest : public RestFixture {
   // which is the Raft group that stores the cluster's metadata.
   static Status Cluster() {
     Status status;
+    v1::GroupStatus* group = status.add_groups();
+    group->set_leader_node_id(2);
+    group->set_term(7);
     for (uint64_t id = 1; id <= 3; ++id) {
-      Status::Node& node = status.nodes.emplace_back();
-      node.info.node = NodeId(id);
-      node.info.addresses.internal = fmt::format("10.0.0.{}:6335", id);
-      node.alive = true;
+      v1::WorkerStatus* node = status.add_workers();
+      node->set_node_id(id);
+      node->set_internal_address(fmt::format("10.0.0.{}:6335", id));
+      node->set_state(v1::WORKER_STATE_UP);
+      node->set_alive(true);
+      AddReplica(group, id);
     }
-    Status::Group& group = status.groups.emplace_back();
-    group.group = kPlacementGroup;
-    group.leader = NodeId(2);
-    group.term = Term(7);
-    group.replicas = {ReplicaOnNode(1), ReplicaOnNode(2), ReplicaOnNode(3)};
-    group.replicas[1].applied = LogIndex(41);
+    group->mutable_replicas(1)->set_applied_index(41);
     return status;
   }
 
-  static Status::Group Shard(uint64_t id, std::vector<Status::Replica> replicas) {
-    Status::Group group;
-    group.collection = "c";
-    group.group = GroupId(id);
-    group.leader = NodeId(2);
-    group.replicas = std::move(replicas);
+  static v1::GroupStatus* AddShard(Status* status, uint64_t id, const char* collection = "c") {
+    v1::GroupStatus* group = status->add_groups();
+    group->set_collection(collection);
+    group->set_shard_id(id);
+    group->set_leader_node_id(2);
     return group;
   }
 };
@@ -53,9 +55,9 @@ TEST_F(ClusterRoutesTest, StandaloneNodeReportsClusterDisabled) {
 
 TEST_F(ClusterRoutesTest, ReportsPeersAndRaftState) {
   Status status = Cluster();
-  status.nodes[2].info.state = cluster::NodeState::kRemoved;
+  status.mutable_workers(2)->set_state(v1::WORKER_STATE_REMOVED);
   // Node 4 has no address. A node loses its address when another node registers with the same one.
-  status.nodes.emplace_back().info.node = NodeId(4);
+  status.add_workers()->set_node_id(4);
   gateway_.SetClusterStatus(status);
   const std::string result = Result("GET", "/cluster");
   EXPECT_THAT(result,
@@ -68,8 +70,8 @@ TEST_F(ClusterRoutesTest, ReportsPeersAndRaftState) {
   EXPECT_THAT(result.substr(update, 24),
               MatchesRegex("[0-9]+-[0-9]+-[0-9]+T[0-9]+:[0-9]+:[0-9]+.[0-9]+Z"));
 
-  status.groups[0].replicas.erase(status.groups[0].replicas.begin());
-  status.groups[0].leader.reset();
+  status.mutable_groups(0)->mutable_replicas()->DeleteSubrange(0, 1);
+  status.mutable_groups(0)->clear_leader_node_id();
   gateway_.SetClusterStatus(status);
   EXPECT_THAT(Result("GET", "/cluster"),
               HasSubstr(R"("leader":null,"role":null,"is_voter":false})"));
@@ -78,13 +80,14 @@ TEST_F(ClusterRoutesTest, ReportsPeersAndRaftState) {
 
 TEST_F(ClusterRoutesTest, ReportsShardLocationsAndTransfers) {
   Status status = Cluster();
-  status.groups.push_back(Shard(16, {ReplicaOnNode(1, ReplicaState::kLeaving), ReplicaOnNode(2),
-                                     ReplicaOnNode(3, ReplicaState::kJoining)}));
-  status.groups.back().replicas[0].point_count = 12;
-  status.groups.push_back(Shard(17, {ReplicaOnNode(2), ReplicaOnNode(3, ReplicaState::kJoining)}));
-  status.groups.back().replicas[1].live = false;
-  status.groups.push_back(Shard(18, {ReplicaOnNode(1)}));
-  status.groups.back().collection = "other";
+  v1::GroupStatus* moving = AddShard(&status, 16);
+  AddReplica(moving, 1, v1::MEMBER_STATE_LEAVING)->set_point_count(12);
+  AddReplica(moving, 2);
+  AddReplica(moving, 3, v1::MEMBER_STATE_JOINING);
+  v1::GroupStatus* growing = AddShard(&status, 17);
+  AddReplica(growing, 2);
+  AddReplica(growing, 3, v1::MEMBER_STATE_JOINING)->set_live(false);
+  AddReplica(AddShard(&status, 18, "other"), 1);
   gateway_.SetClusterStatus(status);
   EXPECT_EQ(Result("GET", "/collections/c/cluster"),
             R"({"peer_id":1,"shard_count":2,)"
@@ -100,22 +103,33 @@ TEST_F(ClusterRoutesTest, ReportsShardLocationsAndTransfers) {
 
 TEST_F(ClusterRoutesTest, StatusReportsNodesLeadersAndLag) {
   Status status = Cluster();
-  status.nodes[0].info.addresses.http = "10.0.0.1:6333";
-  status.nodes[0].replicas.resize(2, {.stats = {.index_bytes = 5, .store_bytes = 7}});
-  status.nodes[1].info.state = cluster::NodeState::kDraining;
-  status.nodes[1].info.roles = {.placement = false, .worker = true, .gateway = false};
-  status.nodes[1].alive = false;
-  status.nodes[2].info.state = cluster::NodeState::kRemoved;
-  status.groups[0] = {.group = kPlacementGroup, .replica_count = 3};
-  Status::Group& shard = status.groups.emplace_back(
-      Shard(16, {ReplicaOnNode(1, ReplicaState::kJoining), ReplicaOnNode(2)}));
-  shard.replica_count = 2;
-  shard.blocked_reason = "no spare node";
-  shard.replicas[0].lag = 4;
-  shard.replicas[0].point_count = 9;
-  shard.replicas[1].live = false;
-  shard.replicas[1].failure = "corrupt";
-  status.placement_error = "no quorum";
+  v1::WorkerStatus* first = status.mutable_workers(0);
+  first->set_http_address("10.0.0.1:6333");
+  for (const v1::Role role : {v1::ROLE_PLACEMENT, v1::ROLE_WORKER, v1::ROLE_GATEWAY}) {
+    first->add_roles(role);
+  }
+  for (int i = 0; i < 2; ++i) {
+    v1::Stats* stats = first->add_replicas()->mutable_stats();
+    stats->set_index_bytes(5);
+    stats->set_store_bytes(7);
+  }
+  v1::WorkerStatus* second = status.mutable_workers(1);
+  second->set_state(v1::WORKER_STATE_DRAINING);
+  second->add_roles(v1::ROLE_WORKER);
+  second->set_alive(false);
+  status.mutable_workers(2)->set_state(v1::WORKER_STATE_REMOVED);
+  status.mutable_groups(0)->Clear();
+  status.mutable_groups(0)->set_replica_count(3);
+  v1::GroupStatus* shard = AddShard(&status, 16);
+  shard->set_replica_count(2);
+  shard->set_blocked_reason("no spare node");
+  Replica* joining = AddReplica(shard, 1, v1::MEMBER_STATE_JOINING);
+  joining->set_lag(4);
+  joining->set_point_count(9);
+  Replica* failed = AddReplica(shard, 2);
+  failed->set_live(false);
+  failed->set_failure("corrupt");
+  status.set_placement_error("no quorum");
   gateway_.SetClusterStatus(status);
   EXPECT_EQ(
       Result("GET", "/cluster/status"),

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <google/protobuf/arena.h>
+#include <google/protobuf/empty.pb.h>
 #include <google/protobuf/message.h>
 
+#include <concepts>
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -14,10 +16,10 @@
 namespace vectron::cluster {
 
 // The request type of a method without arguments.
-struct EmptyRequest {};
+using EmptyRequest = google::protobuf::Empty;
 
-// Maps a request or response to its protobuf message. To make a type T serializable, specialize
-// this with `using Type = peer::Message;` and declare these functions in this namespace:
+// Maps a request or response struct to its protobuf message. To make a struct T serializable,
+// specialize this with `using Type = peer::Message;` and declare these functions in this namespace:
 //
 //   void ToProto(const T& value, peer::Message* out);
 //   Status FromProto(const peer::Message& message, T* out);
@@ -88,6 +90,20 @@ StatusOr<T> Decode(std::string_view bytes) {
   if (status.ok()) return value;
   return InvalidArgument("invalid " + message.get()->GetTypeName() + ": " +
                          std::string(status.message()));
+}
+
+// A request or response that is itself a message needs no conversion.
+template <std::derived_from<google::protobuf::Message> T>
+std::string Encode(const T& message) {
+  return message.SerializeAsString();
+}
+
+template <std::derived_from<google::protobuf::Message> T>
+StatusOr<T> Decode(std::string_view bytes) {
+  T message;
+  VECTRON_RETURN_IF_ERROR(ParseBounded(bytes, &message));
+  message.DiscardUnknownFields();
+  return message;
 }
 
 }  // namespace vectron::cluster

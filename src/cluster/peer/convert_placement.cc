@@ -40,70 +40,6 @@ Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
   return cluster::FromProto(in.stats(), &out->stats);
 }
 
-void WriteNodeStatus(const ClusterStatus::Node& node, peer::ClusterStatus::Node* out) {
-  catalog_proto::ToProto(node.info, out->mutable_info());
-  out->set_alive(node.alive);
-  if (node.last_heartbeat_ms_ago.has_value()) {
-    out->set_last_heartbeat_ms_ago(*node.last_heartbeat_ms_ago);
-  }
-  for (const ReplicaReport& report : node.replicas) WriteReport(report, out->add_replicas());
-}
-
-Status ReadNodeStatus(const peer::ClusterStatus::Node& in, ClusterStatus::Node* out) {
-  VECTRON_ASSIGN_OR_RETURN(out->info, catalog_proto::FromProto(in.info()));
-  out->alive = in.alive();
-  if (in.has_last_heartbeat_ms_ago()) out->last_heartbeat_ms_ago = in.last_heartbeat_ms_ago();
-  for (const peer::ReplicaReport& report : in.replicas()) {
-    VECTRON_RETURN_IF_ERROR(ReadReport(report, &out->replicas.emplace_back()));
-  }
-  return OkStatus();
-}
-
-void WriteGroupStatus(const ClusterStatus::Group& group, peer::ClusterStatus::Group* out) {
-  out->set_collection(group.collection);
-  out->set_group(group.group.value());
-  out->set_range_version(group.epoch.version);
-  out->set_conf_version(group.epoch.conf_version);
-  out->set_replica_count(group.replica_count);
-  if (group.leader.has_value()) out->set_leader(group.leader->value());
-  out->set_term(group.term.value());
-  out->set_blocked_reason(group.blocked_reason);
-  out->set_hash_first(group.range.first);
-  out->set_hash_last(group.range.last);
-  for (const ClusterStatus::Replica& replica : group.replicas) {
-    peer::ClusterStatus::Replica* message = out->add_replicas();
-    catalog_proto::ToProto(replica.info, message->mutable_info());
-    message->set_live(replica.live);
-    message->set_applied(replica.applied.value());
-    message->set_lag(replica.lag);
-    message->set_store_bytes(replica.store_bytes);
-    message->set_failure(replica.failure);
-    message->set_point_count(replica.point_count);
-  }
-}
-
-Status ReadGroupStatus(const peer::ClusterStatus::Group& in, ClusterStatus::Group* out) {
-  out->collection = in.collection();
-  out->group = GroupId(in.group());
-  out->epoch = {in.range_version(), in.conf_version()};
-  out->replica_count = in.replica_count();
-  if (in.has_leader()) out->leader = NodeId(in.leader());
-  out->term = Term(in.term());
-  out->blocked_reason = in.blocked_reason();
-  out->range = {in.hash_first(), in.hash_last()};
-  for (const peer::ClusterStatus::Replica& message : in.replicas()) {
-    ClusterStatus::Replica& replica = out->replicas.emplace_back();
-    VECTRON_ASSIGN_OR_RETURN(replica.info, catalog_proto::FromProto(message.info()));
-    replica.live = message.live();
-    replica.applied = LogIndex(message.applied());
-    replica.lag = message.lag();
-    replica.store_bytes = message.store_bytes();
-    replica.failure = message.failure();
-    replica.point_count = message.point_count();
-  }
-  return OkStatus();
-}
-
 // A visitor for ClusterChange.
 struct ClusterChangeWriter {
   void operator()(const SetReplicationFactor& change) const {
@@ -208,10 +144,6 @@ StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
 }
 
 }  // namespace
-
-void ToProto(const EmptyRequest&, google::protobuf::Empty*) {}
-
-Status FromProto(const google::protobuf::Empty&, EmptyRequest*) { return OkStatus(); }
 
 void ToProto(const std::string& value, google::protobuf::BytesValue* out) { out->set_value(value); }
 
@@ -414,35 +346,6 @@ Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
     out->transfers.push_back(
         {ShardId(transfer.shard()), Term(transfer.term()), ReplicaId(transfer.to())});
   }
-  return OkStatus();
-}
-
-void ToProto(const ClusterStatus& status, peer::ClusterStatus* out) {
-  out->set_cluster_id(status.cluster_id);
-  out->set_map_version(status.map_version);
-  out->set_cluster_version(status.cluster_version);
-  if (status.placement_leader.has_value()) {
-    out->set_placement_leader(status.placement_leader->value());
-  }
-  for (const ClusterStatus::Node& node : status.nodes) WriteNodeStatus(node, out->add_nodes());
-  for (const ClusterStatus::Group& group : status.groups) {
-    WriteGroupStatus(group, out->add_groups());
-  }
-  out->set_placement_error(status.placement_error);
-}
-
-Status FromProto(const peer::ClusterStatus& in, ClusterStatus* out) {
-  out->cluster_id = in.cluster_id();
-  out->map_version = in.map_version();
-  out->cluster_version = in.cluster_version();
-  if (in.has_placement_leader()) out->placement_leader = NodeId(in.placement_leader());
-  for (const peer::ClusterStatus::Node& node : in.nodes()) {
-    VECTRON_RETURN_IF_ERROR(ReadNodeStatus(node, &out->nodes.emplace_back()));
-  }
-  for (const peer::ClusterStatus::Group& group : in.groups()) {
-    VECTRON_RETURN_IF_ERROR(ReadGroupStatus(group, &out->groups.emplace_back()));
-  }
-  out->placement_error = in.placement_error();
   return OkStatus();
 }
 

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <google/protobuf/empty.pb.h>
 #include <google/protobuf/wrappers.pb.h>
 
 #include <cstdint>
@@ -16,7 +15,6 @@
 
 namespace vectron::cluster {
 
-VECTRON_DECLARE_PROTO(EmptyRequest, google::protobuf::Empty);
 VECTRON_DECLARE_PROTO(std::string, google::protobuf::BytesValue);
 VECTRON_DECLARE_PROTO(uint64_t, google::protobuf::UInt64Value);
 VECTRON_DECLARE_PROTO(bool, google::protobuf::BoolValue);
@@ -30,6 +28,5 @@ VECTRON_DECLARE_PROTO(RegisterRequest, peer::RegisterRequest);
 VECTRON_DECLARE_PROTO(RegisterResponse, peer::RegisterResponse);
 VECTRON_DECLARE_PROTO(HeartbeatRequest, peer::HeartbeatRequest);
 VECTRON_DECLARE_PROTO(HeartbeatResponse, peer::HeartbeatResponse);
-VECTRON_DECLARE_PROTO(ClusterStatus, peer::ClusterStatus);
 
 }  // namespace vectron::cluster

@@ -15,7 +15,7 @@
 
 namespace vectron::cluster {
 
-// The server side of a unary gRPC call whose request and response are plain C++ structs
+// The server side of a unary gRPC call whose request and response may be plain C++ structs
 // instead of protobuf messages. The functions in convert.h serialize them.
 template <typename Request, typename Response>
 class PeerUnaryCall final : public net::CallHandler {

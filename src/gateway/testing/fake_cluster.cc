@@ -6,6 +6,7 @@
 
 #include "gateway/testing/exact_scores.h"
 #include "model/select.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::gateway {
 namespace {
@@ -602,28 +603,21 @@ void FakeCluster::GetStatus(Deadline, Callback<cluster::ClusterStatus> done) {
   cluster::ClusterStatus status;
   {
     MutexLock lock(mutex_);
-    status.cluster_id = map_->cluster_id;
-    status.map_version = map_->version;
-    status.placement_leader = NodeId(1);
+    status.set_cluster_id(map_->cluster_id);
+    status.set_map_version(map_->version);
+    status.set_placement_leader_node_id(1);
     for (const cluster::NodeInfo& info : map_->nodes) {
-      status.nodes.push_back(
-          {.info = info, .alive = true, .last_heartbeat_ms_ago = 5, .replicas = {}});
+      v1::WorkerStatus* node = status.add_workers();
+      node->set_node_id(info.node.value());
+      node->set_state(v1::WORKER_STATE_UP);
+      node->set_alive(true);
     }
-    cluster::ClusterStatus::Group& placement = status.groups.emplace_back();
-    placement.group = kPlacementGroup;
-    placement.leader = NodeId(1);
+    status.add_groups()->set_leader_node_id(1);
     for (const auto& [name, collection] : map_->collections) {
       for (const cluster::ShardInfo& info : collection.shards) {
-        cluster::ClusterStatus::Group& group = status.groups.emplace_back();
-        group.collection = name;
-        group.group = GroupOf(info.id);
-        group.epoch = info.epoch;
-        group.range = info.range;
-        group.replica_count = collection.config.replication_factor;
-        group.leader = shards_.at(info.id).leader;
-        for (const cluster::ShardReplica& replica : info.replicas) {
-          group.replicas.emplace_back().info = replica;
-        }
+        v1::GroupStatus* group = status.add_groups();
+        group->set_collection(name);
+        group->set_shard_id(info.id.value());
       }
     }
   }

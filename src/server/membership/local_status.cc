@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "placement/cluster_status.h"
+
 namespace vectron::server {
 namespace {
 
@@ -88,79 +90,78 @@ std::string LocalStatus::PlacementDriverError(const cluster::ClusterMap* map,
       unreachable_count, members.size(), unreachable_list);
 }
 
-cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
+v1::GroupStatus LocalStatus::DescribeGroup(
     GroupId id, const std::vector<cluster::ShardReplica>& replicas,
     const std::vector<cluster::ReplicaReport>& local_replicas,
     const UnreachableMap& unreachable) const {
-  cluster::ClusterStatus::Group out;
-  out.group = id;
+  v1::GroupStatus out;
   const auto local_group = LocalGroup(id);
   const auto report = std::find_if(
       local_replicas.begin(), local_replicas.end(),
       [id](const cluster::ReplicaReport& entry) { return GroupOf(entry.shard) == id; });
-  if (local_group.ok()) out.term = local_group->term;
+  if (local_group.ok()) out.set_term(local_group->term.value());
   if (local_group.ok() && local_group->leader.has_value() &&
       !unreachable.contains(local_group->leader->node)) {
-    out.leader = local_group->leader->node;
+    out.set_leader_node_id(local_group->leader->node.value());
   }
   size_t voters = 0;
   size_t live = 0;
   for (const cluster::ShardReplica& info : replicas) {
-    cluster::ClusterStatus::Replica& replica = out.replicas.emplace_back();
-    replica.info = info;
-    replica.live = !unreachable.contains(info.node);
-    if (info.node == self_ && local_group.ok()) replica.applied = local_group->applied;
+    v1::GroupStatus::Replica* replica = placement::AddReplicaStatus(info, &out);
+    replica->set_live(!unreachable.contains(info.node));
+    if (info.node == self_ && local_group.ok()) {
+      replica->set_applied_index(local_group->applied.value());
+    }
     if (info.node == self_ && report != local_replicas.end()) {
-      replica.point_count = report->stats.point_count;
-      replica.store_bytes = report->stats.store_bytes;
+      replica->set_point_count(report->stats.point_count);
+      replica->set_store_bytes(report->stats.store_bytes);
     }
     if (info.state == cluster::ReplicaState::kJoining) continue;
     ++voters;
-    live += replica.live ? 1 : 0;
+    live += replica->live() ? 1 : 0;
   }
   if (2 * live <= voters) {
-    out.blocked_reason = fmt::format("no quorum: only {} of {} members are alive", live, voters);
+    out.set_blocked_reason(fmt::format("no quorum: only {} of {} members are alive", live, voters));
   }
   return out;
 }
 
 cluster::ClusterStatus LocalStatus::Describe(
-    std::vector<cluster::ReplicaReport> local_replicas) const {
+    const std::vector<cluster::ReplicaReport>& local_replicas) const {
   cluster::ClusterStatus status;
   const cluster::ClusterMapPtr map = Map();
   const UnreachableMap unreachable = UnreachableNodes();
-  status.placement_error = PlacementDriverError(map.get(), unreachable);
+  status.set_placement_error(PlacementDriverError(map.get(), unreachable));
   if (map == nullptr) return status;
-  status.cluster_id = map->cluster_id;
-  status.map_version = map->version;
-  status.cluster_version = map->cluster_version;
+  status.set_cluster_id(map->cluster_id);
+  status.set_map_version(map->version);
+  status.set_cluster_version(map->cluster_version);
+  const std::vector<cluster::ReplicaReport> no_replicas;
   for (const cluster::NodeInfo& info : map->nodes) {
-    cluster::ClusterStatus::Node& node = status.nodes.emplace_back();
-    node.info = info;
+    v1::WorkerStatus* node =
+        placement::AddNodeStatus(info, info.node == self_ ? local_replicas : no_replicas, &status);
     const auto found = unreachable.find(info.node);
-    node.alive = info.state != cluster::NodeState::kRemoved && found == unreachable.end();
+    node->set_alive(info.state != cluster::NodeState::kRemoved && found == unreachable.end());
     if (found != unreachable.end()) {
-      node.last_heartbeat_ms_ago = duration_cast<std::chrono::milliseconds>(found->second).count();
+      node->set_last_heartbeat_ms_ago(
+          duration_cast<std::chrono::milliseconds>(found->second).count());
     }
-    if (info.node == self_) node.replicas = local_replicas;
   }
-  cluster::ClusterStatus::Group& placement = status.groups.emplace_back(
-      DescribeGroup(kPlacementGroup, map->placement.replicas, local_replicas, unreachable));
-  placement.epoch.conf_version = map->placement.conf_version;
-  placement.replica_count = static_cast<uint32_t>(map->placement.replicas.size());
-  status.placement_leader = placement.leader;
+  v1::GroupStatus* group = status.add_groups();
+  *group = DescribeGroup(kPlacementGroup, map->placement.replicas, local_replicas, unreachable);
+  group->mutable_epoch()->set_conf_version(map->placement.conf_version);
+  group->set_replica_count(static_cast<uint32_t>(map->placement.replicas.size()));
+  if (group->has_leader_node_id()) status.set_placement_leader_node_id(group->leader_node_id());
   std::vector<const cluster::CollectionInfo*> collections;
   for (const auto& [name, collection] : map->collections) collections.push_back(&collection);
   std::sort(collections.begin(), collections.end(),
             [](const auto* a, const auto* b) { return a->config.name < b->config.name; });
   for (const cluster::CollectionInfo* collection : collections) {
     for (const cluster::ShardInfo& shard : collection->shards) {
-      cluster::ClusterStatus::Group& group = status.groups.emplace_back(
-          DescribeGroup(GroupOf(shard.id), shard.replicas, local_replicas, unreachable));
-      group.collection = collection->config.name;
-      group.epoch = shard.epoch;
-      group.range = shard.range;
-      group.replica_count = collection->config.replication_factor;
+      group = status.add_groups();
+      *group = DescribeGroup(GroupOf(shard.id), shard.replicas, local_replicas, unreachable);
+      placement::FillShardStatus(*collection, shard, group);
+      group->set_replica_count(collection->config.replication_factor);
     }
   }
   return status;

@@ -9,6 +9,7 @@
 #include "base/mutex.h"
 #include "cluster/placement_api.h"
 #include "consensus/host.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::server {
 
@@ -31,7 +32,7 @@ class LocalStatus {
 
   // Returns the status in the same form as the placement driver does. `local_replicas` describes
   // the local replicas. For remote replicas, the status shows liveness but no statistics.
-  cluster::ClusterStatus Describe(std::vector<cluster::ReplicaReport> local_replicas) const;
+  cluster::ClusterStatus Describe(const std::vector<cluster::ReplicaReport>& local_replicas) const;
 
  private:
   using UnreachableMap = std::map<NodeId, Duration>;  // time unreachable, by node
@@ -40,10 +41,9 @@ class LocalStatus {
   StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
   std::string PlacementDriverError(const cluster::ClusterMap* map,
                                    const UnreachableMap& unreachable) const;
-  cluster::ClusterStatus::Group DescribeGroup(
-      GroupId id, const std::vector<cluster::ShardReplica>& replicas,
-      const std::vector<cluster::ReplicaReport>& local_replicas,
-      const UnreachableMap& unreachable) const;
+  v1::GroupStatus DescribeGroup(GroupId id, const std::vector<cluster::ShardReplica>& replicas,
+                                const std::vector<cluster::ReplicaReport>& local_replicas,
+                                const UnreachableMap& unreachable) const;
 
   const NodeId self_;
   const Clock& clock_;

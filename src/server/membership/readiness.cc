@@ -7,12 +7,13 @@
 #include <utility>
 
 #include "placement/scheduler.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::server {
 namespace {
 
-using Group = cluster::ClusterStatus::Group;
-using Replica = cluster::ClusterStatus::Replica;
+using Group = v1::GroupStatus;
+using Replica = v1::GroupStatus::Replica;
 
 // How long a node stays ready while its probes fail. This is longer than the placement driver needs
 // to detect a dead worker. Before that detection, a node cannot tell whether a probe failed because
@@ -24,13 +25,15 @@ constexpr size_t kServingProbesMax = 32;
 
 Status NotReady(const std::string& reason) { return MakeError(Reason::kUnavailable, reason); }
 
+GroupId IdOf(const Group& group) {
+  return cluster::IsPlacementGroup(group) ? kPlacementGroup : GroupOf(ShardId(group.shard_id()));
+}
+
 std::string NameOf(GroupId group) {
   return group == kPlacementGroup ? "the placement group" : fmt::format("shard {}", group.value());
 }
 
-bool IsVoter(const Replica& replica) {
-  return replica.info.state != cluster::ReplicaState::kJoining;
-}
+bool IsVoter(const Replica& replica) { return replica.state() != v1::MEMBER_STATE_JOINING; }
 
 // A summary of a group's voters from one node's perspective.
 struct Voters {
@@ -43,11 +46,11 @@ struct Voters {
 
 Voters VotersOf(const Group& group, NodeId self) {
   Voters voters;
-  for (const Replica& replica : group.replicas) {
+  for (const Replica& replica : group.replicas()) {
     if (!IsVoter(replica)) continue;
     ++voters.count;
-    voters.live_count += replica.live ? 1 : 0;
-    voters.includes_self |= replica.info.node == self;
+    voters.live_count += replica.live() ? 1 : 0;
+    voters.includes_self |= NodeId(replica.node_id()) == self;
   }
   return voters;
 }
@@ -55,11 +58,11 @@ Voters VotersOf(const Group& group, NodeId self) {
 // Whether a voter's node was removed, or another node has taken over its address (for example, the
 // same machine after its disk was wiped).
 bool HasReplacedVoter(const Group& group, const cluster::ClusterStatus& status) {
-  for (const cluster::ClusterStatus::Node& node : status.nodes) {
-    const bool is_replaced = node.info.state == cluster::NodeState::kRemoved ||
-                             (!node.alive && node.info.addresses.internal.empty());
+  for (const v1::WorkerStatus& node : status.workers()) {
+    const bool is_replaced = node.state() == v1::WORKER_STATE_REMOVED ||
+                             (!node.alive() && node.internal_address().empty());
     if (!is_replaced) continue;
-    const bool is_voter = VotersOf(group, node.info.node).includes_self;
+    const bool is_voter = VotersOf(group, NodeId(node.node_id())).includes_self;
     if (is_voter) return true;
   }
   return false;
@@ -67,16 +70,15 @@ bool HasReplacedVoter(const Group& group, const cluster::ClusterStatus& status) 
 
 // Whether the group lacks a replica that `self`, which is not a voter, could host.
 bool NeedsRepair(const Group& group, const cluster::ClusterStatus& status, NodeId self) {
+  const v1::Role role = cluster::IsPlacementGroup(group) ? v1::ROLE_PLACEMENT : v1::ROLE_WORKER;
   size_t eligible_count = 0;
   bool is_eligible = false;
-  for (const cluster::ClusterStatus::Node& node : status.nodes) {
-    const cluster::Roles& roles = node.info.roles;
-    const bool has_role = group.group == kPlacementGroup ? roles.placement : roles.worker;
-    if (!has_role || node.info.state != cluster::NodeState::kUp) continue;
-    is_eligible |= node.info.node == self;
-    eligible_count += node.alive ? 1 : 0;
+  for (const v1::WorkerStatus& node : status.workers()) {
+    if (!cluster::HasRole(node, role) || node.state() != v1::WORKER_STATE_UP) continue;
+    is_eligible |= NodeId(node.node_id()) == self;
+    eligible_count += node.alive() ? 1 : 0;
   }
-  const size_t target = placement::AchievableReplicaCount(group.replica_count, eligible_count);
+  const size_t target = placement::AchievableReplicaCount(group.replica_count(), eligible_count);
   return is_eligible && (VotersOf(group, self).count < target || HasReplacedVoter(group, status));
 }
 
@@ -86,16 +88,16 @@ bool NeedsRepair(const Group& group, const cluster::ClusterStatus& status, NodeI
 Status DiagnoseProbeFailure(const cluster::ClusterStatus& status, const cluster::Roles& roles,
                             const Status& failure) {
   bool has_shards = false;
-  for (const Group& group : status.groups) {
-    if (group.group == kPlacementGroup) continue;
+  for (const Group& group : status.groups()) {
+    if (cluster::IsPlacementGroup(group)) continue;
     has_shards = true;
-    if (!group.leader.has_value()) continue;
+    if (!group.has_leader_node_id()) continue;
     return NotReady(
         fmt::format("no shard is reachable from this node: {}", std::string(failure.message())));
   }
-  const bool has_worker =
-      std::any_of(status.nodes.begin(), status.nodes.end(),
-                  [](const auto& node) { return node.alive && node.info.roles.worker; });
+  const bool has_worker = std::any_of(
+      status.workers().begin(), status.workers().end(),
+      [](const auto& node) { return node.alive() && cluster::HasRole(node, v1::ROLE_WORKER); });
   // A node with the placement role must become ready before any worker exists, because the first
   // worker joins the cluster through it.
   const bool needs_worker = roles.gateway && (has_shards || !roles.placement);
@@ -104,12 +106,12 @@ Status DiagnoseProbeFailure(const cluster::ClusterStatus& status, const cluster:
 
 std::string FormatWarnings(const cluster::ClusterStatus& local) {
   std::string text;
-  if (!local.placement_error.empty()) {
-    text = fmt::format("collections cannot be created or changed: {}\n", local.placement_error);
+  if (!local.placement_error().empty()) {
+    text = fmt::format("collections cannot be created or changed: {}\n", local.placement_error());
   }
-  for (const Group& group : local.groups) {
-    if (group.group == kPlacementGroup || group.blocked_reason.empty()) continue;
-    text += fmt::format("{} cannot serve: {}\n", NameOf(group.group), group.blocked_reason);
+  for (const Group& group : local.groups()) {
+    if (cluster::IsPlacementGroup(group) || group.blocked_reason().empty()) continue;
+    text += fmt::format("{} cannot serve: {}\n", NameOf(IdOf(group)), group.blocked_reason());
   }
   return text;
 }
@@ -121,11 +123,11 @@ ReadinessChecker::ReadinessChecker(NodeId self, cluster::Roles roles, Environmen
 
 StatusOr<std::string> ReadinessChecker::Check() {
   const cluster::ClusterStatus local = environment_.local_status();
-  if (local.groups.empty()) return NotReady("the cluster map has not arrived yet");
+  if (local.groups().empty()) return NotReady("the cluster map has not arrived yet");
   const bool has_quorum =
-      std::any_of(local.groups.begin(), local.groups.end(),
+      std::any_of(local.groups().begin(), local.groups().end(),
                   [this](const Group& group) { return VotersOf(group, self_).has_quorum(); });
-  if (!has_quorum && !local.placement_error.empty()) return NotReady(local.placement_error);
+  if (!has_quorum && !local.placement_error().empty()) return NotReady(local.placement_error());
   VECTRON_RETURN_IF_ERROR(CheckRecovered(local));
 
   const Status serving_status = CheckServing(local);
@@ -139,35 +141,37 @@ StatusOr<std::string> ReadinessChecker::Check() {
 Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
   if (self_ == NodeId() || (recovering_.has_value() && recovering_->empty())) return OkStatus();
   const cluster::ClusterStatus status =
-      local.placement_error.empty() ? environment_.placement_status().value_or(local) : local;
+      local.placement_error().empty() ? environment_.placement_status().value_or(local) : local;
   const TimePoint now = environment_.clock->Now();
   std::map<GroupId, TimePoint> recovering;
   std::vector<std::string> reasons;
   std::vector<Probe> probes;
-  for (const Group& group : status.groups) {
-    if (recovering_.has_value() && !recovering_->contains(group.group)) continue;
+  for (const Group& group : status.groups()) {
+    const GroupId id = IdOf(group);
+    if (recovering_.has_value() && !recovering_->contains(id)) continue;
     const Voters voters = VotersOf(group, self_);
     // Do not wait for a group whose only voter is this node: that replica replays its log before
     // the node starts serving. If this node is not a voter, wait only if it could host a replica
     // that the group lacks.
     if (voters.includes_self ? voters.count == 1 : !NeedsRepair(group, status, self_)) continue;
-    const bool has_leader = group.leader.has_value();
+    const bool has_leader = group.has_leader_node_id();
     const TimePoint last_had_leader =
-        has_leader || !recovering_.has_value() ? now : recovering_->at(group.group);
-    recovering[group.group] = last_had_leader;
+        has_leader || !recovering_.has_value() ? now : recovering_->at(id);
+    recovering[id] = last_had_leader;
     if (was_ready_ && !has_leader) continue;
     if (voters.includes_self) {
       if (!voters.has_quorum() || now - last_had_leader > kLeaderlessTimeout) continue;
-      probes.push_back({group.group, self_, group.epoch.version});
+      probes.push_back({id, self_, group.epoch().version()});
     } else if (voters.has_quorum()) {
-      reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));
-    } else if (status.nodes.back().info.node == self_ && HasReplacedVoter(group, status)) {
+      reasons.push_back(fmt::format("{} is being re-replicated", NameOf(id)));
+    } else if (HasReplacedVoter(group, status) &&
+               NodeId(status.workers().rbegin()->node_id()) == self_) {
       // Reporting not ready pauses a rolling replacement of nodes before more replicas are lost.
       // Only the most recently added node reports not ready, so the others keep receiving requests.
       reasons.push_back(
           fmt::format("{} has lost its quorum and cannot be re-replicated: see `vectron admin "
                       "status`",
-                      NameOf(group.group)));
+                      NameOf(id)));
     }
   }
   const std::vector<Status> results = environment_.probe(probes);
@@ -182,7 +186,7 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
   recovering_ = std::move(recovering);
   if (reasons.empty()) return OkStatus();
   return NotReady(fmt::format("recovering, {} of {} groups left; {}", reasons.size(),
-                              status.groups.size(), reasons.front()));
+                              status.groups().size(), reasons.front()));
 }
 
 Status ReadinessChecker::CheckServing(const cluster::ClusterStatus& local) {
@@ -201,11 +205,11 @@ Status ReadinessChecker::ProbeShards(const cluster::ClusterStatus& status) {
   }
   last_good_probe_.reset();
   std::vector<Probe> probes;
-  for (const Group& group : status.groups) {
-    if (group.group == kPlacementGroup || !VotersOf(group, self_).has_quorum()) continue;
-    for (const Replica& replica : group.replicas) {
-      if (!replica.live || !IsVoter(replica)) continue;
-      probes.push_back({group.group, replica.info.node, group.epoch.version});
+  for (const Group& group : status.groups()) {
+    if (cluster::IsPlacementGroup(group) || !VotersOf(group, self_).has_quorum()) continue;
+    for (const Replica& replica : group.replicas()) {
+      if (!replica.live() || !IsVoter(replica)) continue;
+      probes.push_back({IdOf(group), NodeId(replica.node_id()), group.epoch().version()});
     }
   }
   if (probes.empty()) return NotReady("no shard has a quorum");

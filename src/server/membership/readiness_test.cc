@@ -5,6 +5,7 @@
 #include <set>
 
 #include "consensus/testing/manual_clock.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::server {
 namespace {
@@ -18,33 +19,43 @@ class ReadinessTest : public ::testing::Test {
  protected:
   ReadinessTest() {
     for (uint64_t id = 1; id <= 4; ++id) {
-      auto& node = status_.nodes.emplace_back();
-      node.info.node = NodeId(id);
-      node.info.addresses.internal = "host:" + std::to_string(id);
-      node.alive = true;
+      v1::WorkerStatus* node = status_.add_workers();
+      node->set_node_id(id);
+      node->set_internal_address("host:" + std::to_string(id));
+      node->set_state(v1::WORKER_STATE_UP);
+      node->set_alive(true);
+      for (const v1::Role role : {v1::ROLE_PLACEMENT, v1::ROLE_GATEWAY, v1::ROLE_WORKER}) {
+        node->add_roles(role);
+      }
     }
-    for (const GroupId id : {kPlacementGroup, GroupId(16), GroupId(17)}) {
-      auto& group = status_.groups.emplace_back();
-      group.group = id;
-      group.replica_count = 3;
-      group.leader = NodeId(1);
-      for (uint64_t node = 1; node <= 3; ++node) AddReplica(&group, node);
+    for (const uint64_t shard : {0, 16, 17}) {
+      v1::GroupStatus* group = status_.add_groups();
+      group->set_shard_id(shard);
+      group->set_replica_count(3);
+      group->set_leader_node_id(1);
+      for (uint64_t node = 1; node <= 3; ++node) AddReplica(group, node);
     }
   }
 
-  static void AddReplica(cluster::ClusterStatus::Group* group, uint64_t node,
-                         cluster::ReplicaState state = cluster::ReplicaState::kMember) {
-    auto& replica = group->replicas.emplace_back();
-    replica.info = {ReplicaId(node), NodeId(node), state};
-    replica.live = true;
+  static void AddReplica(v1::GroupStatus* group, uint64_t node,
+                         v1::MemberState state = v1::MEMBER_STATE_MEMBER) {
+    v1::GroupStatus::Replica* replica = group->add_replicas();
+    replica->set_replica_id(node);
+    replica->set_node_id(node);
+    replica->set_state(state);
+    replica->set_live(true);
   }
 
-  void LoseQuorum(size_t index) {
-    auto& group = status_.groups[index];
-    group.leader.reset();
-    group.replicas[1].live = group.replicas[2].live = false;
-    group.blocked_reason = "no quorum";
-    failing_groups_.insert(group.group);
+  void KeepGroups(int count) {
+    status_.mutable_groups()->DeleteSubrange(count, status_.groups_size() - count);
+  }
+
+  void LoseQuorum(int index) {
+    v1::GroupStatus* group = status_.mutable_groups(index);
+    group->clear_leader_node_id();
+    for (const int replica : {1, 2}) group->mutable_replicas(replica)->set_live(false);
+    group->set_blocked_reason("no quorum");
+    failing_groups_.insert(index == 0 ? kPlacementGroup : GroupId(group->shard_id()));
   }
 
   ReadinessChecker Start(uint64_t node, cluster::Roles roles = {}) {
@@ -86,45 +97,45 @@ TEST_F(ReadinessTest, RestartedNodeWaitsForAllReplicasOnlyAtStartup) {
 }
 
 TEST_F(ReadinessTest, WipedNodeWaitsUntilItsLostReplicasAreReplaced) {
-  status_.nodes[2].info.state = cluster::NodeState::kRemoved;
+  status_.mutable_workers(2)->set_state(v1::WORKER_STATE_REMOVED);
   ReadinessChecker checker = Start(4);
-  for (auto& group : status_.groups) {
+  for (auto& group : *status_.mutable_groups()) {
     EXPECT_FALSE(checker.Check().ok());
-    AddReplica(&group, 4, cluster::ReplicaState::kJoining);
+    AddReplica(&group, 4, v1::MEMBER_STATE_JOINING);
     EXPECT_FALSE(checker.Check().ok());
-    group.replicas.resize(2);
+    group.mutable_replicas()->DeleteSubrange(2, 2);
     AddReplica(&group, 4);
   }
   EXPECT_TRUE(checker.Check().ok());
 }
 
 TEST_F(ReadinessTest, NewNodeWaitsForMissingReplicasButNotForRebalancing) {
-  AddReplica(&status_.groups[1], 4, cluster::ReplicaState::kJoining);
+  AddReplica(status_.mutable_groups(1), 4, v1::MEMBER_STATE_JOINING);
   EXPECT_TRUE(Start(4).Check().ok());
-  status_.groups[2].replicas.pop_back();
+  status_.mutable_groups(2)->mutable_replicas()->RemoveLast();
   EXPECT_FALSE(Start(4).Check().ok());
 }
 
 TEST_F(ReadinessTest, ReplacementNodeIsNotReadyAfterQuorumLoss) {
   LoseQuorum(1);
-  status_.groups.resize(2);
-  status_.groups[0].replicas[2].info.node = NodeId(4);
-  status_.nodes[2].alive = false;
+  KeepGroups(2);
+  status_.mutable_groups(0)->mutable_replicas(2)->set_node_id(4);
+  status_.mutable_workers(2)->set_alive(false);
   EXPECT_TRUE(Start(4).Check().ok());
   // Node 3 loses its address, which means that a replacement node with an empty disk has taken it.
-  status_.nodes[2].info.addresses = {};
+  status_.mutable_workers(2)->clear_internal_address();
   EXPECT_FALSE(Start(4).Check().ok());
   EXPECT_TRUE(Start(1).Check().ok());
-  auto& replicas = status_.groups[1].replicas;
-  replicas = {replicas[2]};  // The shard's only replica was on the replaced node 3.
+  // The shard's only replica was on the replaced node 3.
+  status_.mutable_groups(1)->mutable_replicas()->DeleteSubrange(0, 2);
   EXPECT_FALSE(Start(4).Check().ok());
   EXPECT_TRUE(Start(1).Check().ok());
 }
 
 TEST_F(ReadinessTest, NodesStayReadyWhenNoNodeCanUseAShard) {
   LoseQuorum(1);
-  for (const size_t group_count : {3u, 2u}) {
-    status_.groups.resize(group_count);
+  for (const int group_count : {3, 2}) {
+    KeepGroups(group_count);
     for (const uint64_t node : {0u, 1u, 4u}) {
       EXPECT_EQ(Start(node).Check().value_or(""), "shard 16 cannot serve: no quorum\n");
     }
@@ -132,7 +143,7 @@ TEST_F(ReadinessTest, NodesStayReadyWhenNoNodeCanUseAShard) {
 }
 
 TEST_F(ReadinessTest, LeaderlessShardIsIgnoredAfterTimeout) {
-  status_.groups[1].leader.reset();
+  status_.mutable_groups(1)->clear_leader_node_id();
   failing_groups_ = {GroupId(16)};
   ReadinessChecker checker = Start(1);
   EXPECT_FALSE(checker.Check().ok());
@@ -141,7 +152,7 @@ TEST_F(ReadinessTest, LeaderlessShardIsIgnoredAfterTimeout) {
 }
 
 TEST_F(ReadinessTest, ReadyWithoutPlacementGroupQuorumIfAnyShardIsAvailable) {
-  status_.placement_error = "placement has no quorum";
+  status_.set_placement_error("placement has no quorum");
   LoseQuorum(0);
   LoseQuorum(1);
   ReadinessChecker checker = Start(1);
@@ -152,9 +163,9 @@ TEST_F(ReadinessTest, ReadyWithoutPlacementGroupQuorumIfAnyShardIsAvailable) {
 
 TEST_F(ReadinessTest, GatewayWaitsForTheFirstWorker) {
   const cluster::Roles gateway{.placement = false, .worker = false};
-  status_.groups.resize(1);
+  KeepGroups(1);
   EXPECT_TRUE(Start(0, gateway).Check().ok());
-  for (auto& node : status_.nodes) node.info.roles.worker = false;
+  for (auto& node : *status_.mutable_workers()) node.mutable_roles()->RemoveLast();  // the worker
   EXPECT_FALSE(Start(0, gateway).Check().ok());
   EXPECT_TRUE(Start(1, {.worker = false}).Check().ok());
 }

@@ -119,7 +119,7 @@ class FakeGateway final : public gateway::Gateway {
   Status failure_ ABSL_GUARDED_BY(mutex_);
   SessionToken extra_get_token_ ABSL_GUARDED_BY(mutex_);
   std::optional<gateway::MergedWriteResult> write_result_ ABSL_GUARDED_BY(mutex_);
-  cluster::ClusterStatus cluster_ ABSL_GUARDED_BY(mutex_) = {.cluster_id = "fake"};
+  cluster::ClusterStatus cluster_ ABSL_GUARDED_BY(mutex_);
   uint64_t write_count_ ABSL_GUARDED_BY(mutex_) = 0;
   gateway::RequestOptions last_options_ ABSL_GUARDED_BY(mutex_);
   std::vector<SearchQuery> last_queries_ ABSL_GUARDED_BY(mutex_);

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <google/protobuf/util/message_differencer.h>
+
 #include <boost/pfr/core.hpp>
 #include <concepts>
 #include <memory>
@@ -14,6 +16,7 @@
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "consensus/transport.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::testing {
 
@@ -123,6 +126,11 @@ class RandomFiller {
   void Fill(model::DeclaredSettings* settings) {
     (*settings->mutable_fields())["field"].mutable_hnsw_config()->set_m(RandomNumber());
   }
+  void Fill(cluster::ClusterStatus* status) {
+    status->set_map_version(RandomNumber());
+    status->add_workers()->set_node_id(RandomNumber());
+    status->add_groups()->add_replicas()->set_lag(RandomNumber());
+  }
   // The following types have invariants that their protobuf encoding relies on.
   void Fill(VersionRange* versions) {
     versions->min = static_cast<ClusterVersion>(1 + random_.Below(9));
@@ -225,6 +233,8 @@ template <typename T>
 bool Same(const T& a, const T& b) {
   if constexpr (std::equality_comparable<T>) {
     return a == b;
+  } else if constexpr (std::derived_from<T, google::protobuf::Message>) {
+    return google::protobuf::util::MessageDifferencer::Equals(a, b);
   } else {
     bool is_same = true;
     boost::pfr::for_each_field(a, [&](const auto& field, auto i) {
