@@ -5,6 +5,8 @@
 #include <variant>
 #include <vector>
 
+#include "vectron/v1/vectron.pb.h"
+
 namespace vectron::auth {
 namespace {
 
@@ -23,41 +25,49 @@ std::string DescribeAliases(const std::vector<cluster::AliasChange>& changes) {
   return text;
 }
 
+std::string DescribeRequest(const v1::ChangeClusterRequest& request) {
+  using Request = v1::ChangeClusterRequest;
+  switch (request.change_case()) {
+    case Request::kSetReplicationFactor:
+      return fmt::format("set replication factor of {} to {}",
+                         request.set_replication_factor().collection(),
+                         request.set_replication_factor().replication_factor());
+    case Request::kMoveReplica:
+      return fmt::format("move shard {} from node {} to node {}", request.move_replica().shard_id(),
+                         request.move_replica().from_node_id(),
+                         request.move_replica().to_node_id());
+    case Request::kTransferLeadership:
+      return fmt::format("transfer leadership of shard {} to node {}",
+                         request.transfer_leadership().shard_id(),
+                         request.transfer_leadership().to_node_id());
+    case Request::kDrainNode:
+      return fmt::format("drain node {}", request.drain_node().node_id());
+    case Request::kUndrainNode:
+      return fmt::format("undrain node {}", request.undrain_node().node_id());
+    case Request::kRemoveNode:
+      return fmt::format("remove node {}", request.remove_node().node_id());
+    case Request::kAddPlacementMember:
+      return fmt::format("add node {} to the placement group",
+                         request.add_placement_member().node_id());
+    case Request::kRemovePlacementMember:
+      return fmt::format("remove node {} from the placement group",
+                         request.remove_placement_member().node_id());
+    case Request::kRecoverShard:
+      return fmt::format("recover shard {}", request.recover_shard().shard_id());
+    case Request::CHANGE_NOT_SET:
+      break;
+  }
+  return "unknown change";
+}
+
 struct ChangeDescriber {
-  std::string operator()(const cluster::SetReplicationFactor& change) const {
-    return fmt::format("set replication factor of {} to {}", change.collection,
-                       change.replication_factor);
-  }
-  std::string operator()(const cluster::MoveReplica& change) const {
-    return fmt::format("move shard {} from node {} to node {}", change.shard.value(),
-                       change.from.value(), change.to.value());
-  }
-  std::string operator()(const cluster::TransferLeadership& change) const {
-    return fmt::format("transfer leadership of shard {} to node {}", change.shard.value(),
-                       change.to.value());
-  }
-  std::string operator()(const cluster::DrainNode& change) const {
-    return fmt::format("drain node {}", change.node.value());
-  }
-  std::string operator()(const cluster::UndrainNode& change) const {
-    return fmt::format("undrain node {}", change.node.value());
-  }
-  std::string operator()(const cluster::RemoveNode& change) const {
-    return fmt::format("remove node {}", change.node.value());
-  }
-  std::string operator()(const cluster::AddPlacementMember& change) const {
-    return fmt::format("add node {} to the placement group", change.node.value());
-  }
-  std::string operator()(const cluster::RemovePlacementMember& change) const {
-    return fmt::format("remove node {} from the placement group", change.node.value());
+  std::string operator()(const v1::ChangeClusterRequest& request) const {
+    return DescribeRequest(request);
   }
   std::string operator()(const cluster::SetPayloadIndex& change) const {
     return fmt::format("{} payload index on field {} of collection {}",
                        change.index.has_value() ? "create" : "drop", change.field,
                        change.collection);
-  }
-  std::string operator()(const cluster::RecoverShard& change) const {
-    return fmt::format("recover shard {}", change.shard.value());
   }
   std::string operator()(const cluster::ChangeSettings& change) const {
     return fmt::format("change settings of {}", change.from.config.name);

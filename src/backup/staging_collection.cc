@@ -115,7 +115,10 @@ Status StagingCollection::SetPayloadIndexes(const PayloadSchema& schema) {
 }
 
 Status StagingCollection::ReplicateAndWait(uint32_t replication_factor, size_t voter_count) {
-  VECTRON_RETURN_IF_ERROR(ApplyChange(cluster::SetReplicationFactor{name_, replication_factor}));
+  v1::ChangeClusterRequest request;
+  request.mutable_set_replication_factor()->set_collection(name_);
+  request.mutable_set_replication_factor()->set_replication_factor(replication_factor);
+  VECTRON_RETURN_IF_ERROR(ApplyChange(request));
   TimePoint last_healthy_at = cluster_.clock->Now();
   TimePoint last_progress_at = last_healthy_at;
   size_t fewest_missing = SIZE_MAX;

@@ -313,44 +313,6 @@ struct ChangeAliases {
   bool operator==(const ChangeAliases&) const = default;
 };
 
-// Admin commands. A call returns once the placement driver has committed the command to its Raft
-// log. The cluster then carries out the command, and ClusterStatus shows the progress.
-struct SetReplicationFactor {
-  std::string collection;
-  uint32_t replication_factor = 1;
-};
-struct MoveReplica {
-  ShardId shard;
-  NodeId from;
-  NodeId to;
-};
-struct TransferLeadership {
-  ShardId shard;
-  NodeId to;
-};
-struct DrainNode {
-  NodeId node;
-};
-struct UndrainNode {
-  NodeId node;
-};
-// Removes a node permanently. It can never rejoin the cluster with the same data directory.
-struct RemoveNode {
-  NodeId node;
-};
-// Unsafe recovery for a shard that has permanently lost its quorum. One surviving replica becomes
-// the only member of the shard's Raft group. Writes that only the other replicas had are lost, and
-// the data of those replicas is discarded if they return.
-struct RecoverShard {
-  ShardId shard;
-  bool accept_data_loss = false;  // If false, the response only describes the possible data loss.
-};
-struct AddPlacementMember {
-  NodeId node;
-};
-struct RemovePlacementMember {
-  NodeId node;
-};
 // Drops a collection even if a shard cannot commit the new fence (see ShardInfo::fence). Replicas
 // that are cut off by a network partition may keep serving the collection to the gateways on their
 // side, until the partition heals. Errors: COLLECTION_NOT_FOUND.
@@ -391,11 +353,13 @@ struct PublishCollection {
 
   bool operator==(const PublishCollection&) const = default;
 };
-using ClusterChange =
-    std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
-                 RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
-                 RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection,
-                 ForceChangeAliases, CreateApiKey, RevokeApiKey, PublishCollection>;
+
+// An admin command. A call returns once the placement driver has committed the command to its Raft
+// log. The cluster then carries out the command, and ClusterStatus shows the progress.
+// v1::ChangeClusterRequest has the commands that concern nodes and replicas.
+using ClusterChange = std::variant<v1::ChangeClusterRequest, SetPayloadIndex, ChangeSettings,
+                                   ChangeAliases, ForceDropCollection, ForceChangeAliases,
+                                   CreateApiKey, RevokeApiKey, PublishCollection>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

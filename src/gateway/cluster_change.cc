@@ -8,44 +8,68 @@
 #include "model/collection.h"
 #include "model/payload/index.h"
 #include "model/payload/path.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::gateway {
 namespace {
 
-Status CheckNode(NodeId node, std::string_view role = "node") {
-  if (node != NodeId()) return OkStatus();
+Status CheckNode(uint64_t node, std::string_view role = "node") {
+  if (node != 0) return OkStatus();
   return InvalidArgument(fmt::format("the {} is missing: node ids start at 1", role));
 }
 
-Status CheckShard(ShardId shard) {
-  if (shard >= kFirstShardId) return OkStatus();
-  return InvalidArgument(fmt::format("there is no shard {}: shard ids start at {}", shard.value(),
-                                     kFirstShardId.value()));
+Status CheckShard(uint64_t shard) {
+  if (ShardId(shard) >= kFirstShardId) return OkStatus();
+  return InvalidArgument(
+      fmt::format("there is no shard {}: shard ids start at {}", shard, kFirstShardId.value()));
 }
 
-Status Normalize(cluster::SetReplicationFactor* change) {
-  VECTRON_RETURN_IF_ERROR(ValidateCollectionName(change->collection));
-  const uint32_t factor = change->replication_factor;
+Status CheckReplicationFactor(const v1::SetReplicationFactor& change) {
+  VECTRON_RETURN_IF_ERROR(ValidateCollectionName(change.collection()));
+  const uint32_t factor = change.replication_factor();
   if (factor >= 1 && factor <= kReplicationFactorMax) return OkStatus();
   return InvalidArgument(fmt::format("the replication factor is {}, it must be 1 to {}", factor,
                                      kReplicationFactorMax));
 }
 
-Status Normalize(cluster::MoveReplica* change) {
-  VECTRON_RETURN_IF_ERROR(CheckShard(change->shard));
-  VECTRON_RETURN_IF_ERROR(CheckNode(change->from, "source node"));
-  VECTRON_RETURN_IF_ERROR(CheckNode(change->to, "target node"));
-  if (change->from != change->to) return OkStatus();
+Status CheckMove(const v1::MoveReplica& move) {
+  VECTRON_RETURN_IF_ERROR(CheckShard(move.shard_id()));
+  VECTRON_RETURN_IF_ERROR(CheckNode(move.from_node_id(), "source node"));
+  VECTRON_RETURN_IF_ERROR(CheckNode(move.to_node_id(), "target node"));
+  if (move.from_node_id() != move.to_node_id()) return OkStatus();
   return InvalidArgument(
-      fmt::format("node {} is both the source and the target of the move", change->to.value()));
+      fmt::format("node {} is both the source and the target of the move", move.to_node_id()));
 }
 
-Status Normalize(cluster::TransferLeadership* change) {
-  VECTRON_RETURN_IF_ERROR(CheckShard(change->shard));
-  return CheckNode(change->to, "target node");
+Status Normalize(v1::ChangeClusterRequest* request) {
+  using Request = v1::ChangeClusterRequest;
+  // A newer placement driver must not act on a field that this gateway could not check.
+  request->DiscardUnknownFields();
+  switch (request->change_case()) {
+    case Request::kSetReplicationFactor:
+      return CheckReplicationFactor(request->set_replication_factor());
+    case Request::kMoveReplica:
+      return CheckMove(request->move_replica());
+    case Request::kTransferLeadership:
+      VECTRON_RETURN_IF_ERROR(CheckShard(request->transfer_leadership().shard_id()));
+      return CheckNode(request->transfer_leadership().to_node_id(), "target node");
+    case Request::kDrainNode:
+      return CheckNode(request->drain_node().node_id());
+    case Request::kUndrainNode:
+      return CheckNode(request->undrain_node().node_id());
+    case Request::kRemoveNode:
+      return CheckNode(request->remove_node().node_id());
+    case Request::kAddPlacementMember:
+      return CheckNode(request->add_placement_member().node_id());
+    case Request::kRemovePlacementMember:
+      return CheckNode(request->remove_placement_member().node_id());
+    case Request::kRecoverShard:
+      return CheckShard(request->recover_shard().shard_id());
+    case Request::CHANGE_NOT_SET:
+      break;
+  }
+  return InvalidArgument("the change is missing or is not supported by this version");
 }
-
-Status Normalize(cluster::RecoverShard* change) { return CheckShard(change->shard); }
 
 Status Normalize(cluster::ForceDropCollection* change) {
   return ValidateCollectionName(change->name);
@@ -95,12 +119,6 @@ Status Normalize(cluster::RevokeApiKey* change) {
   if (!change->name.empty() && change->name.size() <= kApiKeyNameBytesMax) return OkStatus();
   return InvalidArgument(
       fmt::format("the name of an API key must have 1 to {} bytes", kApiKeyNameBytesMax));
-}
-
-// Handles the changes whose only field is a node id.
-template <typename Change>
-Status Normalize(Change* change) {
-  return CheckNode(change->node);
 }
 
 }  // namespace

@@ -7,8 +7,10 @@
 #include <thread>
 
 #include "base/thread.h"
+#include "cluster/testing/admin_request.h"
 #include "gateway/starting_gateway.h"
 #include "gateway/testing/gateway_fixture.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::gateway {
 namespace {
@@ -444,20 +446,22 @@ TEST_F(GatewayTest, RejectsInvalidAdminCommandsLocally) {
                        gateway_->ChangeCluster(std::move(command), kNoDeadline, std::move(done));
                      }).status());
   };
-  EXPECT_THAT(change(cluster::DrainNode{}), HasSubstr("the node is missing"));
-  EXPECT_THAT(change(cluster::MoveReplica{ShardId(3), NodeId(1), NodeId(2)}),
+  EXPECT_THAT(change(admin_request::DrainNode(NodeId())), HasSubstr("the node is missing"));
+  EXPECT_THAT(change(admin_request::MoveReplica(ShardId(3), NodeId(1), NodeId(2))),
               HasSubstr("there is no shard 3"));
-  EXPECT_THAT(change(cluster::MoveReplica{kFirstShardId, NodeId(2), NodeId(2)}),
+  EXPECT_THAT(change(admin_request::MoveReplica(kFirstShardId, NodeId(2), NodeId(2))),
               HasSubstr("node 2 is both"));
-  EXPECT_THAT(change(cluster::RecoverShard{ShardId(3), true}), HasSubstr("there is no shard 3"));
-  EXPECT_THAT(change(cluster::TransferLeadership{kFirstShardId, NodeId()}),
+  EXPECT_THAT(change(admin_request::RecoverShard(ShardId(3), true)),
+              HasSubstr("there is no shard 3"));
+  EXPECT_THAT(change(admin_request::TransferLeadership(kFirstShardId, NodeId())),
               HasSubstr("the target node is missing"));
-  EXPECT_THAT(change(cluster::SetReplicationFactor{kName, 0}), HasSubstr("must be 1 to 7"));
-  EXPECT_THAT(change(cluster::SetReplicationFactor{"a/b", 3}), HasSubstr("name"));
+  EXPECT_THAT(change(admin_request::SetReplicationFactor(kName, 0)), HasSubstr("must be 1 to 7"));
+  EXPECT_THAT(change(admin_request::SetReplicationFactor("a/b", 3)), HasSubstr("name"));
+  EXPECT_THAT(change(v1::ChangeClusterRequest()), HasSubstr("the change is missing"));
   EXPECT_THAT(cluster_.Changes(), IsEmpty());
-  EXPECT_EQ(change(cluster::RemoveNode{NodeId(2)}), "");
+  EXPECT_EQ(change(admin_request::RemoveNode(NodeId(2))), "");
   ASSERT_EQ(cluster_.Changes().size(), 1u);
-  EXPECT_EQ(std::get<cluster::RemoveNode>(cluster_.Changes()[0]).node, NodeId(2));
+  EXPECT_EQ(std::get<v1::ChangeClusterRequest>(cluster_.Changes()[0]).remove_node().node_id(), 2u);
   EXPECT_EQ(gateway_->node(), NodeId(1));
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "model/payload/path.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::placement {
 namespace {
@@ -73,12 +74,12 @@ Status CheckCanHost(const Group& group, const Node& node) {
   return OkStatus();
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::SetReplicationFactor& change,
-                               const ClusterView& view) {
-  if (!view.catalog().collections.contains(change.collection)) {
-    return CollectionNotFound(change.collection);
+StatusOr<AdminPlan> PlanReplicationFactor(const v1::SetReplicationFactor& change,
+                                          const ClusterView& view) {
+  if (!view.catalog().collections.contains(change.collection())) {
+    return CollectionNotFound(change.collection());
   }
-  return AdminPlan{SetReplicationFactor{change.collection, change.replication_factor}, {}};
+  return AdminPlan{SetReplicationFactor{change.collection(), change.replication_factor()}, {}};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const ClusterView& view) {
@@ -133,72 +134,64 @@ StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const Clu
   return AdminPlan{std::move(command), {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::MoveReplica& change, const ClusterView& view) {
-  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
-  VECTRON_RETURN_IF_ERROR(FindNode(view, change.from).status());
-  VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
-  const Replica* source = ReplicaOn(*group, change.from);
-  const Replica* target = ReplicaOn(*group, change.to);
+StatusOr<AdminPlan> PlanMove(ShardId shard, NodeId from, NodeId to, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, shard));
+  VECTRON_RETURN_IF_ERROR(FindNode(view, from).status());
+  VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, to));
+  const Replica* source = ReplicaOn(*group, from);
+  const Replica* target = ReplicaOn(*group, to);
   const bool is_source_removed = source == nullptr || source->is_leaving();
   // This is a retry of a move that was already applied.
   if (is_source_removed && target != nullptr && !target->is_leaving()) return AdminPlan{};
   if (is_source_removed) {
     return InvalidArgument(
-        fmt::format("node {} has no replica of {}", change.from.value(), NameOf(*group)));
+        fmt::format("node {} has no replica of {}", from.value(), NameOf(*group)));
   }
   if (target != nullptr) {
     return InvalidArgument(
-        fmt::format("node {} already has a replica of {}", change.to.value(), NameOf(*group)));
+        fmt::format("node {} already has a replica of {}", to.value(), NameOf(*group)));
   }
-  VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *to));
+  VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *node));
   VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(*group));
   UpdateReplicas update;
-  update.changes = {{group->group, group->conf_version, {change.to}, {source->info.replica}}};
-  return AdminPlan{std::move(update), Pin{change.shard, {}}};
+  update.changes = {{group->group, group->conf_version, {to}, {source->info.replica}}};
+  return AdminPlan{std::move(update), Pin{shard, {}}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::TransferLeadership& change, const ClusterView& view) {
-  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
-  VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
-  const Replica* target = ReplicaOn(*group, change.to);
+StatusOr<AdminPlan> PlanTransfer(ShardId shard, NodeId to, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, shard));
+  VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, to));
+  const Replica* target = ReplicaOn(*group, to);
   if (target == nullptr || !target->is_stable_voter()) {
     return InvalidArgument(
-        fmt::format("node {} is not a member of {}", change.to.value(), NameOf(*group)));
+        fmt::format("node {} is not a member of {}", to.value(), NameOf(*group)));
   }
-  if (!to->alive || !target->live) {
-    return MakeError(Reason::kUnavailable,
-                     fmt::format("the replica of {} on node {} is unavailable", NameOf(*group),
-                                 change.to.value()));
+  if (!node->alive || !target->live) {
+    return MakeError(
+        Reason::kUnavailable,
+        fmt::format("the replica of {} on node {} is unavailable", NameOf(*group), to.value()));
   }
-  return AdminPlan{{}, Pin{change.shard, change.to}};
+  return AdminPlan{{}, Pin{shard, to}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::DrainNode& change, const ClusterView& view) {
-  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  return AdminPlan{SetNodeState{change.node, cluster::NodeState::kDraining}, {}};
+StatusOr<AdminPlan> PlanNodeState(NodeId id, cluster::NodeState state, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(FindNode(view, id).status());
+  return AdminPlan{SetNodeState{id, state}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::UndrainNode& change, const ClusterView& view) {
-  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  return AdminPlan{SetNodeState{change.node, cluster::NodeState::kUp}, {}};
-}
-
-StatusOr<AdminPlan> PlanChange(const cluster::RemoveNode& change, const ClusterView& view) {
-  const Node* node = view.Find(change.node);
+StatusOr<AdminPlan> PlanRemoveNode(NodeId id, const ClusterView& view) {
+  const Node* node = view.Find(id);
   if (node != nullptr && node->info->state == cluster::NodeState::kRemoved) return AdminPlan{};
-  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  const auto is_on_node = [&](const Group& group) {
-    return ReplicaOn(group, change.node) != nullptr;
-  };
+  VECTRON_RETURN_IF_ERROR(FindNode(view, id).status());
+  const auto is_on_node = [&](const Group& group) { return ReplicaOn(group, id) != nullptr; };
   const auto hosted_group = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
   if (node->alive && hosted_group != view.groups().end()) {
     return InvalidArgument(fmt::format(
         "node {} is alive and still has replicas, including one of {}: drain it first, or stop it",
-        change.node.value(), NameOf(*hosted_group)));
+        id.value(), NameOf(*hosted_group)));
   }
-  VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, change.node));
-  return AdminPlan{
-      SetNodeState{change.node, cluster::NodeState::kRemoved, view.catalog().map_version}, {}};
+  VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, id));
+  return AdminPlan{SetNodeState{id, cluster::NodeState::kRemoved, view.catalog().map_version}, {}};
 }
 
 // The live voter with the highest applied index, or null if there is none.
@@ -254,8 +247,9 @@ std::string DataLossWarning(const Group& group, const Replica& survivor) {
       survivor.report->stats.point_count, others);
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::RecoverShard& change, const ClusterView& view) {
-  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
+StatusOr<AdminPlan> PlanShardRecovery(const v1::RecoverShard& change, const ClusterView& view) {
+  const ShardId shard(change.shard_id());
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, shard));
   VECTRON_RETURN_IF_ERROR(CheckQuorumLost(*group, view));
   const Replica* survivor = FindSurvivor(*group);
   if (survivor == nullptr) {
@@ -264,14 +258,14 @@ StatusOr<AdminPlan> PlanChange(const cluster::RecoverShard& change, const Cluste
                     "directory, or drop the collection",
                     NameOf(*group)));
   }
-  if (!change.accept_data_loss) return InvalidArgument(DataLossWarning(*group, *survivor));
-  return AdminPlan{RecoverShard{change.shard, group->conf_version, survivor->info.replica}, {}};
+  if (!change.accept_data_loss()) return InvalidArgument(DataLossWarning(*group, *survivor));
+  return AdminPlan{RecoverShard{shard, group->conf_version, survivor->info.replica}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const ClusterView& view) {
-  VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, change.node));
+StatusOr<AdminPlan> PlanAddMember(NodeId id, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, id));
   const Group& group = view.groups().front();
-  const Replica* current = ReplicaOn(group, change.node);
+  const Replica* current = ReplicaOn(group, id);
   if (current != nullptr && !current->is_leaving()) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(CheckCanHost(group, *node));
   VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(group));
@@ -281,23 +275,22 @@ StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const 
         fmt::format("the placement group already has the maximum of {} members", size - 1));
   }
   // A desired size of 0 selects kPlacementSizeDefault.
-  return AdminPlan{ChangePlacementGroup{{group.group, group.conf_version, {change.node}, {}},
+  return AdminPlan{ChangePlacementGroup{{group.group, group.conf_version, {id}, {}},
                                         size <= kPlacementSizeDefault ? 0 : size},
                    {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::RemovePlacementMember& change,
-                               const ClusterView& view) {
-  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
+StatusOr<AdminPlan> PlanRemoveMember(NodeId id, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(FindNode(view, id).status());
   const Group& group = view.groups().front();
-  const Replica* replica = ReplicaOn(group, change.node);
+  const Replica* replica = ReplicaOn(group, id);
   if (replica == nullptr || replica->is_leaving()) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(group));
   if (group.replicas.size() == 1) {
     return InvalidArgument(
         fmt::format("node {} is the last member of the placement group, which stores the cluster "
                     "metadata: add another member first",
-                    change.node.value()));
+                    id.value()));
   }
   const auto size = static_cast<uint32_t>(group.replicas.size() - 1);
   const size_t live = group.live_voter_count() - (replica->live ? 1 : 0);
@@ -305,11 +298,42 @@ StatusOr<AdminPlan> PlanChange(const cluster::RemovePlacementMember& change,
     return InvalidArgument(
         fmt::format("removing node {} would leave the placement group without a quorum: only {} of "
                     "{} members would be alive",
-                    change.node.value(), live, size));
+                    id.value(), live, size));
   }
   return AdminPlan{
       ChangePlacementGroup{{group.group, group.conf_version, {}, {replica->info.replica}}, size},
       {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const ClusterView& view) {
+  using Request = v1::ChangeClusterRequest;
+  switch (request.change_case()) {
+    case Request::kSetReplicationFactor:
+      return PlanReplicationFactor(request.set_replication_factor(), view);
+    case Request::kMoveReplica:
+      return PlanMove(ShardId(request.move_replica().shard_id()),
+                      NodeId(request.move_replica().from_node_id()),
+                      NodeId(request.move_replica().to_node_id()), view);
+    case Request::kTransferLeadership:
+      return PlanTransfer(ShardId(request.transfer_leadership().shard_id()),
+                          NodeId(request.transfer_leadership().to_node_id()), view);
+    case Request::kDrainNode:
+      return PlanNodeState(NodeId(request.drain_node().node_id()), cluster::NodeState::kDraining,
+                           view);
+    case Request::kUndrainNode:
+      return PlanNodeState(NodeId(request.undrain_node().node_id()), cluster::NodeState::kUp, view);
+    case Request::kRemoveNode:
+      return PlanRemoveNode(NodeId(request.remove_node().node_id()), view);
+    case Request::kAddPlacementMember:
+      return PlanAddMember(NodeId(request.add_placement_member().node_id()), view);
+    case Request::kRemovePlacementMember:
+      return PlanRemoveMember(NodeId(request.remove_placement_member().node_id()), view);
+    case Request::kRecoverShard:
+      return PlanShardRecovery(request.recover_shard(), view);
+    case Request::CHANGE_NOT_SET:
+      break;
+  }
+  return InvalidArgument("unknown type of cluster change; this node may need a newer release");
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "cluster/testing/admin_request.h"
 #include "placement/testing/catalog_fixture.h"
 #include "placement/testing/simulated_cluster.h"
 
@@ -53,40 +54,44 @@ class AdminCommandsTest : public ::testing::Test {
 
 TEST_F(AdminCommandsTest, ErrorsNameUnknownNodesAndShards) {
   const NodeId missing_node(99);
-  EXPECT_EQ(ErrorOf(cluster::DrainNode{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::UndrainNode{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::RemoveNode{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::AddPlacementMember{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::RemovePlacementMember{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}),
+  EXPECT_EQ(ErrorOf(admin_request::DrainNode(missing_node)), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::UndrainNode(missing_node)), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::RemoveNode(missing_node)), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::AddPlacementMember(missing_node)), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::RemovePlacementMember(missing_node)), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::MoveReplica(a_, NodeId(2), missing_node)),
+            "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::MoveReplica(ShardId(99), NodeId(2), NodeId(5))),
             "shard 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::TransferLeadership{ShardId(1), NodeId(2)}), "shard 1 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::SetReplicationFactor{"zoo", 3}, Reason::kCollectionNotFound),
+  EXPECT_EQ(ErrorOf(admin_request::TransferLeadership(ShardId(1), NodeId(2))),
+            "shard 1 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::SetReplicationFactor("zoo", 3), Reason::kCollectionNotFound),
             "there is no collection 'zoo'");
-  ErrorOf(cluster::SetReplicationFactor{"a", 0});
+  ErrorOf(admin_request::SetReplicationFactor("a", 0));
+  ErrorOf(cluster::ClusterChange());  // a kind of change from a newer release
 }
 
 TEST_F(AdminCommandsTest, RejectsInvalidMoves) {
-  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(5), NodeId(1)}),
+  EXPECT_EQ(ErrorOf(admin_request::MoveReplica(a_, NodeId(5), NodeId(1))),
             "node 5 has no replica of shard 16 of collection 'a'");
-  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(3)}),
+  EXPECT_EQ(ErrorOf(admin_request::MoveReplica(a_, NodeId(2), NodeId(3))),
             "node 3 already has a replica of shard 16 of collection 'a'");
-  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(1)}),
+  EXPECT_EQ(ErrorOf(admin_request::MoveReplica(a_, NodeId(2), NodeId(1))),
             "node 1 does not have the worker role");
-  EXPECT_EQ(ErrorOf(cluster::TransferLeadership{a_, NodeId(5)}),
+  EXPECT_EQ(ErrorOf(admin_request::TransferLeadership(a_, NodeId(5))),
             "node 5 is not a member of shard 16 of collection 'a'");
-  RunOk(cluster::DrainNode{NodeId(5)});
-  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
+  RunOk(admin_request::DrainNode(NodeId(5)));
+  EXPECT_EQ(ErrorOf(admin_request::MoveReplica(a_, NodeId(2), NodeId(5))),
+            "node 5 is being drained");
 }
 
 TEST_F(AdminCommandsTest, MoveIsIdempotent) {
-  const cluster::MoveReplica move{a_, NodeId(2), NodeId(5)};
+  const auto move = admin_request::MoveReplica(a_, NodeId(2), NodeId(5));
   RunOk(move);
   const Catalog in_progress = cluster_.catalog();
   RunOk(move);
   EXPECT_EQ(cluster_.catalog(), in_progress);
-  EXPECT_NE(ErrorOf(cluster::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
+  EXPECT_NE(ErrorOf(admin_request::MoveReplica(a_, NodeId(3), NodeId(2))).find("has a replica"),
             std::string::npos)
       << "the old replica stays until the new one is ready";
   EXPECT_TRUE(cluster_.Settle());
@@ -96,52 +101,52 @@ TEST_F(AdminCommandsTest, MoveIsIdempotent) {
 }
 
 TEST_F(AdminCommandsTest, AllowsOneMembershipChangePerShardAtATime) {
-  RunOk(cluster::MoveReplica{b_, NodeId(5), NodeId(2)});
-  EXPECT_NE(ErrorOf(cluster::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
+  RunOk(admin_request::MoveReplica(b_, NodeId(5), NodeId(2)));
+  EXPECT_NE(ErrorOf(admin_request::MoveReplica(b_, NodeId(2), NodeId(3)), Reason::kUnavailable)
                 .find("is in progress"),
             std::string::npos);
 }
 
 TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
-  EXPECT_EQ(ErrorOf(cluster::RemoveNode{NodeId(5)}),
+  EXPECT_EQ(ErrorOf(admin_request::RemoveNode(NodeId(5))),
             "node 5 is alive and still has replicas, including one of shard 17 of collection 'b': "
             "drain it first, or stop it");
   cluster_.Kill(NodeId(5));
   cluster_.Run(seconds(10));
-  EXPECT_NE(ErrorOf(cluster::RemoveNode{NodeId(5)}).find("shard 17 of collection 'b'"),
+  EXPECT_NE(ErrorOf(admin_request::RemoveNode(NodeId(5))).find("shard 17 of collection 'b'"),
             std::string::npos);
   cluster_.Start(NodeId(5));
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  RunOk(cluster::RemoveNode{NodeId(2)});  // the other two replicas are alive
-  RunOk(cluster::RemoveNode{NodeId(2)});
-  EXPECT_EQ(ErrorOf(cluster::UndrainNode{NodeId(2)}), "node 2 was permanently removed");
+  RunOk(admin_request::RemoveNode(NodeId(2)));  // the other two replicas are alive
+  RunOk(admin_request::RemoveNode(NodeId(2)));
+  EXPECT_EQ(ErrorOf(admin_request::UndrainNode(NodeId(2))), "node 2 was permanently removed");
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("a").replicas.size(), 3u);
 
-  RunOk(cluster::DrainNode{NodeId(5)});
+  RunOk(admin_request::DrainNode(NodeId(5)));
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "moved to the least loaded worker";
 }
 
 TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndTheAcceptDataLossFlag) {
-  EXPECT_EQ(ErrorOf(cluster::RecoverShard{ShardId(99), true}), "shard 99 does not exist");
-  EXPECT_EQ(ErrorOf(cluster::RecoverShard{a_, true}),
+  EXPECT_EQ(ErrorOf(admin_request::RecoverShard(ShardId(99), true)), "shard 99 does not exist");
+  EXPECT_EQ(ErrorOf(admin_request::RecoverShard(a_, true)),
             "shard 16 of collection 'a' has a leader: there is nothing to recover");
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  EXPECT_NE(ErrorOf(cluster::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
+  EXPECT_NE(ErrorOf(admin_request::RecoverShard(a_, true)).find("has a leader"), std::string::npos);
   cluster_.Kill(NodeId(3));
   cluster_.Run(seconds(10));
-  const std::string warning = ErrorOf(cluster::RecoverShard{a_, false});
+  const std::string warning = ErrorOf(admin_request::RecoverShard(a_, false));
   for (const char* part :
        {"shard 16 of collection 'a' would be recovered from 1 of 3 replicas", "on node 4",
         "may lose data", "the replicas on nodes 2, 3 are deleted", "--accept-data-loss"}) {
     EXPECT_NE(warning.find(part), std::string::npos) << warning;
   }
-  RunOk(cluster::RecoverShard{a_, true});
+  RunOk(admin_request::RecoverShard(a_, true));
   EXPECT_TRUE(cluster_.Settle());
-  EXPECT_NE(ErrorOf(cluster::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
+  EXPECT_NE(ErrorOf(admin_request::RecoverShard(a_, true)).find("has a leader"), std::string::npos);
   // Nodes 2 and 3 restart and delete their stale replicas, and the shard regains three replicas.
   cluster_.Start(NodeId(2));
   cluster_.Start(NodeId(3));
@@ -155,17 +160,17 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndTheAcceptDataLossFlag) {
 TEST_F(AdminCommandsTest, RecoveryFailsWithoutASurvivor) {
   for (const uint64_t node : {2, 3, 4}) cluster_.Kill(NodeId(node));
   cluster_.Run(seconds(10));
-  EXPECT_EQ(ErrorOf(cluster::RecoverShard{a_, true}),
+  EXPECT_EQ(ErrorOf(admin_request::RecoverShard(a_, true)),
             "shard 16 of collection 'a' has no surviving replica: restart one of its nodes with "
             "its data directory, or drop the collection");
 }
 
 TEST_F(AdminCommandsTest, DrainedNodeCanBeRemovedWhileAlive) {
-  RunOk(cluster::RemovePlacementMember{NodeId(2)});
+  RunOk(admin_request::RemovePlacementMember(NodeId(2)));
   EXPECT_TRUE(cluster_.Settle());
-  RunOk(cluster::DrainNode{NodeId(2)});
+  RunOk(admin_request::DrainNode(NodeId(2)));
   EXPECT_TRUE(cluster_.Settle());
-  RunOk(cluster::RemoveNode{NodeId(2)});
+  RunOk(admin_request::RemoveNode(NodeId(2)));
   EXPECT_EQ(cluster_.catalog().nodes.at(NodeId(2)).state, cluster::NodeState::kRemoved);
 }
 
@@ -177,8 +182,8 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
                      [&](const auto& replica) { return replica.node == non_member; })) {
     non_member = NodeId(non_member.value() + 1);
   }
-  RunOk(cluster::RemovePlacementMember{non_member});  // not a member, so a no-op
-  RunOk(cluster::AddPlacementMember{non_member});
+  RunOk(admin_request::RemovePlacementMember(non_member));  // not a member, so a no-op
+  RunOk(admin_request::AddPlacementMember(non_member));
   EXPECT_EQ(cluster_.catalog().placement_size, 4u);
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(placement.size(), 4u);
@@ -186,20 +191,20 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   const NodeId third = placement[2].node;
   cluster_.Kill(second);
   cluster_.Run(seconds(10));
-  RunOk(cluster::RemovePlacementMember{second});
+  RunOk(admin_request::RemovePlacementMember(second));
   cluster_.Run(seconds(5));
   cluster_.Kill(third);
   cluster_.Run(seconds(10));
   EXPECT_EQ(
-      ErrorOf(cluster::RemovePlacementMember{non_member}),
+      ErrorOf(admin_request::RemovePlacementMember(non_member)),
       "removing node " + std::to_string(non_member.value()) +
           " would leave the placement group without a quorum: only 1 of 2 members would be alive");
-  RunOk(cluster::RemovePlacementMember{third});
+  RunOk(admin_request::RemovePlacementMember(third));
   cluster_.Run(seconds(5));
-  RunOk(cluster::RemovePlacementMember{non_member});
+  RunOk(admin_request::RemovePlacementMember(non_member));
   cluster_.Run(seconds(5));
   EXPECT_EQ(placement.size(), 1u);
-  EXPECT_NE(ErrorOf(cluster::RemovePlacementMember{NodeId(1)}).find("is the last member"),
+  EXPECT_NE(ErrorOf(admin_request::RemovePlacementMember(NodeId(1))).find("is the last member"),
             std::string::npos);
   cluster_.Run(seconds(20));
   EXPECT_EQ(placement.size(), 1u) << "the group keeps the size that the operator chose";

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "cluster/testing/admin_request.h"
 #include "placement/cluster_status.h"
 #include "placement/testing/placement_fixture.h"
 #include "vectron/v1/vectron.pb.h"
@@ -202,13 +203,12 @@ TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   SendHeartbeats(all, all[0]);
   const ShardId shard = CreateAndWait(Config("a", 1, 3)).shards[0].id;
   SendHeartbeats(all, all[0]);
-  const auto expired = Change(cluster::TransferLeadership{shard, all[1]}, milliseconds(300));
+  const auto expired = Change(admin_request::TransferLeadership(shard, all[1]), milliseconds(300));
   EXPECT_EQ(ReasonOf(expired.status()), Reason::kUnavailable);
   EXPECT_NE(expired.status().message().find("did not become the leader"), absl::string_view::npos);
 
-  auto moved = std::async(std::launch::async, [&] {
-    return Change(cluster::TransferLeadership{shard, all[1]});
-  });
+  auto moved = std::async(std::launch::async,
+                          [&] { return Change(admin_request::TransferLeadership(shard, all[1])); });
   transfers_.clear();
   ASSERT_TRUE(HeartbeatUntil(all, [&] { return !transfers_.empty(); }));
   EXPECT_EQ(transfers_[0].shard, shard);
@@ -225,14 +225,14 @@ TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   CreateAndWait(Config("a", 1, 3));
   const NodeId victim = Members().back();
   SendHeartbeats(all, all[0]);
-  EXPECT_EQ(ReasonOf(Change(cluster::RemoveNode{victim}).status()), Reason::kInvalidArgument);
-  ASSERT_TRUE(Change(cluster::DrainNode{victim}).ok());
+  EXPECT_EQ(ReasonOf(Change(admin_request::RemoveNode(victim)).status()), Reason::kInvalidArgument);
+  ASSERT_TRUE(Change(admin_request::DrainNode(victim)).ok());
   ASSERT_TRUE(HeartbeatUntil(all, [&] {
     const Nodes members = Members();
     return members.size() == 3 && !std::binary_search(members.begin(), members.end(), victim);
   }));
   ASSERT_TRUE(HeartbeatUntil(all, [&] { return Map()->tombstones.empty(); }));
-  const auto removed = Change(cluster::RemoveNode{victim});
+  const auto removed = Change(admin_request::RemoveNode(victim));
   ASSERT_TRUE(removed.ok()) << removed.status();
   EXPECT_GE(Map()->version, *removed);
   const auto heartbeat = Heartbeat({victim, 0, {}});
@@ -277,18 +277,19 @@ TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
 
 TEST_F(ClusterChangeTest, InvalidAdminCommandsAreRejected) {
   CreateAndWait(Config("a", 1, 1));
-  EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"zoo", 3}).status()),
+  EXPECT_EQ(ReasonOf(Change(admin_request::SetReplicationFactor("zoo", 3)).status()),
             Reason::kCollectionNotFound);
-  EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"a", 0}).status()),
+  EXPECT_EQ(ReasonOf(Change(admin_request::SetReplicationFactor("a", 0)).status()),
             Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Change(cluster::RemovePlacementMember{NodeId(1)}).status()),
+  EXPECT_EQ(ReasonOf(Change(admin_request::RemovePlacementMember(NodeId(1))).status()),
             Reason::kInvalidArgument);
-  EXPECT_TRUE(Change(cluster::SetReplicationFactor{"a", 5}).ok());
+  EXPECT_TRUE(Change(admin_request::SetReplicationFactor("a", 5)).ok());
   EXPECT_EQ(Map()->collections.at("a").config.replication_factor, 5u);
-  EXPECT_TRUE(Change(cluster::DrainNode{NodeId(1)}).ok()) << "the drain waits for another worker";
+  EXPECT_TRUE(Change(admin_request::DrainNode(NodeId(1))).ok())
+      << "the drain waits for another worker";
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   placement_->Stop();
-  EXPECT_EQ(ReasonOf(Change(cluster::DrainNode{NodeId(1)}).status()), Reason::kShuttingDown);
+  EXPECT_EQ(ReasonOf(Change(admin_request::DrainNode(NodeId(1))).status()), Reason::kShuttingDown);
 }
 
 }  // namespace

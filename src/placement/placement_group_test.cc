@@ -10,6 +10,7 @@
 #include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
 #include "base/thread.h"
+#include "cluster/testing/admin_request.h"
 #include "consensus/testing/memory_network.h"
 #include "placement/placement.h"
 #include "placement/testing/catalog_fixture.h"
@@ -306,7 +307,7 @@ TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
       [&](auto done) { PlacementOn(follower).GetStatus(DeadlineIn(seconds(5)), std::move(done)); });
   EXPECT_EQ(LeaderHint(status.status()), leader);
   const auto drained = SyncCall<uint64_t>([&](auto done) {
-    PlacementOn(follower).ChangeCluster(cluster::DrainNode{leader}, DeadlineIn(seconds(5)),
+    PlacementOn(follower).ChangeCluster(admin_request::DrainNode(leader), DeadlineIn(seconds(5)),
                                         std::move(done));
   });
   EXPECT_EQ(LeaderHint(drained.status()), leader);
@@ -341,7 +342,7 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   };
   const NodeId removed = Leader();
   const auto reply = CallLeader<uint64_t>([&](Placement& placement, auto done) {
-    placement.ChangeCluster(cluster::RemovePlacementMember{removed}, DeadlineIn(seconds(10)),
+    placement.ChangeCluster(admin_request::RemovePlacementMember(removed), DeadlineIn(seconds(10)),
                             std::move(done));
   });
   ASSERT_TRUE(reply.ok()) << reply.status();
@@ -403,7 +404,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
   Create("a");
   const NodeId leader = Leader();
   const auto removed = CallLeader<uint64_t>([&](Placement& placement, auto reply) {
-    placement.ChangeCluster(cluster::RemovePlacementMember{leader}, DeadlineIn(seconds(10)),
+    placement.ChangeCluster(admin_request::RemovePlacementMember(leader), DeadlineIn(seconds(10)),
                             std::move(reply));
   });
   ASSERT_TRUE(removed.ok()) << removed.status();
@@ -423,7 +424,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
   for (int i = 0; i < 2; ++i) EXPECT_EQ(Placement::Destroy(dir, process.host.get()), OkStatus());
   ASSERT_TRUE(HeartbeatUntil([&] { return !has_tombstone(); }));
   const auto added = CallLeader<uint64_t>([&](Placement& placement, auto reply) {
-    placement.ChangeCluster(cluster::AddPlacementMember{leader}, DeadlineIn(seconds(10)),
+    placement.ChangeCluster(admin_request::AddPlacementMember(leader), DeadlineIn(seconds(10)),
                             std::move(reply));
   });
   ASSERT_TRUE(added.ok()) << added.status();

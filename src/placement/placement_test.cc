@@ -6,6 +6,7 @@
 #include <future>
 
 #include "base/atomic_file.h"
+#include "cluster/testing/admin_request.h"
 #include "placement/catalog_machine.h"
 #include "placement/testing/placement_fixture.h"
 
@@ -119,7 +120,7 @@ TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   const cluster::CollectionInfo three = CreateAndWait(Config("three", 1, 0));
   EXPECT_EQ(three.config.replication_factor, 3u);
   EXPECT_EQ(three.shards[0].replicas.size(), 3u);
-  ASSERT_TRUE(Submit(cluster::DrainNode{NodeId(3)}).ok());
+  ASSERT_TRUE(Submit(admin_request::DrainNode(NodeId(3))).ok());
   Create(Config("draining", 1, 0), milliseconds(500)).IgnoreError();
   EXPECT_EQ(Map()->collections.at("draining").config.replication_factor, 3u);
 }

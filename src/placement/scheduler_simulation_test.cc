@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "cluster/testing/admin_request.h"
 #include "placement/testing/catalog_fixture.h"
 #include "placement/testing/simulated_cluster.h"
 
@@ -105,14 +106,14 @@ class RandomScenario {
         break;
       case 5:
         // The command may be rejected, which is harmless here.
-        cluster_.RunAdminCommand(cluster::DrainNode{node}).IgnoreError();
+        cluster_.RunAdminCommand(admin_request::DrainNode(node)).IgnoreError();
         break;
       case 6:
-        cluster_.RunAdminCommand(cluster::UndrainNode{node}).IgnoreError();
+        cluster_.RunAdminCommand(admin_request::UndrainNode(node)).IgnoreError();
         break;
       case 7: {
-        const cluster::SetReplicationFactor factor{"b",
-                                                   static_cast<uint32_t>(1 + random_.Below(5))};
+        const auto factor =
+            admin_request::SetReplicationFactor("b", static_cast<uint32_t>(1 + random_.Below(5)));
         ASSERT_TRUE(cluster_.RunAdminCommand(factor).ok());
         break;
       }

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/random.h"
+#include "cluster/testing/admin_request.h"
 #include "placement/testing/catalog_fixture.h"
 #include "placement/testing/simulated_cluster.h"
 
@@ -114,7 +115,7 @@ TEST_F(SchedulerTest, LoweringReplicationFactorRightAfterACrashKeepsLiveReplicas
     cluster_->Create(Config("a", 12, 3));
     cluster_->Run(seconds(10));
     cluster_->Kill(dead);
-    ASSERT_TRUE(cluster_->RunAdminCommand(cluster::SetReplicationFactor{"a", factor}).ok());
+    ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::SetReplicationFactor("a", factor)).ok());
     ExpectSettled();
     EXPECT_FALSE(ReplicaCounts().contains(dead));
     for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
@@ -259,7 +260,7 @@ TEST_F(SchedulerTest, ReplicationFactorCanBeRaisedAndLowered) {
   cluster_->Create(Config("a", 5, 1));
   cluster_->Run(seconds(10));
   for (const uint32_t factor : {3u, 5u, 2u, 1u}) {
-    ASSERT_TRUE(cluster_->RunAdminCommand(cluster::SetReplicationFactor{"a", factor}).ok());
+    ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::SetReplicationFactor("a", factor)).ok());
     ExpectSettled();
     for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
     for (const auto& [node, count] : ReplicaCounts()) EXPECT_LE(count, factor + 1);
@@ -271,16 +272,16 @@ TEST_F(SchedulerTest, DrainEmptiesNodeOrWaitsForAnotherNode) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 8, 3));
   cluster_->Run(seconds(10));
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::DrainNode{first}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::DrainNode(first)).ok());
   ExpectSettled();
   EXPECT_EQ(ReplicaCounts()[first], 0u);
   const NodeId second(first.value() + 1);
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::DrainNode{second}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::DrainNode(second)).ok());
   ExpectSettled();
   EXPECT_EQ(ReplicaCounts()[second], 8u) << "three replicas need three nodes";
   EXPECT_EQ(BlockedReason(), "cannot move its replica off node 3: no other node can host it");
   for (const cluster::ShardInfo& shard : Shards()) EXPECT_NE(cluster_->LeaderOf(shard.id), second);
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::UndrainNode{first}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::UndrainNode(first)).ok());
   ExpectSettled();
   EXPECT_EQ(ReplicaCounts()[second], 0u);
   EXPECT_EQ(ReplicaCounts()[first], 8u);
@@ -319,12 +320,12 @@ TEST_F(SchedulerTest, OperatorMoveIsNotUndoneByRebalancing) {
   NodeId spare = first;
   while (NodesOf(shard).contains(spare)) spare = NodeId(spare.value() + 1);
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, spare})
+      cluster_->RunAdminCommand(admin_request::MoveReplica(shard.id, shard.replicas[0].node, spare))
           .ok());
   ExpectSettled();
   EXPECT_TRUE(NodesOf(Shards()[0]).contains(spare));
   EXPECT_FALSE(NodesOf(Shards()[0]).contains(shard.replicas[0].node));
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::TransferLeadership{shard.id, spare}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::TransferLeadership(shard.id, spare)).ok());
   ExpectSettled();
   EXPECT_EQ(cluster_->LeaderOf(shard.id), spare);
 }
@@ -337,7 +338,7 @@ TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
   NodeId spare = first;
   while (NodesOf(shard).contains(spare)) spare = NodeId(spare.value() + 1);
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, spare})
+      cluster_->RunAdminCommand(admin_request::MoveReplica(shard.id, shard.replicas[0].node, spare))
           .ok());
   cluster_->Run(seconds(1));
   cluster_->Kill(spare);
@@ -360,7 +361,8 @@ TEST_F(SchedulerTest, MoveIsRedirectedWhenTargetDies) {
     if (!NodesOf(shard).contains(node)) spare.push_back(node);
   }
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, spare[0]})
+      cluster_
+          ->RunAdminCommand(admin_request::MoveReplica(shard.id, shard.replicas[0].node, spare[0]))
           .ok());
   cluster_->Run(seconds(1));
   cluster_->Kill(spare[0]);
@@ -378,11 +380,11 @@ TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
   const cluster::ShardInfo shard = Shards()[0];
   const NodeId from = shard.replicas[0].node;
   const NodeId to(2 * first.value() + 1 - from.value());  // the other worker
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, from, to}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::MoveReplica(shard.id, from, to)).ok());
   cluster_->Kill(to);
   cluster_->Run(seconds(10));
   ASSERT_EQ(Shards()[0].replicas.size(), 2u);
-  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::RemoveNode{to}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::RemoveNode(to)).ok());
   cluster_->Run(seconds(5));
   EXPECT_EQ(Shards()[0].replicas, shard.replicas);
 }

@@ -50,41 +50,6 @@ void FillCompactReport(const gateway::CompactReport& report, v1::CompactShardRes
   }
 }
 
-StatusOr<cluster::ClusterChange> ToClusterChange(const v1::ChangeClusterRequest& request) {
-  using Request = v1::ChangeClusterRequest;
-  switch (request.change_case()) {
-    case Request::kSetReplicationFactor: {
-      const v1::SetReplicationFactor& change = request.set_replication_factor();
-      return cluster::SetReplicationFactor{change.collection(), change.replication_factor()};
-    }
-    case Request::kMoveReplica: {
-      const v1::MoveReplica& change = request.move_replica();
-      return cluster::MoveReplica{ShardId(change.shard_id()), NodeId(change.from_node_id()),
-                                  NodeId(change.to_node_id())};
-    }
-    case Request::kTransferLeadership: {
-      const v1::TransferLeadership& change = request.transfer_leadership();
-      return cluster::TransferLeadership{ShardId(change.shard_id()), NodeId(change.to_node_id())};
-    }
-    case Request::kDrainNode:
-      return cluster::DrainNode{NodeId(request.drain_node().node_id())};
-    case Request::kUndrainNode:
-      return cluster::UndrainNode{NodeId(request.undrain_node().node_id())};
-    case Request::kRemoveNode:
-      return cluster::RemoveNode{NodeId(request.remove_node().node_id())};
-    case Request::kAddPlacementMember:
-      return cluster::AddPlacementMember{NodeId(request.add_placement_member().node_id())};
-    case Request::kRemovePlacementMember:
-      return cluster::RemovePlacementMember{NodeId(request.remove_placement_member().node_id())};
-    case Request::kRecoverShard:
-      return cluster::RecoverShard{ShardId(request.recover_shard().shard_id()),
-                                   request.recover_shard().accept_data_loss()};
-    case Request::CHANGE_NOT_SET:
-      break;
-  }
-  return InvalidArgument("the change is missing or is not supported by this version");
-}
-
 StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const v1::CreateApiKeyRequest& request) {
   const v1::ApiKeyPermissions& in = request.permissions();
   Permissions permissions;

@@ -1,9 +1,9 @@
 #pragma once
 
 #include "base/error.h"
-#include "cluster/placement_api.h"
 #include "gateway/cluster_change.h"
 #include "gateway/gateway.h"
+#include "model/api_key.h"
 #include "vectron/v1/vectron.pb.h"
 
 // Conversions between the cluster administration messages of vectron.v1 and internal types.
@@ -13,11 +13,6 @@ namespace vectron::api {
 void FillVerifyReport(const gateway::VerifyReport& report, ::vectron::v1::VerifyShardResponse* out);
 void FillCompactReport(const gateway::CompactReport& report,
                        ::vectron::v1::CompactShardResponse* out);
-
-// Returns INVALID_ARGUMENT if the request specifies no change, or a kind of change that this server
-// does not know.
-StatusOr<cluster::ClusterChange> ToClusterChange(
-    const ::vectron::v1::ChangeClusterRequest& request);
 
 // Returns INVALID_ARGUMENT if an access level is unknown, or if `tenant_field` is set without
 // `tenant_text` or `tenant_integer`.

@@ -425,14 +425,12 @@ class GrpcService final : public ClientService {
   }
 
   void ChangeCluster(ChangeClusterCall* call) {
-    StatusOr<cluster::ClusterChange> change = ToClusterChange(call->request());
-    if (!change.ok()) return FinishWithError(call, change.status());
     // Time out shortly before the client does, so that the client receives the server's error,
     // which is more informative than a client-side timeout.
     const TimePoint now = options_.clock->Now();
     Deadline deadline = call->DeadlineFromNow(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
-    SessionOf(call)->ChangeCluster(*std::move(change), deadline,
+    SessionOf(call)->ChangeCluster(call->request(), deadline,
                                    MakeCallback<uint64_t>(call, [call](uint64_t version) {
                                      call->response()->set_map_version(version);
                                    }));

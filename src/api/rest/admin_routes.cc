@@ -11,6 +11,7 @@
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/status_json.h"
 #include "api/rest/rest_api.h"
+#include "vectron/v1/vectron.pb.h"
 
 // Routes for operating the cluster, which the web console uses. Qdrant does not have them.
 
@@ -18,17 +19,16 @@ namespace vectron::api::rest {
 namespace {
 
 // Parses the route's first path parameter as a node id or a shard id.
-template <typename Id>
-StatusOr<Id> NumericIdOf(const Call& call) {
+StatusOr<uint64_t> NumericIdOf(const Call& call) {
   const std::string& text = call.param(0);
   const char* const end = text.data() + text.size();
   uint64_t value = 0;
   const std::from_chars_result parsed = std::from_chars(text.data(), end, value);
-  if (parsed.ec == std::errc() && parsed.ptr == end) return Id(value);
+  if (parsed.ec == std::errc() && parsed.ptr == end) return value;
   return InvalidArgument(fmt::format("the id is '{}', but must be an unsigned integer", text));
 }
 
-StatusOr<cluster::MoveReplica> ParseMoveReplica(ShardId shard, std::string_view body) {
+StatusOr<v1::ChangeClusterRequest> ParseMoveReplica(uint64_t shard, std::string_view body) {
   std::optional<uint64_t> from;
   std::optional<uint64_t> to;
   VECTRON_RETURN_IF_ERROR(
@@ -39,7 +39,11 @@ StatusOr<cluster::MoveReplica> ParseMoveReplica(ShardId shard, std::string_view 
       }));
   if (!from.has_value()) return InvalidArgument("'from_node_id' is missing");
   if (!to.has_value()) return InvalidArgument("'to_node_id' is missing");
-  return cluster::MoveReplica{shard, NodeId(*from), NodeId(*to)};
+  v1::ChangeClusterRequest request;
+  request.mutable_move_replica()->set_shard_id(shard);
+  request.mutable_move_replica()->set_from_node_id(*from);
+  request.mutable_move_replica()->set_to_node_id(*to);
+  return request;
 }
 
 void SubmitClusterChange(const RestContext& context, const CallPtr& call,
@@ -61,15 +65,23 @@ void GetClusterStatus(const RestContext& context, const CallPtr& call) {
       }));
 }
 
-template <typename Change>
-void ChangeNodeState(const RestContext& context, const CallPtr& call) {
-  VECTRON_ASSIGN_OR_SEND(call, const NodeId node, NumericIdOf<NodeId>(*call));
-  SubmitClusterChange(context, call, Change{node});
+void DrainNode(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const uint64_t node, NumericIdOf(*call));
+  v1::ChangeClusterRequest request;
+  request.mutable_drain_node()->set_node_id(node);
+  SubmitClusterChange(context, call, request);
+}
+
+void UndrainNode(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const uint64_t node, NumericIdOf(*call));
+  v1::ChangeClusterRequest request;
+  request.mutable_undrain_node()->set_node_id(node);
+  SubmitClusterChange(context, call, request);
 }
 
 void MoveShardReplica(const RestContext& context, const CallPtr& call) {
-  VECTRON_ASSIGN_OR_SEND(call, const ShardId shard, NumericIdOf<ShardId>(*call));
-  VECTRON_ASSIGN_OR_SEND(call, const cluster::MoveReplica move,
+  VECTRON_ASSIGN_OR_SEND(call, const uint64_t shard, NumericIdOf(*call));
+  VECTRON_ASSIGN_OR_SEND(call, const v1::ChangeClusterRequest move,
                          ParseMoveReplica(shard, call->request().body));
   SubmitClusterChange(context, call, move);
 }
@@ -82,8 +94,8 @@ void AddAdminRoutes(const RestContext& context, Router* router) {
   // Draining uses PUT to prevent cross-site request forgery: any web page can make a browser send a
   // POST that has no body, whereas a cross-origin PUT must first pass a CORS preflight.
   constexpr char kDrainPath[] = "/cluster/nodes/{node_id}/drain";
-  add("PUT", kDrainPath, RouteBody::kNone, ChangeNodeState<cluster::DrainNode>);
-  add("DELETE", kDrainPath, RouteBody::kNone, ChangeNodeState<cluster::UndrainNode>);
+  add("PUT", kDrainPath, RouteBody::kNone, DrainNode);
+  add("DELETE", kDrainPath, RouteBody::kNone, UndrainNode);
   add("POST", "/cluster/shards/{shard_id}/move", RouteBody::kJson, MoveShardReplica);
 }
 

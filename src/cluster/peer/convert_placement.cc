@@ -6,6 +6,7 @@
 
 #include "cluster/catalog_proto.h"
 #include "cluster/peer/convert_worker.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::cluster {
 namespace {
@@ -42,34 +43,11 @@ Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
 
 // A visitor for ClusterChange.
 struct ClusterChangeWriter {
-  void operator()(const SetReplicationFactor& change) const {
-    out->mutable_set_replication_factor()->set_collection(change.collection);
-    out->mutable_set_replication_factor()->set_replication_factor(change.replication_factor);
-  }
-  void operator()(const MoveReplica& change) const {
-    out->mutable_move_replica()->set_shard(change.shard.value());
-    out->mutable_move_replica()->set_from_node(change.from.value());
-    out->mutable_move_replica()->set_to_node(change.to.value());
-  }
-  void operator()(const TransferLeadership& change) const {
-    out->mutable_transfer_leadership()->set_shard(change.shard.value());
-    out->mutable_transfer_leadership()->set_to_node(change.to.value());
-  }
-  void operator()(const DrainNode& change) const { out->set_drain_node(change.node.value()); }
-  void operator()(const UndrainNode& change) const { out->set_undrain_node(change.node.value()); }
-  void operator()(const RemoveNode& change) const { out->set_remove_node(change.node.value()); }
-  void operator()(const AddPlacementMember& change) const {
-    out->set_add_placement_member(change.node.value());
-  }
-  void operator()(const RemovePlacementMember& change) const {
-    out->set_remove_placement_member(change.node.value());
+  void operator()(const v1::ChangeClusterRequest& change) const {
+    *out->mutable_request() = change;
   }
   void operator()(const SetPayloadIndex& change) const {
     catalog_proto::ToProto(change, out->mutable_set_payload_index());
-  }
-  void operator()(const RecoverShard& change) const {
-    out->mutable_recover_shard()->set_shard(change.shard.value());
-    out->mutable_recover_shard()->set_accept_data_loss(change.accept_data_loss);
   }
   void operator()(const ChangeSettings& change) const {
     catalog_proto::ToProto(change, out->mutable_change_settings());
@@ -97,30 +75,10 @@ struct ClusterChangeWriter {
 StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
   using Message = peer::ClusterChange;
   switch (in.change_case()) {
-    case Message::kSetReplicationFactor:
-      return SetReplicationFactor{in.set_replication_factor().collection(),
-                                  in.set_replication_factor().replication_factor()};
-    case Message::kMoveReplica:
-      return MoveReplica{ShardId(in.move_replica().shard()), NodeId(in.move_replica().from_node()),
-                         NodeId(in.move_replica().to_node())};
-    case Message::kTransferLeadership:
-      return TransferLeadership{ShardId(in.transfer_leadership().shard()),
-                                NodeId(in.transfer_leadership().to_node())};
-    case Message::kDrainNode:
-      return DrainNode{NodeId(in.drain_node())};
-    case Message::kUndrainNode:
-      return UndrainNode{NodeId(in.undrain_node())};
-    case Message::kRemoveNode:
-      return RemoveNode{NodeId(in.remove_node())};
-    case Message::kAddPlacementMember:
-      return AddPlacementMember{NodeId(in.add_placement_member())};
-    case Message::kRemovePlacementMember:
-      return RemovePlacementMember{NodeId(in.remove_placement_member())};
+    case Message::kRequest:
+      return in.request();
     case Message::kSetPayloadIndex:
       return catalog_proto::FromProto(in.set_payload_index());
-    case Message::kRecoverShard:
-      return RecoverShard{ShardId(in.recover_shard().shard()),
-                          in.recover_shard().accept_data_loss()};
     case Message::kChangeSettings:
       return catalog_proto::FromProto(in.change_settings());
     case Message::kChangeAliases:

@@ -126,6 +126,9 @@ class RandomFiller {
   void Fill(model::DeclaredSettings* settings) {
     (*settings->mutable_fields())["field"].mutable_hnsw_config()->set_m(RandomNumber());
   }
+  void Fill(v1::ChangeClusterRequest* request) {
+    request->mutable_drain_node()->set_node_id(RandomNumber());
+  }
   void Fill(cluster::ClusterStatus* status) {
     status->set_map_version(RandomNumber());
     status->add_workers()->set_node_id(RandomNumber());
