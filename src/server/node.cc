@@ -372,7 +372,7 @@ Status Node::Open() {
                  channels, address, deadline,
                  [done = std::move(done)](StatusOr<cluster::ProcessHello> hello) mutable {
                    if (!hello.ok()) return done(hello.status());
-                   done(hello->store);
+                   done(StoreId(hello->store()));
                  });
            }},
           network_->placement(),

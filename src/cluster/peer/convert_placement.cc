@@ -11,14 +11,6 @@
 namespace vectron::cluster {
 namespace {
 
-void WriteRoles(const Roles& roles, peer::Roles* out) {
-  out->set_placement(roles.placement);
-  out->set_worker(roles.worker);
-  out->set_gateway(roles.gateway);
-}
-
-Roles ReadRoles(const peer::Roles& in) { return {in.placement(), in.worker(), in.gateway()}; }
-
 void WriteReport(const ReplicaReport& report, peer::ReplicaReport* out) {
   out->set_shard(report.shard.value());
   out->set_replica(report.replica.value());
@@ -121,49 +113,6 @@ void ToProto(const bool& value, google::protobuf::BoolValue* out) { out->set_val
 
 Status FromProto(const google::protobuf::BoolValue& in, bool* out) {
   *out = in.value();
-  return OkStatus();
-}
-
-void ToProto(const ProcessHello& hello, peer::ProcessHello* out) {
-  out->set_store(hello.store.value());
-  out->set_version(hello.version);
-  catalog_proto::ToProto(hello.versions, out->mutable_versions());
-  out->set_cluster_version(hello.cluster_version);
-  out->set_node(hello.node.value());
-  out->set_cluster_id(hello.cluster_id);
-  for (const std::string& address : hello.initial_members) out->add_initial_members(address);
-  for (const StoreId store : hello.initial_member_stores) {
-    out->add_initial_member_stores(store.value());
-  }
-  for (const Roles& roles : hello.initial_member_roles) {
-    WriteRoles(roles, out->add_initial_member_roles());
-  }
-  for (const std::string& address : hello.placement_addresses) {
-    out->add_placement_addresses(address);
-  }
-  WriteRoles(hello.roles, out->mutable_roles());
-  out->set_instance(hello.instance);
-  out->set_address(hello.address);
-}
-
-Status FromProto(const peer::ProcessHello& in, ProcessHello* out) {
-  out->store = StoreId(in.store());
-  out->version = in.version();
-  out->versions = catalog_proto::FromProto(in.versions());
-  out->cluster_version = in.cluster_version();
-  out->node = NodeId(in.node());
-  out->cluster_id = in.cluster_id();
-  out->initial_members.assign(in.initial_members().begin(), in.initial_members().end());
-  for (const uint64_t store : in.initial_member_stores()) {
-    out->initial_member_stores.emplace_back(store);
-  }
-  for (const peer::Roles& roles : in.initial_member_roles()) {
-    out->initial_member_roles.push_back(ReadRoles(roles));
-  }
-  out->placement_addresses.assign(in.placement_addresses().begin(), in.placement_addresses().end());
-  out->roles = ReadRoles(in.roles());
-  out->instance = in.instance();
-  out->address = in.address();
   return OkStatus();
 }
 

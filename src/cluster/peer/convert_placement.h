@@ -7,7 +7,6 @@
 
 #include "base/error.h"
 #include "cluster/peer/convert.h"
-#include "cluster/peer/hello.h"
 #include "cluster/placement_api.h"
 #include "vectron/peer/placement.pb.h"
 
@@ -19,7 +18,6 @@ VECTRON_DECLARE_PROTO(std::string, google::protobuf::BytesValue);
 VECTRON_DECLARE_PROTO(uint64_t, google::protobuf::UInt64Value);
 VECTRON_DECLARE_PROTO(bool, google::protobuf::BoolValue);
 
-VECTRON_DECLARE_PROTO(ProcessHello, peer::ProcessHello);
 VECTRON_DECLARE_PROTO(CollectionSettings, internal::placement::CollectionSettings);
 VECTRON_DECLARE_PROTO(CollectionInfo, internal::placement::Collection);
 VECTRON_DECLARE_PROTO(ClusterMapPtr, peer::ClusterMap);  // never null

@@ -6,6 +6,7 @@
 
 #include "cluster/peer/convert_placement.h"
 #include "cluster/peer/convert_worker.h"
+#include "cluster/peer/hello.h"
 #include "cluster/peer/relay_service.h"
 #include "cluster/peer/testing/random_value.h"
 #include "cluster/placement_api.h"

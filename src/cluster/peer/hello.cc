@@ -5,7 +5,7 @@
 
 #include <utility>
 
-#include "cluster/peer/convert_placement.h"
+#include "cluster/peer/convert.h"
 
 namespace vectron::cluster {
 
@@ -18,7 +18,7 @@ HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
           MutexLock lock(mutex_);
           response = hello_;
         }
-        if (identity != nullptr) response.address = identity->Self().address;
+        if (identity != nullptr) response.set_address(identity->Self().address);
         call->Finish(std::move(response));
       });
 }
@@ -30,10 +30,10 @@ void HelloService::Set(ProcessHello hello) {
 
 Status HelloService::CheckCaller(const std::string& cluster_id) const {
   MutexLock lock(mutex_);
-  if (cluster_id.empty() || cluster_id == hello_.cluster_id) return OkStatus();
+  if (cluster_id.empty() || cluster_id == hello_.cluster_id()) return OkStatus();
   return MakeError(Reason::kUnavailable,
                    fmt::format("the process at this address belongs to cluster '{}', not to '{}'",
-                               hello_.cluster_id, absl::CHexEscape(cluster_id)));
+                               hello_.cluster_id(), absl::CHexEscape(cluster_id)));
 }
 
 void FetchHello(PeerChannels* channels, const std::string& address, Deadline deadline,

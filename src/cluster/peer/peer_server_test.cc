@@ -11,12 +11,12 @@ namespace {
 
 using std::chrono::seconds;
 using vectron::testing::RandomValue;
+using vectron::testing::Same;
 
 // The Hello RPC returns a node's identity and bootstrap state. It must work while the node is still
 // starting, before its worker and placement driver exist.
 TEST(PeerServerTest, ServesHelloDuringStartup) {
   auto hello = RandomValue<ProcessHello>(1);
-  hello.address = "";  // The server reports the address of its IdentityService.
   const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
@@ -26,11 +26,10 @@ TEST(PeerServerTest, ServesHelloDuringStartup) {
       FetchHello(channels->get(), address, SystemClock().Now() + seconds(20), std::move(done));
     });
   };
-  EXPECT_EQ(*fetch_hello((*server)->address()), hello);
+  EXPECT_TRUE(Same(*fetch_hello((*server)->address()), hello));
   hello = RandomValue<ProcessHello>(2);
-  hello.address = "";
   (*server)->hello().Set(hello);
-  EXPECT_EQ(*fetch_hello((*server)->address()), hello);
+  EXPECT_TRUE(Same(*fetch_hello((*server)->address()), hello));
   EXPECT_EQ(ReasonOf(fetch_hello("127.0.0.1:1").status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(fetch_hello("nowhere").status()), Reason::kInvalidArgument);
 }

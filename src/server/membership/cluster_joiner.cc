@@ -12,6 +12,7 @@
 #include "base/mutex.h"
 #include "base/random.h"
 #include "server/version.h"
+#include "vectron/peer/placement.pb.h"
 
 namespace vectron::server {
 namespace {
@@ -23,19 +24,29 @@ constexpr std::chrono::milliseconds kHelloPeriod{100};
 constexpr std::chrono::milliseconds kHelloTimeout{1500};
 constexpr std::chrono::seconds kRegisterTimeout{5};
 
+cluster::Roles RolesOf(const peer::Roles& in) {
+  return {in.placement(), in.worker(), in.gateway()};
+}
+
+void FillRoles(const cluster::Roles& roles, peer::Roles* out) {
+  out->set_placement(roles.placement);
+  out->set_worker(roles.worker);
+  out->set_gateway(roles.gateway);
+}
+
 BootstrapState BootstrapStateOf(const std::string& address, const cluster::ProcessHello& hello) {
   BootstrapState state;
   state.address = address;
-  state.store = hello.store;
-  state.configured_peers = hello.initial_members;
-  state.has_cluster = hello.node != NodeId();
-  state.roles = hello.roles;
-  if (hello.initial_member_stores.size() != hello.initial_members.size()) return state;
-  for (size_t i = 0; i < hello.initial_members.size(); ++i) {
-    state.voted_for.push_back(
-        {NodeId(i + 1), hello.initial_member_stores[i], hello.initial_members[i]});
-    if (i < hello.initial_member_roles.size())
-      state.voted_for.back().roles = hello.initial_member_roles[i];
+  state.store = StoreId(hello.store());
+  state.configured_peers.assign(hello.initial_members().begin(), hello.initial_members().end());
+  state.has_cluster = hello.node() != 0;
+  state.roles = RolesOf(hello.roles());
+  if (hello.initial_member_stores_size() != hello.initial_members_size()) return state;
+  for (int i = 0; i < hello.initial_members_size(); ++i) {
+    state.voted_for.push_back({NodeId(state.voted_for.size() + 1),
+                               StoreId(hello.initial_member_stores(i)), hello.initial_members(i)});
+    if (i < hello.initial_member_roles_size())
+      state.voted_for.back().roles = RolesOf(hello.initial_member_roles(i));
   }
   return state;
 }
@@ -134,21 +145,22 @@ Status ClusterJoiner::CheckVersions(const Identity& identity) const {
   MutexLock lock(responses_->mutex);
   for (const auto& [address, hello] : responses_->hellos) {
     if (!hello.has_value()) continue;
-    if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
+    if (identity.node != NodeId() && hello->cluster_id() != identity.cluster_id) continue;
     const VersionRange& local_versions = options_.self.versions;
     VECTRON_RETURN_IF_ERROR(CheckVersionRangesOverlap(
-        fmt::format("the node at {} (vectron {})", address, hello->version), hello->versions,
+        fmt::format("the node at {} (vectron {})", address, hello->version()),
+        {hello->versions().min(), hello->versions().max()},
         fmt::format("this node (vectron {})", Version()), local_versions));
     VECTRON_RETURN_IF_ERROR(
-        CheckClusterVersionSupported("this node", local_versions, hello->cluster_version));
+        CheckClusterVersionSupported("this node", local_versions, hello->cluster_version()));
   }
   return OkStatus();
 }
 
 Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
                                 const Identity& identity) const {
-  if (hello.store == identity.store && hello.cluster_id == identity.cluster_id &&
-      hello.instance != ProcessInstanceId()) {
+  if (StoreId(hello.store()) == identity.store && hello.cluster_id() == identity.cluster_id &&
+      hello.instance() != ProcessInstanceId()) {
     return InvalidArgument(fmt::format(
         "{} duplicates the data directory of the node running at {}: both are node {} of cluster "
         "{}. Stop the other process, or start this one with --copy-name or an empty data directory",
@@ -161,13 +173,13 @@ Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::Proce
   const bool is_configured =
       std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
       std::find(options_.join.begin(), options_.join.end(), address) != options_.join.end();
-  if (!is_configured || hello.cluster_id.empty() || hello.cluster_id == identity.cluster_id) {
+  if (!is_configured || hello.cluster_id().empty() || hello.cluster_id() == identity.cluster_id) {
     return OkStatus();
   }
   return InvalidArgument(
       fmt::format("{} belongs to cluster {}, but the node at {} belongs to cluster {}: use an "
                   "empty data directory to join that cluster, or omit --join and --peers",
-                  options_.dir, identity.cluster_id, address, hello.cluster_id));
+                  options_.dir, identity.cluster_id, address, hello.cluster_id()));
 }
 
 std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
@@ -181,12 +193,12 @@ std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
   MutexLock lock(responses_->mutex);
   for (const std::string& address : addresses) {
     const std::optional<cluster::ProcessHello>& hello = responses_->hellos[address];
-    const bool is_cluster_peer = hello.has_value() && hello->cluster_id == identity.cluster_id &&
-                                 hello->node != NodeId() && hello->node != identity.node;
+    const bool is_cluster_peer = hello.has_value() && hello->cluster_id() == identity.cluster_id &&
+                                 hello->node() != 0 && NodeId(hello->node()) != identity.node;
     // Use the address that the peer advertises. The address that was dialed may be an alias, or may
     // have resolved to this peer only because of a stale DNS record.
-    if (!is_cluster_peer || hello->address.empty()) continue;
-    peers.push_back({hello->node, hello->store, hello->address});
+    if (!is_cluster_peer || hello->address().empty()) continue;
+    peers.push_back({NodeId(hello->node()), StoreId(hello->store()), hello->address()});
   }
   return peers;
 }
@@ -271,9 +283,9 @@ Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
       const bool is_member =
-          hello.has_value() && hello->node != NodeId() &&
-          (name.empty() || hello->cluster_id == ClusterIdOfCopy(hello->cluster_id, name));
-      if (is_member) clusters[hello->cluster_id].push_back(*hello);
+          hello.has_value() && hello->node() != 0 &&
+          (name.empty() || hello->cluster_id() == ClusterIdOfCopy(hello->cluster_id(), name));
+      if (is_member) clusters[hello->cluster_id()].push_back(*hello);
       seed_count += is_member || !responses_->errors.contains(address) ? 1 : 0;
     }
   }
@@ -286,7 +298,8 @@ Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
     // addresses may still belong to the original cluster.
     environment_.channels->SetClusterId(cluster_id_);
     for (const cluster::ProcessHello& member : members) {
-      environment_.placement->AddSeedAddresses(member.placement_addresses);
+      const auto& seeds = member.placement_addresses();
+      environment_.placement->AddSeedAddresses({seeds.begin(), seeds.end()});
     }
     return OkStatus();
   }
@@ -325,20 +338,21 @@ cluster::ProcessHello MakeProcessHello(const Identity& identity,
                                        const std::vector<std::string>& peers,
                                        const cluster::Roles& roles, const VersionRange& versions) {
   cluster::ProcessHello hello;
-  hello.instance = ProcessInstanceId();
-  hello.versions = versions;
-  hello.cluster_version = identity.cluster_version;
-  hello.roles = roles;
-  hello.store = identity.store;
-  hello.version = Version();
-  hello.node = identity.node;
-  hello.cluster_id = identity.cluster_id;
-  hello.initial_members = peers;
-  if (!identity.initial_members.empty()) hello.initial_members.clear();
+  hello.set_instance(ProcessInstanceId());
+  hello.mutable_versions()->set_min(versions.min);
+  hello.mutable_versions()->set_max(versions.max);
+  hello.set_cluster_version(identity.cluster_version);
+  FillRoles(roles, hello.mutable_roles());
+  hello.set_store(identity.store.value());
+  hello.set_version(std::string(Version()));
+  hello.set_node(identity.node.value());
+  hello.set_cluster_id(identity.cluster_id);
+  if (identity.initial_members.empty())
+    hello.mutable_initial_members()->Add(peers.begin(), peers.end());
   for (const Peer& initial_member : identity.initial_members) {
-    hello.initial_members.push_back(initial_member.address);
-    hello.initial_member_stores.push_back(initial_member.store);
-    hello.initial_member_roles.push_back(initial_member.roles);
+    hello.add_initial_members(initial_member.address);
+    hello.add_initial_member_stores(initial_member.store.value());
+    FillRoles(initial_member.roles, hello.add_initial_member_roles());
   }
   return hello;
 }

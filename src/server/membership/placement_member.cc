@@ -196,7 +196,7 @@ void PlacementMember::RecordNodes(const cluster::ClusterMap& map) {
     if (std::any_of(members.begin(), members.end(), [&](const cluster::ShardReplica& member) {
           return member.node == info.node;
         })) {
-      hello.placement_addresses.push_back(info.addresses.internal);
+      hello.add_placement_addresses(info.addresses.internal);
     }
   }
   if (environment_.server != nullptr) environment_.server->hello().Set(std::move(hello));

@@ -16,6 +16,7 @@
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "consensus/transport.h"
+#include "vectron/peer/placement.pb.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::testing {
@@ -128,6 +129,11 @@ class RandomFiller {
   }
   void Fill(v1::ChangeClusterRequest* request) {
     request->mutable_drain_node()->set_node_id(RandomNumber());
+  }
+  void Fill(peer::ProcessHello* hello) {
+    hello->set_store(RandomNumber());
+    Fill(hello->mutable_cluster_id());
+    hello->add_initial_member_roles()->set_worker(true);
   }
   void Fill(cluster::ClusterStatus* status) {
     status->set_map_version(RandomNumber());
