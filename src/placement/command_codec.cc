@@ -8,6 +8,7 @@ namespace {
 
 using vectron::placement::FromProto;
 using vectron::placement::ToProto;
+using Body = decltype(Command::body);
 
 void Encode(const InitCluster& command, pb::Command* out) {
   out->mutable_init_cluster()->set_cluster_id(command.cluster_id);
@@ -17,7 +18,7 @@ void Encode(const InitCluster& command, pb::Command* out) {
   out->mutable_init_cluster()->set_member_count(command.member_count);
 }
 
-StatusOr<InitCluster> Decode(const pb::InitCluster& in) {
+StatusOr<Body> Decode(const pb::InitCluster& in) {
   InitCluster command;
   command.cluster_id = in.cluster_id();
   command.member_count = in.member_count();
@@ -37,7 +38,7 @@ void Encode(const RegisterNode& command, pb::Command* out) {
   if (command.generation.number > 0) ToProto(command.generation, body->mutable_generation());
 }
 
-StatusOr<RegisterNode> Decode(const pb::RegisterNode& in) {
+StatusOr<Body> Decode(const pb::RegisterNode& in) {
   return RegisterNode{ReadNodeFields(in), in.cluster_id(), NodeId(in.displaced_node()),
                       in.remove_displaced(), FromProto(in.generation())};
 }
@@ -48,7 +49,7 @@ void Encode(const SetNodeState& command, pb::Command* out) {
   out->mutable_set_node_state()->set_map_version(command.map_version);
 }
 
-StatusOr<SetNodeState> Decode(const pb::SetNodeState& in) {
+StatusOr<Body> Decode(const pb::SetNodeState& in) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::NodeState state, NodeStateOf(in.state()));
   return SetNodeState{NodeId(in.node()), state, in.map_version()};
 }
@@ -63,7 +64,7 @@ void Encode(const CreateCollection& command, pb::Command* out) {
   }
 }
 
-StatusOr<CreateCollection> Decode(const pb::CreateCollection& in) {
+StatusOr<Body> Decode(const pb::CreateCollection& in) {
   VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings, FromProto(in.settings()));
   CreateCollection command{std::move(settings.config), {}, std::move(settings.attributes)};
   for (const pb::ShardPlacement& placement : in.placements()) {
@@ -77,15 +78,9 @@ void Encode(const DropCollection& command, pb::Command* out) {
   out->mutable_drop_collection()->set_name(command.name);
 }
 
-StatusOr<DropCollection> Decode(const pb::DropCollection& in) { return DropCollection{in.name()}; }
-
 void Encode(const SetReplicationFactor& command, pb::Command* out) {
   out->mutable_set_replication_factor()->set_collection(command.collection);
   out->mutable_set_replication_factor()->set_replication_factor(command.replication_factor);
-}
-
-StatusOr<SetReplicationFactor> Decode(const pb::SetReplicationFactor& in) {
-  return SetReplicationFactor{in.collection(), in.replication_factor()};
 }
 
 void ToProto(const ReplicaChange& change, pb::ReplicaChange* out) {
@@ -109,7 +104,7 @@ void Encode(const ChangePlacementGroup& command, pb::Command* out) {
   out->mutable_change_placement_group()->set_size(command.size);
 }
 
-StatusOr<ChangePlacementGroup> Decode(const pb::ChangePlacementGroup& in) {
+StatusOr<Body> Decode(const pb::ChangePlacementGroup& in) {
   return ChangePlacementGroup{FromProto(in.change()), in.size()};
 }
 
@@ -128,7 +123,7 @@ void Encode(const UpdateReplicas& command, pb::Command* out) {
   }
 }
 
-StatusOr<UpdateReplicas> Decode(const pb::UpdateReplicas& in) {
+StatusOr<Body> Decode(const pb::UpdateReplicas& in) {
   UpdateReplicas command;
   for (const pb::CompletedChange& s : in.completed()) {
     command.completed.push_back({GroupId(s.group()), s.conf_version()});
@@ -146,7 +141,7 @@ void Encode(const SetPayloadIndex& command, pb::Command* out) {
   ToProto(command, out->mutable_set_payload_index());
 }
 
-StatusOr<SetPayloadIndex> Decode(const pb::SetPayloadIndex& in) {
+StatusOr<Body> Decode(const pb::SetPayloadIndex& in) {
   VECTRON_ASSIGN_OR_RETURN(SetPayloadIndex command, FromProto(in));
   if (command.index.has_value()) VECTRON_RETURN_IF_ERROR(NormalizeStoredIndex(&*command.index));
   return command;
@@ -159,10 +154,6 @@ void Encode(const RecoverShard& command, pb::Command* out) {
   body->set_survivor(command.survivor.value());
 }
 
-StatusOr<RecoverShard> Decode(const pb::RecoverShard& in) {
-  return RecoverShard{ShardId(in.shard()), in.conf_version(), ReplicaId(in.survivor())};
-}
-
 void Encode(const RecoverPlacement& command, pb::Command* out) {
   pb::RecoverPlacement* body = out->mutable_recover_placement();
   ToProto(command.member, body->mutable_member());
@@ -170,7 +161,7 @@ void Encode(const RecoverPlacement& command, pb::Command* out) {
   if (command.newer.has_value()) CatalogToProto(*command.newer, body->mutable_newer());
 }
 
-StatusOr<RecoverPlacement> Decode(const pb::RecoverPlacement& in) {
+StatusOr<Body> Decode(const pb::RecoverPlacement& in) {
   RecoverPlacement command;
   VECTRON_ASSIGN_OR_RETURN(command.member, FromProto(in.member()));
   for (const uint64_t node : in.lost_nodes()) command.lost_nodes.push_back(NodeId(node));
@@ -184,19 +175,13 @@ void Encode(const ChangeSettings& command, pb::Command* out) {
   ToProto(command, out->mutable_change_settings());
 }
 
-StatusOr<ChangeSettings> Decode(const pb::ChangeSettings& in) { return FromProto(in); }
-
 void Encode(const ChangeAliases& command, pb::Command* out) {
   ToProto(command, out->mutable_change_aliases());
 }
 
-StatusOr<ChangeAliases> Decode(const pb::ChangeAliases& in) { return FromProto(in); }
-
 void Encode(const PublishCollection& command, pb::Command* out) {
   ToProto(command, out->mutable_publish_collection());
 }
-
-StatusOr<PublishCollection> Decode(const pb::PublishCollection& in) { return FromProto(in); }
 
 void Encode(const RaiseFences& command, pb::Command* out) {
   pb::RaiseFences* body = out->mutable_raise_fences();
@@ -207,7 +192,7 @@ void Encode(const RaiseFences& command, pb::Command* out) {
   }
 }
 
-StatusOr<RaiseFences> Decode(const pb::RaiseFences& in) {
+StatusOr<Body> Decode(const pb::RaiseFences& in) {
   RaiseFences command;
   for (const pb::RaiseFences::Entry& entry : in.entries()) {
     VECTRON_ASSIGN_OR_RETURN(command.scopes[entry.collection()], FenceScopeOf(entry.scope()));
@@ -233,13 +218,11 @@ void Encode(const AbortChanges& command, pb::Command* out) {
   ToProto(command.fences, out->mutable_abort_changes());
 }
 
-StatusOr<AbortChanges> Decode(const pb::FenceVersions& in) { return AbortChanges{FromProto(in)}; }
-
 void Encode(const CreateApiKey& command, pb::Command* out) {
   ToProto(command.key, out->mutable_create_api_key());
 }
 
-StatusOr<CreateApiKey> Decode(const pb::ApiKey& in) {
+StatusOr<Body> Decode(const pb::ApiKey& in) {
   VECTRON_ASSIGN_OR_RETURN(ApiKey key, FromProto(in));
   return CreateApiKey{std::move(key)};
 }
@@ -248,53 +231,46 @@ void Encode(const RevokeApiKey& command, pb::Command* out) {
   out->set_revoke_api_key(command.name);
 }
 
-template <typename Message>
-Status DecodeInto(const Message& in, Command* command) {
-  auto body = Decode(in);
-  if (!body.ok()) return body.status();
-  command->body = *std::move(body);
-  return OkStatus();
-}
-
-Status DecodeBody(const pb::Command& in, Command* command) {
+StatusOr<Body> DecodeBody(const pb::Command& in) {
   switch (in.command_case()) {
     case pb::Command::kInitCluster:
-      return DecodeInto(in.init_cluster(), command);
+      return Decode(in.init_cluster());
     case pb::Command::kRegisterNode:
-      return DecodeInto(in.register_node(), command);
+      return Decode(in.register_node());
     case pb::Command::kCreateCollection:
-      return DecodeInto(in.create_collection(), command);
+      return Decode(in.create_collection());
     case pb::Command::kDropCollection:
-      return DecodeInto(in.drop_collection(), command);
+      return DropCollection{in.drop_collection().name()};
     case pb::Command::kSetNodeState:
-      return DecodeInto(in.set_node_state(), command);
+      return Decode(in.set_node_state());
     case pb::Command::kSetReplicationFactor:
-      return DecodeInto(in.set_replication_factor(), command);
+      return SetReplicationFactor{in.set_replication_factor().collection(),
+                                  in.set_replication_factor().replication_factor()};
     case pb::Command::kChangePlacementGroup:
-      return DecodeInto(in.change_placement_group(), command);
+      return Decode(in.change_placement_group());
     case pb::Command::kUpdateReplicas:
-      return DecodeInto(in.update_replicas(), command);
+      return Decode(in.update_replicas());
     case pb::Command::kSetPayloadIndex:
-      return DecodeInto(in.set_payload_index(), command);
+      return Decode(in.set_payload_index());
     case pb::Command::kRecoverShard:
-      return DecodeInto(in.recover_shard(), command);
+      return RecoverShard{ShardId(in.recover_shard().shard()), in.recover_shard().conf_version(),
+                          ReplicaId(in.recover_shard().survivor())};
     case pb::Command::kRecoverPlacement:
-      return DecodeInto(in.recover_placement(), command);
+      return Decode(in.recover_placement());
     case pb::Command::kChangeSettings:
-      return DecodeInto(in.change_settings(), command);
+      return FromProto(in.change_settings());
     case pb::Command::kChangeAliases:
-      return DecodeInto(in.change_aliases(), command);
+      return FromProto(in.change_aliases());
     case pb::Command::kRaiseFences:
-      return DecodeInto(in.raise_fences(), command);
+      return Decode(in.raise_fences());
     case pb::Command::kAbortChanges:
-      return DecodeInto(in.abort_changes(), command);
+      return AbortChanges{FromProto(in.abort_changes())};
     case pb::Command::kCreateApiKey:
-      return DecodeInto(in.create_api_key(), command);
+      return Decode(in.create_api_key());
     case pb::Command::kRevokeApiKey:
-      command->body = RevokeApiKey{in.revoke_api_key()};
-      return OkStatus();
+      return RevokeApiKey{in.revoke_api_key()};
     case pb::Command::kPublishCollection:
-      return DecodeInto(in.publish_collection(), command);
+      return FromProto(in.publish_collection());
     case pb::Command::COMMAND_NOT_SET:
       break;
   }
@@ -322,7 +298,7 @@ StatusOr<Command> DecodeCommand(std::string_view bytes) {
   Command command;
   if (in.has_enforced_fences()) command.enforced_fences = FromProto(in.enforced_fences());
   command.time_ms = in.time_ms();
-  VECTRON_RETURN_IF_ERROR(DecodeBody(in, &command));
+  VECTRON_ASSIGN_OR_RETURN(command.body, DecodeBody(in));
   return command;
 }
 
