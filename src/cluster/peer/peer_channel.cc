@@ -19,11 +19,21 @@ constexpr std::chrono::seconds kProbeTimeout{2};
 // Modeled on the indirect probes of SWIM (Das, Gupta and Motivala, 2002, section 3.1).
 constexpr size_t kProbesPerRound = 3;
 
+ForwardRequest MakeForwardRequest(NodeId node, StoreId store, std::string_view method,
+                                  std::string request) {
+  ForwardRequest forward;
+  forward.set_node(node.value());
+  forward.set_store(store.value());
+  forward.set_method(std::string(method));
+  forward.set_request(std::move(request));
+  return forward;
+}
+
 // Wraps `done` in a callback that takes the relay's response.
 Callback<ForwardResponse> UnwrapForwarded(Callback<std::string> done) {
   return [done = std::move(done)](StatusOr<ForwardResponse> forwarded) mutable {
     if (!forwarded.ok()) return done(forwarded.status());
-    done(std::move(forwarded->response));
+    done(std::move(*forwarded->mutable_response()));
   };
 }
 
@@ -40,10 +50,10 @@ void PeerChannel::Call(const PeerCallOptions& options, std::string request,
   }
   PeerCallOptions forward = options;
   forward.method = kForwardMethod;
-  channels_.Call(route->relay.get(), forward,
-                 ForwardRequest{node_, route->store, std::string(options.method),
-                                std::move(request), options.is_mutation},
-                 UnwrapForwarded(std::move(done)));
+  ForwardRequest message =
+      MakeForwardRequest(node_, route->store, options.method, std::move(request));
+  message.set_is_mutation(options.is_mutation);
+  channels_.Call(route->relay.get(), forward, message, UnwrapForwarded(std::move(done)));
 }
 
 StatusOr<PeerChannel::Route> PeerChannel::CurrentRoute() {
@@ -97,8 +107,8 @@ void PeerChannel::Probe(const Channel& relay, StoreId store) {
   };
   channels_.Call(relay.get(),
                  {.method = kForwardMethod, .deadline = SystemClock().Now() + kProbeTimeout},
-                 ForwardRequest{node_, store, std::string(IdentityService::kMethod),
-                                channels_.identity().EncodeHandshake("")},
+                 MakeForwardRequest(node_, store, IdentityService::kMethod,
+                                    channels_.identity().EncodeHandshake("")),
                  UnwrapForwarded(std::move(done)));
 }
 

@@ -17,6 +17,7 @@ using vectron::testing::Same;
 // starting, before its worker and placement driver exist.
 TEST(PeerServerTest, ServesHelloDuringStartup) {
   auto hello = RandomValue<ProcessHello>(1);
+  hello.clear_address();  // The server reports the address of its IdentityService.
   const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
@@ -28,6 +29,7 @@ TEST(PeerServerTest, ServesHelloDuringStartup) {
   };
   EXPECT_TRUE(Same(*fetch_hello((*server)->address()), hello));
   hello = RandomValue<ProcessHello>(2);
+  hello.clear_address();
   (*server)->hello().Set(hello);
   EXPECT_TRUE(Same(*fetch_hello((*server)->address()), hello));
   EXPECT_EQ(ReasonOf(fetch_hello("127.0.0.1:1").status()), Reason::kUnavailable);

@@ -36,10 +36,6 @@ Status FromProto(const peer::StreamHello& in, StreamHello* out) {
   return OkStatus();
 }
 
-void ToProto(const StreamHelloAck&, peer::StreamHelloAck*) {}
-
-Status FromProto(const peer::StreamHelloAck&, StreamHelloAck*) { return OkStatus(); }
-
 void ToProto(const MessageFrame& frame, peer::MessageFrame* out) {
   for (const consensus::GroupMessage& message : frame.messages) {
     WriteGroupMessage(message, out->add_messages());
@@ -82,27 +78,6 @@ Status FromProto(const peer::SnapshotHeader& in, SnapshotHeader* out) {
     out->files.push_back({file.path(), file.size_bytes()});
   }
   return FromProto(in.hello(), &out->hello);
-}
-
-void ToProto(const SnapshotProgress& progress, peer::SnapshotProgress* out) {
-  out->set_received_bytes(progress.received_bytes);
-}
-
-Status FromProto(const peer::SnapshotProgress& in, SnapshotProgress* out) {
-  out->received_bytes = in.received_bytes();
-  return OkStatus();
-}
-
-void ToProto(const SnapshotChunk& chunk, peer::SnapshotChunk* out) {
-  out->set_offset(chunk.offset);
-  out->set_data(chunk.bytes);
-  out->set_checksum(chunk.checksum);
-  out->set_is_last(chunk.is_last);
-}
-
-Status FromProto(const peer::SnapshotChunk& in, SnapshotChunk* out) {
-  *out = {in.offset(), in.data(), in.checksum(), in.is_last()};
-  return OkStatus();
 }
 
 }  // namespace vectron::cluster

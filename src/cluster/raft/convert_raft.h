@@ -10,10 +10,7 @@
 namespace vectron::cluster {
 
 VECTRON_DECLARE_PROTO(StreamHello, peer::StreamHello);
-VECTRON_DECLARE_PROTO(StreamHelloAck, peer::StreamHelloAck);
 VECTRON_DECLARE_PROTO(MessageFrame, peer::MessageFrame);
 VECTRON_DECLARE_PROTO(SnapshotHeader, peer::SnapshotHeader);
-VECTRON_DECLARE_PROTO(SnapshotProgress, peer::SnapshotProgress);
-VECTRON_DECLARE_PROTO(SnapshotChunk, peer::SnapshotChunk);
 
 }  // namespace vectron::cluster

@@ -108,7 +108,9 @@ class IncomingSnapshot final : public IncomingCall {
   StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotHeader& header) {
     VECTRON_ASSIGN_OR_RETURN(snapshot_, receiver->Begin(header, this));
     if (snapshot_ == nullptr) return true;
-    Respond(Encode(SnapshotProgress{snapshot_->writer.received_bytes()}));
+    SnapshotProgress progress;
+    progress.set_received_bytes(snapshot_->writer.received_bytes());
+    Respond(Encode(progress));
     return false;
   }
   StatusOr<bool> Write(SnapshotReceiver* receiver, std::string_view message) {

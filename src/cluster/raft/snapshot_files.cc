@@ -119,33 +119,34 @@ void SnapshotReader::SeekTo(uint64_t position) {
 }
 
 StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
-  SnapshotChunk chunk{.offset = position_};
+  SnapshotChunk chunk;
+  chunk.set_offset(position_);
   if (file_index_ < files_.size()) {
     const SnapshotFile& file = files_[file_index_];
     const std::string path = dir_ + "/" + file.path;
     if (!fd_) fd_ = net::OwnedFd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
     if (!fd_) return ErrnoStatus("open", path, errno);
-    chunk.bytes.resize(std::min<uint64_t>(bytes_max, file.size_bytes - offset_));
-    for (size_t read = 0; read < chunk.bytes.size();) {
-      const ssize_t bytes_read =
-          pread(fd_.get(), chunk.bytes.data() + read, chunk.bytes.size() - read,
-                static_cast<off_t>(offset_ + read));
+    std::string& data = *chunk.mutable_data();
+    data.resize(std::min<uint64_t>(bytes_max, file.size_bytes - offset_));
+    for (size_t read = 0; read < data.size();) {
+      const ssize_t bytes_read = pread(fd_.get(), data.data() + read, data.size() - read,
+                                       static_cast<off_t>(offset_ + read));
       if (bytes_read < 0 && errno == EINTR) continue;
       if (bytes_read < 0) return ErrnoStatus("read", path, errno);
       if (bytes_read == 0)
         return Internal(fmt::format("{} was truncated while it was being read", path));
       read += static_cast<size_t>(bytes_read);
     }
-    offset_ += chunk.bytes.size();
-    position_ += chunk.bytes.size();
+    offset_ += data.size();
+    position_ += data.size();
     while (file_index_ < files_.size() && offset_ == files_[file_index_].size_bytes) {
       ++file_index_;
       offset_ = 0;
       fd_ = net::OwnedFd();
     }
   }
-  chunk.checksum = ChecksumOf(chunk);
-  chunk.is_last = file_index_ == files_.size();
+  chunk.set_checksum(ChecksumOf(chunk));
+  chunk.set_is_last(file_index_ == files_.size());
   return chunk;
 }
 
@@ -182,28 +183,28 @@ Status SnapshotWriter::MakeFile(const SnapshotFile& file) {
 }
 
 Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
-  const bool is_valid = chunk.offset == received_bytes_ &&
-                        chunk.bytes.size() <= file_bytes_remaining_ &&
-                        chunk.is_last == (chunk.bytes.size() == remaining_bytes());
-  if (!is_valid || (chunk.bytes.empty() && !chunk.is_last)) {
+  const bool is_valid = chunk.offset() == received_bytes_ &&
+                        chunk.data().size() <= file_bytes_remaining_ &&
+                        chunk.is_last() == (chunk.data().size() == remaining_bytes());
+  if (!is_valid || (chunk.data().empty() && !chunk.is_last())) {
     return InvalidArgument(fmt::format(
         "unexpected snapshot chunk of {} bytes at offset {}; {} bytes were received so far",
-        chunk.bytes.size(), chunk.offset, received_bytes_));
+        chunk.data().size(), chunk.offset(), received_bytes_));
   }
-  if (chunk.checksum != ChecksumOf(chunk)) {
+  if (chunk.checksum() != ChecksumOf(chunk)) {
     return InvalidArgument(
-        fmt::format("snapshot chunk at offset {} is corrupt (checksum mismatch)", chunk.offset));
+        fmt::format("snapshot chunk at offset {} is corrupt (checksum mismatch)", chunk.offset()));
   }
-  for (std::string_view unwritten = chunk.bytes; !unwritten.empty();) {
+  for (std::string_view unwritten = chunk.data(); !unwritten.empty();) {
     const ssize_t written = write(fd_.get(), unwritten.data(), unwritten.size());
     if (written < 0 && errno == EINTR) continue;
     if (written < 0) return ErrnoStatus("write to", dir_, errno);
     unwritten.remove_prefix(static_cast<size_t>(written));
   }
-  received_bytes_ += chunk.bytes.size();
-  file_bytes_remaining_ -= chunk.bytes.size();
+  received_bytes_ += chunk.data().size();
+  file_bytes_remaining_ -= chunk.data().size();
   if (file_bytes_remaining_ == 0) VECTRON_RETURN_IF_ERROR(NextFile());
-  return chunk.is_last ? SyncDirectories() : OkStatus();
+  return chunk.is_last() ? SyncDirectories() : OkStatus();
 }
 
 Status SnapshotWriter::SyncDirectories() const {

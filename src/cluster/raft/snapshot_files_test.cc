@@ -24,7 +24,7 @@ Status Copy(SnapshotReader* reader, SnapshotWriter* writer, int chunk_count = 1 
   for (int i = 0; i < chunk_count; ++i) {
     VECTRON_ASSIGN_OR_RETURN(const SnapshotChunk chunk, reader->Next(1'000));
     VECTRON_RETURN_IF_ERROR(writer->Write(chunk));
-    if (chunk.is_last) break;
+    if (chunk.is_last()) break;
   }
   return OkStatus();
 }
@@ -64,8 +64,11 @@ TEST(SnapshotFilesTest, RejectsInvalidChunks) {
   const TempDir temp_dir;
   const std::vector<SnapshotFile> files = {{"a", 10}, {"b", 10}};
   const auto chunk = [](uint64_t offset, size_t bytes, bool is_last = false) {
-    SnapshotChunk created{.offset = offset, .bytes = std::string(bytes, 'x'), .is_last = is_last};
-    created.checksum = ChecksumOf(created);
+    SnapshotChunk created;
+    created.set_offset(offset);
+    created.set_data(std::string(bytes, 'x'));
+    created.set_is_last(is_last);
+    created.set_checksum(ChecksumOf(created));
     return created;
   };
   SnapshotWriter writer(temp_dir.path() + "/to", files);
@@ -75,7 +78,7 @@ TEST(SnapshotFilesTest, RejectsInvalidChunks) {
   EXPECT_FALSE(writer.Write(chunk(0, 0)).ok());
   EXPECT_FALSE(writer.Write(chunk(0, 5, true)).ok());
   SnapshotChunk corrupt = chunk(0, 10);
-  corrupt.bytes[3] ^= 1;
+  (*corrupt.mutable_data())[3] ^= 1;
   EXPECT_THAT(std::string(writer.Write(corrupt).message()), HasSubstr("corrupt"));
   EXPECT_TRUE(writer.Write(chunk(0, 10)).ok());
   EXPECT_FALSE(writer.Write(chunk(10, 10)).ok());  // The last chunk must set is_last.

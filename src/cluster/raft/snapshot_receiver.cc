@@ -90,7 +90,7 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
     snapshot->stream = nullptr;
     return status;
   }
-  if (!chunk.is_last) return false;
+  if (!chunk.is_last()) return false;
   const NodeId from = snapshot->header.hello.from.node;
   if (!dispatcher_.Deliver(
           from, {snapshot->header.name, snapshot->header.message, snapshot->writer.dir()})) {

@@ -129,7 +129,7 @@ class SnapshotSender::Transfer::Stream final : public net::ClientCall,
   }
   void OnMessage(std::string message) override {
     const StatusOr<SnapshotProgress> progress = Decode<SnapshotProgress>(message);
-    if (progress.ok()) transfer_->OnProgress(shared_from_this(), progress->received_bytes);
+    if (progress.ok()) transfer_->OnProgress(shared_from_this(), progress->received_bytes());
   }
   void OnEnd(net::CallOutcome outcome) override { transfer_->OnEnd(this, outcome); }
 
@@ -220,7 +220,7 @@ void SnapshotSender::Transfer::ReadNext(const std::shared_ptr<Stream>& stream,
         if (position.has_value()) self->reader_->SeekTo(*position);
         StatusOr<SnapshotChunk> chunk = self->reader_->Next(self->options_.chunk_bytes);
         if (!chunk.ok()) return self->End(chunk.status());
-        const Duration delay = self->sender_.ReserveBandwidth(chunk->bytes.size());
+        const Duration delay = self->sender_.ReserveBandwidth(chunk->data().size());
         if (delay <= Duration::zero()) return self->QueueChunk(stream, *chunk);
         self->environment_.loop->PostAfter(
             delay, [self, stream, chunk = *std::move(chunk)] { self->QueueChunk(stream, chunk); });
@@ -235,7 +235,7 @@ void SnapshotSender::Transfer::QueueChunk(const std::shared_ptr<Stream>& stream,
     MutexLock lock(mutex_);
     if (has_ended_ || stream_ != stream) return;
     chunk_ = std::move(message);
-    is_last_ = chunk.is_last;
+    is_last_ = chunk.is_last();
   }
   stream->Resume();
 }

@@ -5,7 +5,7 @@
 namespace vectron::cluster {
 
 uint64_t ChecksumOf(const SnapshotChunk& chunk) {
-  return XXH3_64bits_withSeed(chunk.bytes.data(), chunk.bytes.size(), chunk.offset);
+  return XXH3_64bits_withSeed(chunk.data().data(), chunk.data().size(), chunk.offset());
 }
 
 }  // namespace vectron::cluster

@@ -8,9 +8,10 @@
 #include "base/ids.h"
 #include "consensus/transport.h"
 #include "model/cluster_version.h"
+#include "vectron/peer/raft.pb.h"
 
 // The messages on the streams between the Raft transports of two nodes. convert_raft.h serializes
-// them.
+// the structs.
 
 namespace vectron::cluster {
 
@@ -30,8 +31,7 @@ struct StreamHello {
   std::string address;  // The sender's advertised address. May be empty.
 };
 
-// The response to an accepted StreamHello.
-struct StreamHelloAck {};
+using peer::StreamHelloAck;
 
 // A batch of Raft messages. A message that is too large for one frame is split into parts. Each
 // frame carries at most one part, so that high-priority messages can be sent between the parts.
@@ -65,19 +65,8 @@ struct SnapshotHeader {
   std::vector<SnapshotFile> files;
 };
 
-// The files of a snapshot are sent as one concatenated byte stream. This message reports how many
-// bytes of that stream have arrived, which is the offset of the next chunk to send.
-struct SnapshotProgress {
-  uint64_t received_bytes = 0;
-};
-
-// A range of bytes from a single file.
-struct SnapshotChunk {
-  uint64_t offset = 0;  // Offset in the concatenated files.
-  std::string bytes;
-  uint64_t checksum = 0;  // See ChecksumOf.
-  bool is_last = false;   // The final chunk of the snapshot.
-};
+using peer::SnapshotChunk;
+using peer::SnapshotProgress;
 
 // Returns the XXH3 hash of the chunk's bytes, seeded with its offset.
 uint64_t ChecksumOf(const SnapshotChunk& chunk);

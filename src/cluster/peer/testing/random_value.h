@@ -1,5 +1,7 @@
 #pragma once
 
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
 #include <google/protobuf/util/message_differencer.h>
 
 #include <boost/pfr/core.hpp>
@@ -16,7 +18,6 @@
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "consensus/transport.h"
-#include "vectron/peer/placement.pb.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::testing {
@@ -130,16 +131,6 @@ class RandomFiller {
   void Fill(v1::ChangeClusterRequest* request) {
     request->mutable_drain_node()->set_node_id(RandomNumber());
   }
-  void Fill(peer::ProcessHello* hello) {
-    hello->set_store(RandomNumber());
-    Fill(hello->mutable_cluster_id());
-    hello->add_initial_member_roles()->set_worker(true);
-  }
-  void Fill(cluster::ClusterStatus* status) {
-    status->set_map_version(RandomNumber());
-    status->add_workers()->set_node_id(RandomNumber());
-    status->add_groups()->add_replicas()->set_lag(RandomNumber());
-  }
   // The following types have invariants that their protobuf encoding relies on.
   void Fill(VersionRange* versions) {
     versions->min = static_cast<ClusterVersion>(1 + random_.Below(9));
@@ -176,6 +167,8 @@ class RandomFiller {
   void Fill(T* value) {
     if constexpr (std::is_integral_v<T>) {
       *value = static_cast<T>(RandomNumber());
+    } else if constexpr (std::derived_from<T, google::protobuf::Message>) {
+      FillMessage(value);
     } else {
       static_assert(!std::is_enum_v<T>, "add a Fill overload for this enum");
       FillFields(value);
@@ -183,6 +176,21 @@ class RandomFiller {
   }
 
  private:
+  // A message is not converted, so its singular numbers and byte strings are enough.
+  void FillMessage(google::protobuf::Message* message) {
+    using Field = google::protobuf::FieldDescriptor;
+    for (int i = 0; i < message->GetDescriptor()->field_count(); ++i) {
+      const Field* field = message->GetDescriptor()->field(i);
+      if (field->is_repeated()) continue;
+      if (field->cpp_type() == Field::CPPTYPE_UINT64) {
+        message->GetReflection()->SetUInt64(message, field, RandomNumber());
+      } else if (field->type() == Field::TYPE_BYTES) {
+        std::string bytes;
+        Fill(&bytes);
+        message->GetReflection()->SetString(message, field, std::move(bytes));
+      }
+    }
+  }
   template <typename T>
   void FillFields(T* value) {
     boost::pfr::for_each_field(*value, [this](auto& field) { Fill(&field); });
