@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -20,6 +21,7 @@
 #include "model/fence.h"
 #include "model/payload/index.h"
 #include "model/settings.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::cluster {
 
@@ -242,48 +244,24 @@ struct RegisterResponse {
   std::string cluster_id;
 };
 
-struct ClusterStatus {
-  std::string cluster_id;
-  uint64_t map_version = 0;
-  std::optional<NodeId> placement_leader;
-  struct Node {
-    NodeInfo info;
-    bool alive = false;
-    std::optional<int64_t> last_heartbeat_ms_ago;
-    std::vector<ReplicaReport> replicas;
-  };
-  std::vector<Node> nodes;
+// The status has the form of the public API from the placement driver to the client. Its enums are
+// open: a newer node may send a value that this release does not know.
+using ClusterStatus = v1::ClusterStatusResponse;
 
-  // The status of one replica of a group. A membership change is in progress while any replica is
-  // not in state kMember.
-  struct Replica {
-    ShardReplica info;
-    bool live = false;  // The node is alive and the replica is not known to have failed.
-    LogIndex applied;   // 0 if unknown.
-    uint64_t lag = 0;   // Entries applied by the leader but not yet by this replica.
-    uint64_t store_bytes = 0;
-    std::string failure;  // Why the replica cannot serve.
-    uint64_t point_count = 0;
-  };
-  struct Group {
-    std::string collection;  // Empty for the placement driver's Raft group.
-    GroupId group;
-    Epoch epoch;
-    uint32_t replica_count = 0;    // Desired number of replicas.
-    std::optional<NodeId> leader;  // nullopt if no leader is known.
-    Term term;
-    std::vector<Replica> replicas;
-    // Why the group cannot reach its desired state. Empty if it is not blocked.
-    std::string blocked_reason;
-    HashRange range;  // Set for shards only.
-  };
-  // The placement driver's Raft group first, then the shards sorted by collection and hash range.
-  std::vector<Group> groups;
-  // Why the placement driver is unavailable. If set, the other fields hold only the local view of
-  // the responding node. Empty if the placement driver produced this status.
-  std::string placement_error = {};
-  ClusterVersion cluster_version = 0;  // 0 if unknown.
-};
+inline bool IsPlacementGroup(const v1::GroupStatus& group) { return group.shard_id() == 0; }
+
+inline bool HasRole(const v1::WorkerStatus& node, v1::Role role) {
+  return std::find(node.roles().begin(), node.roles().end(), role) != node.roles().end();
+}
+
+inline void FillStats(const ShardStats& stats, v1::Stats* out) {
+  out->set_point_count(stats.point_count);
+  out->set_indexed_vector_count(stats.indexed_vector_count);
+  out->set_unindexed_vector_count(stats.unindexed_vector_count);
+  out->set_unindexed_payload_count(stats.unindexed_payload_count);
+  out->set_index_bytes(stats.index_bytes);
+  out->set_store_bytes(stats.store_bytes);
+}
 
 // Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
 // the format of PayloadPath::ToString. Errors: COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
@@ -335,44 +313,6 @@ struct ChangeAliases {
   bool operator==(const ChangeAliases&) const = default;
 };
 
-// Admin commands. A call returns once the placement driver has committed the command to its Raft
-// log. The cluster then carries out the command, and ClusterStatus shows the progress.
-struct SetReplicationFactor {
-  std::string collection;
-  uint32_t replication_factor = 1;
-};
-struct MoveReplica {
-  ShardId shard;
-  NodeId from;
-  NodeId to;
-};
-struct TransferLeadership {
-  ShardId shard;
-  NodeId to;
-};
-struct DrainNode {
-  NodeId node;
-};
-struct UndrainNode {
-  NodeId node;
-};
-// Removes a node permanently. It can never rejoin the cluster with the same data directory.
-struct RemoveNode {
-  NodeId node;
-};
-// Unsafe recovery for a shard that has permanently lost its quorum. One surviving replica becomes
-// the only member of the shard's Raft group. Writes that only the other replicas had are lost, and
-// the data of those replicas is discarded if they return.
-struct RecoverShard {
-  ShardId shard;
-  bool accept_data_loss = false;  // If false, the response only describes the possible data loss.
-};
-struct AddPlacementMember {
-  NodeId node;
-};
-struct RemovePlacementMember {
-  NodeId node;
-};
 // Drops a collection even if a shard cannot commit the new fence (see ShardInfo::fence). Replicas
 // that are cut off by a network partition may keep serving the collection to the gateways on their
 // side, until the partition heals. Errors: COLLECTION_NOT_FOUND.
@@ -413,11 +353,13 @@ struct PublishCollection {
 
   bool operator==(const PublishCollection&) const = default;
 };
-using ClusterChange =
-    std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
-                 RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
-                 RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection,
-                 ForceChangeAliases, CreateApiKey, RevokeApiKey, PublishCollection>;
+
+// An admin command. A call returns once the placement driver has committed the command to its Raft
+// log. The cluster then carries out the command, and ClusterStatus shows the progress.
+// v1::ChangeClusterRequest has the commands that concern nodes and replicas.
+using ClusterChange = std::variant<v1::ChangeClusterRequest, SetPayloadIndex, ChangeSettings,
+                                   ChangeAliases, ForceDropCollection, ForceChangeAliases,
+                                   CreateApiKey, RevokeApiKey, PublishCollection>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

@@ -7,7 +7,9 @@
 #include <thread>
 
 #include "base/thread.h"
+#include "cluster/testing/admin_request.h"
 #include "gateway/testing/gateway_fixture.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::gateway {
 namespace {
@@ -245,8 +247,8 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.local_status = [&] {
     cluster::ClusterStatus local;
-    local.cluster_id = "local view";
-    local.placement_error = error;
+    local.set_cluster_id("local view");
+    local.set_placement_error(error);
     return local;
   };
   const auto gateway = MakeGateway(std::move(options));
@@ -254,10 +256,10 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
     return Await<cluster::ClusterStatus>(
         [&](auto done) { gateway->ClusterStatus(kNoDeadline, std::move(done)); });
   };
-  EXPECT_NE(status()->cluster_id, "local view");
+  EXPECT_NE(status()->cluster_id(), "local view");
   error = "no majority";
-  EXPECT_EQ(status()->cluster_id, "local view");
-  EXPECT_EQ(status()->placement_error, error);
+  EXPECT_EQ(status()->cluster_id(), "local view");
+  EXPECT_EQ(status()->placement_error(), error);
 }
 
 TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
@@ -421,20 +423,22 @@ TEST_F(GatewayTest, RejectsInvalidAdminCommandsLocally) {
                        gateway_->ChangeCluster(std::move(command), kNoDeadline, std::move(done));
                      }).status());
   };
-  EXPECT_THAT(change(cluster::DrainNode{}), HasSubstr("the node is missing"));
-  EXPECT_THAT(change(cluster::MoveReplica{ShardId(3), NodeId(1), NodeId(2)}),
+  EXPECT_THAT(change(admin_request::DrainNode(NodeId())), HasSubstr("the node is missing"));
+  EXPECT_THAT(change(admin_request::MoveReplica(ShardId(3), NodeId(1), NodeId(2))),
               HasSubstr("there is no shard 3"));
-  EXPECT_THAT(change(cluster::MoveReplica{kFirstShardId, NodeId(2), NodeId(2)}),
+  EXPECT_THAT(change(admin_request::MoveReplica(kFirstShardId, NodeId(2), NodeId(2))),
               HasSubstr("node 2 is both"));
-  EXPECT_THAT(change(cluster::RecoverShard{ShardId(3), true}), HasSubstr("there is no shard 3"));
-  EXPECT_THAT(change(cluster::TransferLeadership{kFirstShardId, NodeId()}),
+  EXPECT_THAT(change(admin_request::RecoverShard(ShardId(3), true)),
+              HasSubstr("there is no shard 3"));
+  EXPECT_THAT(change(admin_request::TransferLeadership(kFirstShardId, NodeId())),
               HasSubstr("the target node is missing"));
-  EXPECT_THAT(change(cluster::SetReplicationFactor{kName, 0}), HasSubstr("must be 1 to 7"));
-  EXPECT_THAT(change(cluster::SetReplicationFactor{"a/b", 3}), HasSubstr("name"));
+  EXPECT_THAT(change(admin_request::SetReplicationFactor(kName, 0)), HasSubstr("must be 1 to 7"));
+  EXPECT_THAT(change(admin_request::SetReplicationFactor("a/b", 3)), HasSubstr("name"));
+  EXPECT_THAT(change(v1::ChangeClusterRequest()), HasSubstr("the change is missing"));
   EXPECT_THAT(cluster_.Changes(), IsEmpty());
-  EXPECT_EQ(change(cluster::RemoveNode{NodeId(2)}), "");
+  EXPECT_EQ(change(admin_request::RemoveNode(NodeId(2))), "");
   ASSERT_EQ(cluster_.Changes().size(), 1u);
-  EXPECT_EQ(std::get<cluster::RemoveNode>(cluster_.Changes()[0]).node, NodeId(2));
+  EXPECT_EQ(std::get<v1::ChangeClusterRequest>(cluster_.Changes()[0]).remove_node().node_id(), 2u);
   EXPECT_EQ(gateway_->node(), NodeId(1));
 }
 

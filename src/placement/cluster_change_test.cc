@@ -2,7 +2,10 @@
 
 #include <algorithm>
 
+#include "cluster/testing/admin_request.h"
+#include "placement/cluster_status.h"
 #include "placement/testing/placement_fixture.h"
+#include "vectron/v1/vectron.pb.h"
 
 // End-to-end tests of the placement driver: admin commands, and workers that join or leave.
 
@@ -117,11 +120,13 @@ TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
   CreateAndWait(Config("a", 1, 3));
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   const cluster::ClusterStatus status = Status();
-  ASSERT_EQ(status.groups.size(), 2u);
-  EXPECT_EQ(status.groups[0].group, kPlacementGroup);
-  EXPECT_EQ(status.groups[0].blocked_reason, "");
-  EXPECT_EQ(status.groups[1].replica_count, 3u);
-  EXPECT_EQ(status.groups[1].blocked_reason, "has 1 of 3 replicas: 2 more workers are needed");
+  ASSERT_EQ(status.groups_size(), 2);
+  // The placement group is not a shard, so it has no shard id or hash range.
+  EXPECT_EQ(status.groups(0).shard_id(), 0u);
+  EXPECT_EQ(status.groups(0).hash_last(), 0u);
+  EXPECT_EQ(status.groups(0).blocked_reason(), "");
+  EXPECT_EQ(status.groups(1).replica_count(), 3u);
+  EXPECT_EQ(status.groups(1).blocked_reason(), "has 1 of 3 replicas: 2 more workers are needed");
   const Nodes all{NodeId(1), Join(2), Join(3)};
   EXPECT_TRUE(HeartbeatUntil(all, [&] { return Members() == all; }));
   EXPECT_EQ(Map()->collections.at("a").shards[0].epoch, (Epoch{1, 2}));
@@ -148,19 +153,49 @@ TEST_F(ClusterChangeTest, StatusShowsLeadersAndLag) {
   CreateAndWait(Config("a", 1, 3));
   SendHeartbeats(all, all[0]);
   cluster::ClusterStatus status = Status();
-  EXPECT_EQ(status.placement_leader, NodeId(1));
-  ASSERT_EQ(status.groups.size(), 2u);
-  const cluster::ClusterStatus::Group& shard = status.groups[1];
-  EXPECT_EQ(shard.collection, "a");
-  EXPECT_EQ(shard.leader, NodeId(1));
-  EXPECT_EQ(shard.term, Term(1));
-  ASSERT_EQ(shard.replicas.size(), 3u);
-  for (const cluster::ClusterStatus::Replica& replica : shard.replicas) {
-    EXPECT_TRUE(replica.live);
-    EXPECT_EQ(replica.lag, replica.info.node == NodeId(1) ? 0u : 10u);
+  EXPECT_EQ(status.placement_leader_node_id(), 1u);
+  ASSERT_EQ(status.groups_size(), 2);
+  const v1::GroupStatus& shard = status.groups(1);
+  EXPECT_EQ(shard.collection(), "a");
+  EXPECT_EQ(shard.leader_node_id(), 1u);
+  EXPECT_EQ(shard.term(), 1u);
+  ASSERT_EQ(shard.replicas_size(), 3);
+  for (const v1::GroupStatus::Replica& replica : shard.replicas()) {
+    EXPECT_TRUE(replica.live());
+    EXPECT_EQ(replica.lag(), replica.node_id() == 1 ? 0u : 10u);
   }
-  ASSERT_EQ(status.nodes.size(), 3u);
-  EXPECT_EQ(status.nodes[2].replicas.size(), 1u);
+  ASSERT_EQ(status.workers_size(), 3);
+  EXPECT_EQ(status.workers(2).replicas_size(), 1);
+}
+
+TEST_F(ClusterChangeTest, StatusWithBinaryFailureMessageCanBeParsed) {
+  const Nodes all{NodeId(1), Join(2)};
+  SendHeartbeats(all, all[0]);
+  const cluster::ShardInfo shard = CreateAndWait(Config("a", 1, 1)).shards[0];
+  const cluster::ReplicaReport report{
+      .shard = shard.id, .replica = shard.replicas[0].replica, .failure = "bad \xff"};
+  ASSERT_TRUE(Heartbeat({shard.replicas[0].node, Map()->version, {report}}).ok());
+  cluster::ClusterStatus parsed;
+  ASSERT_TRUE(parsed.ParseFromString(Status().SerializeAsString()));
+  EXPECT_EQ(parsed.groups(1).replicas(0).failure(), "bad \\xff");
+}
+
+TEST(ClusterStatusTest, DescribesNodesShardsAndReplicas) {
+  cluster::ClusterStatus status;
+  const cluster::NodeInfo node{
+      .node = NodeId(3), .addresses = {"h:1", "h:2", "h:3"}, .roles = {false, true, true}};
+  const v1::WorkerStatus* worker = AddNodeStatus(node, {}, &status);
+  EXPECT_EQ(std::vector<int>(worker->roles().begin(), worker->roles().end()),
+            (std::vector<int>{v1::ROLE_WORKER, v1::ROLE_GATEWAY}));
+  EXPECT_EQ(worker->grpc_address(), "h:3");
+  v1::GroupStatus group;
+  FillShardStatus({.config = Config("c")}, {.id = ShardId(17), .range = {8, 15}, .epoch = {2, 5}},
+                  &group);
+  AddReplicaStatus({ReplicaId(4), NodeId(3), ReplicaState::kJoining}, &group);
+  EXPECT_EQ(group.ShortDebugString(),
+            "collection: \"c\" shard_id: 17 hash_first: 8 hash_last: 15 "
+            "epoch { version: 2 conf_version: 5 } "
+            "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING }");
 }
 
 TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
@@ -168,13 +203,12 @@ TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   SendHeartbeats(all, all[0]);
   const ShardId shard = CreateAndWait(Config("a", 1, 3)).shards[0].id;
   SendHeartbeats(all, all[0]);
-  const auto expired = Change(cluster::TransferLeadership{shard, all[1]}, milliseconds(300));
+  const auto expired = Change(admin_request::TransferLeadership(shard, all[1]), milliseconds(300));
   EXPECT_EQ(ReasonOf(expired.status()), Reason::kUnavailable);
   EXPECT_NE(expired.status().message().find("did not become the leader"), absl::string_view::npos);
 
-  auto moved = std::async(std::launch::async, [&] {
-    return Change(cluster::TransferLeadership{shard, all[1]});
-  });
+  auto moved = std::async(std::launch::async,
+                          [&] { return Change(admin_request::TransferLeadership(shard, all[1])); });
   transfers_.clear();
   ASSERT_TRUE(HeartbeatUntil(all, [&] { return !transfers_.empty(); }));
   EXPECT_EQ(transfers_[0].shard, shard);
@@ -191,14 +225,14 @@ TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   CreateAndWait(Config("a", 1, 3));
   const NodeId victim = Members().back();
   SendHeartbeats(all, all[0]);
-  EXPECT_EQ(ReasonOf(Change(cluster::RemoveNode{victim}).status()), Reason::kInvalidArgument);
-  ASSERT_TRUE(Change(cluster::DrainNode{victim}).ok());
+  EXPECT_EQ(ReasonOf(Change(admin_request::RemoveNode(victim)).status()), Reason::kInvalidArgument);
+  ASSERT_TRUE(Change(admin_request::DrainNode(victim)).ok());
   ASSERT_TRUE(HeartbeatUntil(all, [&] {
     const Nodes members = Members();
     return members.size() == 3 && !std::binary_search(members.begin(), members.end(), victim);
   }));
   ASSERT_TRUE(HeartbeatUntil(all, [&] { return Map()->tombstones.empty(); }));
-  const auto removed = Change(cluster::RemoveNode{victim});
+  const auto removed = Change(admin_request::RemoveNode(victim));
   ASSERT_TRUE(removed.ok()) << removed.status();
   EXPECT_GE(Map()->version, *removed);
   const auto heartbeat = Heartbeat({victim, 0, {}});
@@ -217,7 +251,7 @@ TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
             "address h:3 is in use by live node 3: use a different address, or stop that node and "
             "retry after 1 s");
   const Nodes others{all[0], all[1]};
-  ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().nodes[2].alive; }));
+  ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().workers(2).alive(); }));
   EXPECT_EQ(Join(33, "h:3"), NodeId(4));
   EXPECT_EQ(Map()->nodes[2].state, cluster::NodeState::kRemoved);
   const Nodes expected{all[0], all[1], NodeId(4)};
@@ -233,7 +267,7 @@ TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
   SendHeartbeats({NodeId(1)}, NodeId(1));
   SendHeartbeats({second}, second);
   ASSERT_TRUE(created.get().ok());
-  ASSERT_TRUE(HeartbeatUntil({NodeId(1)}, [&] { return !Status().nodes[1].alive; }));
+  ASSERT_TRUE(HeartbeatUntil({NodeId(1)}, [&] { return !Status().workers(1).alive(); }));
   // The node is started with an empty directory by mistake...
   EXPECT_EQ(Join(44, "h:2"), NodeId(3));
   EXPECT_EQ(Map()->nodes[1].state, cluster::NodeState::kUp);
@@ -243,18 +277,19 @@ TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
 
 TEST_F(ClusterChangeTest, InvalidAdminCommandsAreRejected) {
   CreateAndWait(Config("a", 1, 1));
-  EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"zoo", 3}).status()),
+  EXPECT_EQ(ReasonOf(Change(admin_request::SetReplicationFactor("zoo", 3)).status()),
             Reason::kCollectionNotFound);
-  EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"a", 0}).status()),
+  EXPECT_EQ(ReasonOf(Change(admin_request::SetReplicationFactor("a", 0)).status()),
             Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Change(cluster::RemovePlacementMember{NodeId(1)}).status()),
+  EXPECT_EQ(ReasonOf(Change(admin_request::RemovePlacementMember(NodeId(1))).status()),
             Reason::kInvalidArgument);
-  EXPECT_TRUE(Change(cluster::SetReplicationFactor{"a", 5}).ok());
+  EXPECT_TRUE(Change(admin_request::SetReplicationFactor("a", 5)).ok());
   EXPECT_EQ(Map()->collections.at("a").config.replication_factor, 5u);
-  EXPECT_TRUE(Change(cluster::DrainNode{NodeId(1)}).ok()) << "the drain waits for another worker";
+  EXPECT_TRUE(Change(admin_request::DrainNode(NodeId(1))).ok())
+      << "the drain waits for another worker";
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   placement_->Stop();
-  EXPECT_EQ(ReasonOf(Change(cluster::DrainNode{NodeId(1)}).status()), Reason::kShuttingDown);
+  EXPECT_EQ(ReasonOf(Change(admin_request::DrainNode(NodeId(1))).status()), Reason::kShuttingDown);
 }
 
 }  // namespace

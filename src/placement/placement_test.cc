@@ -6,6 +6,7 @@
 #include <future>
 
 #include "base/atomic_file.h"
+#include "cluster/testing/admin_request.h"
 #include "placement/catalog_machine.h"
 #include "placement/testing/placement_fixture.h"
 
@@ -119,7 +120,7 @@ TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   const cluster::CollectionInfo three = CreateAndWait(Config("three", 1, 0));
   EXPECT_EQ(three.config.replication_factor, 3u);
   EXPECT_EQ(three.shards[0].replicas.size(), 3u);
-  ASSERT_TRUE(Submit(cluster::DrainNode{NodeId(3)}).ok());
+  ASSERT_TRUE(Submit(admin_request::DrainNode(NodeId(3))).ok());
   Create(Config("draining", 1, 0), milliseconds(500)).IgnoreError();
   EXPECT_EQ(Map()->collections.at("draining").config.replication_factor, 3u);
 }
@@ -483,12 +484,12 @@ TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
   const auto status = SyncCall<cluster::ClusterStatus>(
       [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
   ASSERT_TRUE(status.ok());
-  EXPECT_EQ(status->placement_leader, NodeId(1));
-  ASSERT_EQ(status->nodes.size(), 1u);
-  EXPECT_TRUE(status->nodes[0].alive);
-  EXPECT_TRUE(status->nodes[0].last_heartbeat_ms_ago.has_value());
-  EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
-  EXPECT_EQ(status->nodes[0].info.addresses.internal, "h:1");
+  EXPECT_EQ(status->placement_leader_node_id(), 1u);
+  ASSERT_EQ(status->workers_size(), 1);
+  EXPECT_TRUE(status->workers(0).alive());
+  EXPECT_TRUE(status->workers(0).has_last_heartbeat_ms_ago());
+  EXPECT_EQ(status->workers(0).replicas_size(), 3);
+  EXPECT_EQ(status->workers(0).internal_address(), "h:1");
 }
 
 // The driver's periodic maintenance task and its heartbeat handler both ask the Raft host who the
@@ -511,7 +512,7 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
     const auto status = SyncCall<cluster::ClusterStatus>(
         [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
     ASSERT_TRUE(status.ok()) << status.status();
-    EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
+    EXPECT_EQ(status->workers(0).replicas_size(), 3);
     Mutex mutex;
     CondVar never_notified;
     MutexLock lock(mutex);

@@ -46,7 +46,6 @@ void FillSessionToken(const SessionToken& token, v1::SessionToken* out);
 void FillSearchResponse(gateway::SearchResult result, v1::SearchResponse* out);
 void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);
 void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out);
-void FillStats(const ShardStats& stats, v1::Stats* out);
 void FillFailedShards(const gateway::CollectionInfoWithStats& report,
                       v1::GetCollectionResponse* out);
 

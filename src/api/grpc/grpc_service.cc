@@ -284,7 +284,7 @@ class GrpcService final : public ClientService {
         MakeCallback<gateway::CollectionInfoWithStats>(
             call, [call](const gateway::CollectionInfoWithStats& report) {
               FillCollection(report.info, call->response()->mutable_collection());
-              FillStats(report.stats, call->response()->mutable_stats());
+              cluster::FillStats(report.stats, call->response()->mutable_stats());
               FillFailedShards(report, call->response());
             }));
   }
@@ -350,20 +350,17 @@ class GrpcService final : public ClientService {
   void ClusterStatus(ClusterStatusCall* call) {
     SessionOf(call)->ClusterStatus(
         call->DeadlineFromNow(*options_.clock),
-        MakeCallback<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& s) {
-          FillClusterStatus(s, call->response());
-        }));
+        MakeCallback<cluster::ClusterStatus>(
+            call, [call](const cluster::ClusterStatus& s) { *call->response() = s; }));
   }
 
   void ChangeCluster(ChangeClusterCall* call) {
-    StatusOr<cluster::ClusterChange> change = ToClusterChange(call->request());
-    if (!change.ok()) return FinishWithError(call, change.status());
     // Time out shortly before the client does, so that the client receives the server's error,
     // which is more informative than a client-side timeout.
     const TimePoint now = options_.clock->Now();
     Deadline deadline = call->DeadlineFromNow(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
-    SessionOf(call)->ChangeCluster(*std::move(change), deadline,
+    SessionOf(call)->ChangeCluster(call->request(), deadline,
                                    MakeCallback<uint64_t>(call, [call](uint64_t version) {
                                      call->response()->set_map_version(version);
                                    }));

@@ -6,17 +6,10 @@
 
 #include "cluster/catalog_proto.h"
 #include "cluster/peer/convert_worker.h"
+#include "vectron/v1/vectron.pb.h"
 
 namespace vectron::cluster {
 namespace {
-
-void WriteRoles(const Roles& roles, peer::Roles* out) {
-  out->set_placement(roles.placement);
-  out->set_worker(roles.worker);
-  out->set_gateway(roles.gateway);
-}
-
-Roles ReadRoles(const peer::Roles& in) { return {in.placement(), in.worker(), in.gateway()}; }
 
 void WriteReport(const ReplicaReport& report, peer::ReplicaReport* out) {
   out->set_shard(report.shard.value());
@@ -40,100 +33,13 @@ Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
   return cluster::FromProto(in.stats(), &out->stats);
 }
 
-void WriteNodeStatus(const ClusterStatus::Node& node, peer::ClusterStatus::Node* out) {
-  catalog_proto::ToProto(node.info, out->mutable_info());
-  out->set_alive(node.alive);
-  if (node.last_heartbeat_ms_ago.has_value()) {
-    out->set_last_heartbeat_ms_ago(*node.last_heartbeat_ms_ago);
-  }
-  for (const ReplicaReport& report : node.replicas) WriteReport(report, out->add_replicas());
-}
-
-Status ReadNodeStatus(const peer::ClusterStatus::Node& in, ClusterStatus::Node* out) {
-  VECTRON_ASSIGN_OR_RETURN(out->info, catalog_proto::FromProto(in.info()));
-  out->alive = in.alive();
-  if (in.has_last_heartbeat_ms_ago()) out->last_heartbeat_ms_ago = in.last_heartbeat_ms_ago();
-  for (const peer::ReplicaReport& report : in.replicas()) {
-    VECTRON_RETURN_IF_ERROR(ReadReport(report, &out->replicas.emplace_back()));
-  }
-  return OkStatus();
-}
-
-void WriteGroupStatus(const ClusterStatus::Group& group, peer::ClusterStatus::Group* out) {
-  out->set_collection(group.collection);
-  out->set_group(group.group.value());
-  out->set_range_version(group.epoch.version);
-  out->set_conf_version(group.epoch.conf_version);
-  out->set_replica_count(group.replica_count);
-  if (group.leader.has_value()) out->set_leader(group.leader->value());
-  out->set_term(group.term.value());
-  out->set_blocked_reason(group.blocked_reason);
-  out->set_hash_first(group.range.first);
-  out->set_hash_last(group.range.last);
-  for (const ClusterStatus::Replica& replica : group.replicas) {
-    peer::ClusterStatus::Replica* message = out->add_replicas();
-    catalog_proto::ToProto(replica.info, message->mutable_info());
-    message->set_live(replica.live);
-    message->set_applied(replica.applied.value());
-    message->set_lag(replica.lag);
-    message->set_store_bytes(replica.store_bytes);
-    message->set_failure(replica.failure);
-    message->set_point_count(replica.point_count);
-  }
-}
-
-Status ReadGroupStatus(const peer::ClusterStatus::Group& in, ClusterStatus::Group* out) {
-  out->collection = in.collection();
-  out->group = GroupId(in.group());
-  out->epoch = {in.range_version(), in.conf_version()};
-  out->replica_count = in.replica_count();
-  if (in.has_leader()) out->leader = NodeId(in.leader());
-  out->term = Term(in.term());
-  out->blocked_reason = in.blocked_reason();
-  out->range = {in.hash_first(), in.hash_last()};
-  for (const peer::ClusterStatus::Replica& message : in.replicas()) {
-    ClusterStatus::Replica& replica = out->replicas.emplace_back();
-    VECTRON_ASSIGN_OR_RETURN(replica.info, catalog_proto::FromProto(message.info()));
-    replica.live = message.live();
-    replica.applied = LogIndex(message.applied());
-    replica.lag = message.lag();
-    replica.store_bytes = message.store_bytes();
-    replica.failure = message.failure();
-    replica.point_count = message.point_count();
-  }
-  return OkStatus();
-}
-
 // A visitor for ClusterChange.
 struct ClusterChangeWriter {
-  void operator()(const SetReplicationFactor& change) const {
-    out->mutable_set_replication_factor()->set_collection(change.collection);
-    out->mutable_set_replication_factor()->set_replication_factor(change.replication_factor);
-  }
-  void operator()(const MoveReplica& change) const {
-    out->mutable_move_replica()->set_shard(change.shard.value());
-    out->mutable_move_replica()->set_from_node(change.from.value());
-    out->mutable_move_replica()->set_to_node(change.to.value());
-  }
-  void operator()(const TransferLeadership& change) const {
-    out->mutable_transfer_leadership()->set_shard(change.shard.value());
-    out->mutable_transfer_leadership()->set_to_node(change.to.value());
-  }
-  void operator()(const DrainNode& change) const { out->set_drain_node(change.node.value()); }
-  void operator()(const UndrainNode& change) const { out->set_undrain_node(change.node.value()); }
-  void operator()(const RemoveNode& change) const { out->set_remove_node(change.node.value()); }
-  void operator()(const AddPlacementMember& change) const {
-    out->set_add_placement_member(change.node.value());
-  }
-  void operator()(const RemovePlacementMember& change) const {
-    out->set_remove_placement_member(change.node.value());
+  void operator()(const v1::ChangeClusterRequest& change) const {
+    *out->mutable_request() = change;
   }
   void operator()(const SetPayloadIndex& change) const {
     catalog_proto::ToProto(change, out->mutable_set_payload_index());
-  }
-  void operator()(const RecoverShard& change) const {
-    out->mutable_recover_shard()->set_shard(change.shard.value());
-    out->mutable_recover_shard()->set_accept_data_loss(change.accept_data_loss);
   }
   void operator()(const ChangeSettings& change) const {
     catalog_proto::ToProto(change, out->mutable_change_settings());
@@ -161,30 +67,10 @@ struct ClusterChangeWriter {
 StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
   using Message = peer::ClusterChange;
   switch (in.change_case()) {
-    case Message::kSetReplicationFactor:
-      return SetReplicationFactor{in.set_replication_factor().collection(),
-                                  in.set_replication_factor().replication_factor()};
-    case Message::kMoveReplica:
-      return MoveReplica{ShardId(in.move_replica().shard()), NodeId(in.move_replica().from_node()),
-                         NodeId(in.move_replica().to_node())};
-    case Message::kTransferLeadership:
-      return TransferLeadership{ShardId(in.transfer_leadership().shard()),
-                                NodeId(in.transfer_leadership().to_node())};
-    case Message::kDrainNode:
-      return DrainNode{NodeId(in.drain_node())};
-    case Message::kUndrainNode:
-      return UndrainNode{NodeId(in.undrain_node())};
-    case Message::kRemoveNode:
-      return RemoveNode{NodeId(in.remove_node())};
-    case Message::kAddPlacementMember:
-      return AddPlacementMember{NodeId(in.add_placement_member())};
-    case Message::kRemovePlacementMember:
-      return RemovePlacementMember{NodeId(in.remove_placement_member())};
+    case Message::kRequest:
+      return in.request();
     case Message::kSetPayloadIndex:
       return catalog_proto::FromProto(in.set_payload_index());
-    case Message::kRecoverShard:
-      return RecoverShard{ShardId(in.recover_shard().shard()),
-                          in.recover_shard().accept_data_loss()};
     case Message::kChangeSettings:
       return catalog_proto::FromProto(in.change_settings());
     case Message::kChangeAliases:
@@ -209,10 +95,6 @@ StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
 
 }  // namespace
 
-void ToProto(const EmptyRequest&, google::protobuf::Empty*) {}
-
-Status FromProto(const google::protobuf::Empty&, EmptyRequest*) { return OkStatus(); }
-
 void ToProto(const std::string& value, google::protobuf::BytesValue* out) { out->set_value(value); }
 
 Status FromProto(const google::protobuf::BytesValue& in, std::string* out) {
@@ -231,49 +113,6 @@ void ToProto(const bool& value, google::protobuf::BoolValue* out) { out->set_val
 
 Status FromProto(const google::protobuf::BoolValue& in, bool* out) {
   *out = in.value();
-  return OkStatus();
-}
-
-void ToProto(const ProcessHello& hello, peer::ProcessHello* out) {
-  out->set_store(hello.store.value());
-  out->set_version(hello.version);
-  catalog_proto::ToProto(hello.versions, out->mutable_versions());
-  out->set_cluster_version(hello.cluster_version);
-  out->set_node(hello.node.value());
-  out->set_cluster_id(hello.cluster_id);
-  for (const std::string& address : hello.initial_members) out->add_initial_members(address);
-  for (const StoreId store : hello.initial_member_stores) {
-    out->add_initial_member_stores(store.value());
-  }
-  for (const Roles& roles : hello.initial_member_roles) {
-    WriteRoles(roles, out->add_initial_member_roles());
-  }
-  for (const std::string& address : hello.placement_addresses) {
-    out->add_placement_addresses(address);
-  }
-  WriteRoles(hello.roles, out->mutable_roles());
-  out->set_instance(hello.instance);
-  out->set_address(hello.address);
-}
-
-Status FromProto(const peer::ProcessHello& in, ProcessHello* out) {
-  out->store = StoreId(in.store());
-  out->version = in.version();
-  out->versions = catalog_proto::FromProto(in.versions());
-  out->cluster_version = in.cluster_version();
-  out->node = NodeId(in.node());
-  out->cluster_id = in.cluster_id();
-  out->initial_members.assign(in.initial_members().begin(), in.initial_members().end());
-  for (const uint64_t store : in.initial_member_stores()) {
-    out->initial_member_stores.emplace_back(store);
-  }
-  for (const peer::Roles& roles : in.initial_member_roles()) {
-    out->initial_member_roles.push_back(ReadRoles(roles));
-  }
-  out->placement_addresses.assign(in.placement_addresses().begin(), in.placement_addresses().end());
-  out->roles = ReadRoles(in.roles());
-  out->instance = in.instance();
-  out->address = in.address();
   return OkStatus();
 }
 
@@ -414,35 +253,6 @@ Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
     out->transfers.push_back(
         {ShardId(transfer.shard()), Term(transfer.term()), ReplicaId(transfer.to())});
   }
-  return OkStatus();
-}
-
-void ToProto(const ClusterStatus& status, peer::ClusterStatus* out) {
-  out->set_cluster_id(status.cluster_id);
-  out->set_map_version(status.map_version);
-  out->set_cluster_version(status.cluster_version);
-  if (status.placement_leader.has_value()) {
-    out->set_placement_leader(status.placement_leader->value());
-  }
-  for (const ClusterStatus::Node& node : status.nodes) WriteNodeStatus(node, out->add_nodes());
-  for (const ClusterStatus::Group& group : status.groups) {
-    WriteGroupStatus(group, out->add_groups());
-  }
-  out->set_placement_error(status.placement_error);
-}
-
-Status FromProto(const peer::ClusterStatus& in, ClusterStatus* out) {
-  out->cluster_id = in.cluster_id();
-  out->map_version = in.map_version();
-  out->cluster_version = in.cluster_version();
-  if (in.has_placement_leader()) out->placement_leader = NodeId(in.placement_leader());
-  for (const peer::ClusterStatus::Node& node : in.nodes()) {
-    VECTRON_RETURN_IF_ERROR(ReadNodeStatus(node, &out->nodes.emplace_back()));
-  }
-  for (const peer::ClusterStatus::Group& group : in.groups()) {
-    VECTRON_RETURN_IF_ERROR(ReadGroupStatus(group, &out->groups.emplace_back()));
-  }
-  out->placement_error = in.placement_error();
   return OkStatus();
 }
 
