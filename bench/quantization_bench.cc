@@ -30,7 +30,7 @@ double CpuSeconds() { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC;
 std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) {
   const size_t query_count = std::min<size_t>(data.query_count(), 100);
   const index::EpochManager::Guard guard = core.epochs.Enter();
-  const index::Scorer code_scorer(core.space, core.codes.current());
+  const index::Scorer code_scorer(core.space, core.codes.current(), /*read_error=*/nullptr);
   const index::Scorer float_scorer = code_scorer.WithFloats();
   const double power = data.metric == Metric::kL2 ? 2 : 1;
   index::PreparedQuery quantized_query;

@@ -113,7 +113,8 @@ TEST(Deletion, FreesMemoryAndReusesSlots) {
     IndexAll(index);
     ConsolidateAll(index);
     std::vector<float> scratch;
-    for (const Slot slot : slots) ASSERT_EQ(*index.core().vectors.Vector(slot, &scratch), 0);
+    for (const Slot slot : slots)
+      ASSERT_EQ(*index.core().vectors.Vector(slot, &scratch, nullptr), 0);
   }
   EXPECT_EQ(index.Stats().slot_count, 256u);
 }

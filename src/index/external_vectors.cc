@@ -17,11 +17,6 @@ namespace {
 // - All candidate neighbors of one graph insertion.
 constexpr uint64_t kCacheEntryCount = 1024;
 
-Status& ThreadReadError() {
-  thread_local Status error;
-  return error;
-}
-
 }  // namespace
 
 uint64_t Fingerprint(std::span<const float> vector) {
@@ -44,11 +39,11 @@ void ExternalVectors::Write(Slot slot, const float* vector) {
   FillCache(slot, vector);
 }
 
-void ExternalVectors::Read(Slot slot, float* vector) const {
-  if (!TryRead(slot, vector)) context_.approximate_vector(slot, vector);
+void ExternalVectors::Read(Slot slot, float* vector, Status* read_error) const {
+  if (!TryRead(slot, vector, read_error)) context_.approximate_vector(slot, vector, read_error);
 }
 
-bool ExternalVectors::TryRead(Slot slot, float* vector) const {
+bool ExternalVectors::TryRead(Slot slot, float* vector, Status* read_error) const {
   if (ReadCache(slot, vector)) return true;
   SearchTrace::AddVectorRead();
   const std::optional<uint64_t> label = context_.live_label(slot);
@@ -58,15 +53,12 @@ bool ExternalVectors::TryRead(Slot slot, float* vector) const {
     return true;
   }
   if (!found.ok()) failed_read_count_.fetch_add(1, std::memory_order_relaxed);
-  ThreadReadError().Update(found.status());
+  if (read_error == nullptr) return false;
+  read_error->Update(found.status());
   if (label.has_value()) {
-    ThreadReadError().Update(Internal(fmt::format("the vector of slot {} is not stored", slot)));
+    read_error->Update(Internal(fmt::format("the vector of slot {} is not stored", slot)));
   }
   return false;
-}
-
-Status ExternalVectors::TakeThreadLocalError() {
-  return std::exchange(ThreadReadError(), OkStatus());
 }
 
 bool ExternalVectors::ReadCache(Slot slot, float* vector) const {

@@ -34,7 +34,7 @@ class ExternalVectors {
     // vector is deleted.
     std::function<std::optional<uint64_t>(Slot slot)> live_label;
     // Fills `vector` with an approximation of a vector that cannot be read. All values are finite.
-    std::function<void(Slot slot, float* vector)> approximate_vector;
+    std::function<void(Slot slot, float* vector, Status* read_error)> approximate_vector;
   };
 
   ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source, Context context);
@@ -46,16 +46,14 @@ class ExternalVectors {
   void RestoreFingerprint(Slot slot, uint64_t fingerprint) { fingerprints_[slot] = fingerprint; }
   uint64_t fingerprint(Slot slot) const { return fingerprints_[slot]; }
 
-  // Copies the vector of `slot` to `vector`. Writes an approximation if it cannot be read.
-  void Read(Slot slot, float* vector) const;
+  // Copies the vector of `slot` to `vector`, or an approximation if it cannot be read, so that
+  // distance loops need no error path. If the source fails or lacks a live vector, also stores the
+  // error in `*read_error`, unless that already holds one. Graph construction tolerates
+  // approximations and passes null. An operation whose result reaches a client must not.
+  void Read(Slot slot, float* vector, Status* read_error) const;
   // Like Read, but returns false instead of approximating.
-  bool TryRead(Slot slot, float* vector) const;
+  bool TryRead(Slot slot, float* vector, Status* read_error) const;
 
-  // Returns and clears the calling thread's first read error. Distance computations cannot return
-  // errors, so Read substitutes an approximation and records the error instead. An operation that
-  // must return exact results calls this twice: at the start to discard any earlier error, and at
-  // the end to check whether one of its own reads failed.
-  static Status TakeThreadLocalError();
   // Returns how many reads from the source have failed, on all threads. Reading a vector that no
   // longer exists does not count as a failure.
   uint64_t failed_read_count() const { return failed_read_count_.load(std::memory_order_relaxed); }

@@ -178,17 +178,6 @@ Status HnswIndex::Reserve(uint64_t slots) {
   return ok ? OkStatus() : OutOfMemoryError();
 }
 
-template <typename Read>
-auto HnswIndex::WithReadErrorCheck(const Read& read) const -> decltype(read()) {
-  if (core_.external == nullptr) return read();
-  // The vectors are on disk, and a failed read is recorded in a thread-local error. Discard any
-  // error that earlier background work left on this thread.
-  ExternalVectors::TakeThreadLocalError().IgnoreError();
-  auto result = read();
-  VECTRON_RETURN_IF_ERROR(ExternalVectors::TakeThreadLocalError());
-  return result;
-}
-
 StatusOr<Slot> HnswIndex::AllocateSlot() {
   if (const auto free = free_.Take()) return *free;
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
@@ -356,10 +345,8 @@ StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
   ThreadScratch<SearchScratch> scratch;
   SlotFilter filter(options, core_.live);
   const DotProductScale scale(core_.options.metric, query, &scratch.get()->scaled_query);
-  const auto run = [&] {
-    return Searcher(core_, options, scale, filter, scratch.get()).Run(scale.vector());
-  };
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, WithReadErrorCheck(run));
+  Searcher searcher(core_, options, scale, filter, scratch.get());
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, searcher.Run(scale.vector()));
   for (Hit& hit : hits) hit.distance = scale.ToOriginalDistance(hit.distance);
   return hits;
 }
@@ -370,8 +357,7 @@ StatusOr<float> HnswIndex::Distance(std::span<const float> query, Slot slot) con
   if (slot >= core_.SlotCount() || !core_.live.Test(slot)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
-  return WithReadErrorCheck(
-      [&]() -> StatusOr<float> { return DistanceTo(query, core_.vectors.Row(slot)); });
+  return DistanceTo(query, core_.vectors.Row(slot));
 }
 
 StatusOr<float> HnswIndex::Distance(std::span<const float> query,
@@ -381,12 +367,14 @@ StatusOr<float> HnswIndex::Distance(std::span<const float> query,
   return DistanceTo(query, reinterpret_cast<const std::byte*>(vector.data()));
 }
 
-float HnswIndex::DistanceTo(std::span<const float> query, const std::byte* row) const {
+StatusOr<float> HnswIndex::DistanceTo(std::span<const float> query, const std::byte* row) const {
   ThreadScratch<SearchScratch> scratch;
   const DotProductScale scale(core_.options.metric, query, &scratch.get()->scaled_query);
   core_.space.Prepare(scale.vector().data(), &scratch.get()->exact_query);
   float distance = 0;
-  core_.space.Distances(scratch.get()->exact_query, &row, 1, &distance);
+  Status read_error;
+  core_.space.Distances(scratch.get()->exact_query, &row, 1, &distance, &read_error);
+  VECTRON_RETURN_IF_ERROR(read_error);
   return scale.ToOriginalDistance(distance);
 }
 
@@ -395,12 +383,12 @@ StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {
   if (slot >= core_.SlotCount() || !core_.live.Test(slot)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
-  return WithReadErrorCheck([&]() -> StatusOr<std::vector<float>> {
-    std::vector<float> vector;
-    const float* stored = core_.vectors.Vector(slot, &vector);
-    if (stored != vector.data()) vector.assign(stored, stored + vector.size());
-    return vector;
-  });
+  std::vector<float> vector;
+  Status read_error;
+  const float* stored = core_.vectors.Vector(slot, &vector, &read_error);
+  VECTRON_RETURN_IF_ERROR(read_error);
+  if (stored != vector.data()) vector.assign(stored, stored + vector.size());
+  return vector;
 }
 
 std::unique_ptr<VectorIndex::Snapshot> HnswIndex::TakeSnapshot() {

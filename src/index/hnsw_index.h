@@ -60,11 +60,7 @@ class HnswIndex final : public VectorIndex {
  private:
   class SnapshotImpl;
 
-  float DistanceTo(std::span<const float> query, const std::byte* row) const;
-  // Calls read() and returns its result. Returns an error instead if, during the call, a vector
-  // could not be read from the VectorSource (the external storage of the unquantized vectors).
-  template <typename Read>
-  auto WithReadErrorCheck(const Read& read) const -> decltype(read());
+  StatusOr<float> DistanceTo(std::span<const float> query, const std::byte* row) const;
   void RebuildEntryPoints();
   StatusOr<Slot> AllocateSlot();
   Status OutOfMemoryError() const;

@@ -37,20 +37,20 @@ struct IndexCore {
 
   // The next three scorers always use low-bit codes, because those are chosen to keep the floats on
   // disk. They skip 8-bit codes while many insertions find them too coarse.
-  Scorer MakeSearchScorer() const {
-    return MakeScorerIf([](const CodeSet& set) {
+  Scorer MakeSearchScorer(Status* read_error) const {
+    return MakeScorerIf(read_error, [](const CodeSet& set) {
       return set.rabitq != nullptr || set.fallback_tracker.fallback_rate() <= 0.5;
     });
   }
   // An insertion falls back to floats if the codes cannot rank the node's candidate neighbors.
   Scorer MakeBuildScorer() const {
-    return MakeScorerIf([this](const CodeSet& set) {
+    return MakeScorerIf(/*read_error=*/nullptr, [this](const CodeSet& set) {
       return set.rabitq != nullptr || set.fallback_tracker.ShouldTryCodes(BuildFallbackRateMax());
     });
   }
   // A repair of neighbor lists cannot fall back to floats midway.
   Scorer MakeRepairScorer() const {
-    return MakeScorerIf([this](const CodeSet& set) {
+    return MakeScorerIf(/*read_error=*/nullptr, [this](const CodeSet& set) {
       return set.rabitq != nullptr ||
              set.fallback_tracker.fallback_rate() <= BuildFallbackRateMax();
     });
@@ -58,11 +58,11 @@ struct IndexCore {
   // Returns a scorer that uses codes if they exist, no vector was clipped to the quantizer's range,
   // and `predicate` returns true for the codes. Otherwise the scorer uses floats.
   template <typename Predicate>
-  Scorer MakeScorerIf(Predicate&& predicate) const {
+  Scorer MakeScorerIf(Status* read_error, Predicate&& predicate) const {
     const CodeSet* set = codes.current();
     const bool use = set != nullptr && !set->has_clipped_codes.load(std::memory_order_relaxed) &&
                      predicate(*set);
-    return Scorer(space, use ? set : nullptr);
+    return Scorer(space, use ? set : nullptr, read_error);
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
@@ -97,7 +97,7 @@ struct IndexCore {
   std::unique_ptr<ExternalVectors> MakeExternalVectors() const;
   // Writes a substitute for a vector that cannot be read from the VectorSource: its decoded code,
   // or another live vector if there are no codes yet.
-  void SubstituteVector(Slot slot, float* vector) const;
+  void SubstituteVector(Slot slot, float* vector, Status* read_error) const;
 };
 
 }  // namespace vectron::index

@@ -72,8 +72,9 @@ bool VectorStore::Widen(uint64_t number, Datatype type) {
   if (uses_huge_pages_) slab->EnableHugePages();
   std::vector<float> scratch;
   for (uint64_t slot = first; slot < std::min(written_end_, first + mask_ + 1); ++slot) {
-    EncodeComponents(type, {Vector(static_cast<Slot>(slot), &scratch), dimension_},
-                     slab->start() + (slot - first) * StrideOf(type));
+    EncodeComponents(
+        type, {Vector(static_cast<Slot>(slot), &scratch, /*read_error=*/nullptr), dimension_},
+        slab->start() + (slot - first) * StrideOf(type));
   }
   directory_[number].store(slab->start() + TagOf(type), std::memory_order_release);
   epochs_.Retire(std::exchange(slabs_[number], std::move(slab)));
@@ -111,7 +112,8 @@ bool VectorStore::Equal(Slot a, Slot b) const {
   if (external_ != nullptr) return external_->fingerprint(a) == external_->fingerprint(b);
   thread_local std::vector<float> a_scratch;
   thread_local std::vector<float> b_scratch;
-  return std::memcmp(Vector(a, &a_scratch), Vector(b, &b_scratch), float_stride_) == 0;
+  return std::memcmp(Vector(a, &a_scratch, /*read_error=*/nullptr),
+                     Vector(b, &b_scratch, /*read_error=*/nullptr), float_stride_) == 0;
 }
 
 void VectorStore::PrefetchRows(const std::byte* const* rows, size_t count) const {

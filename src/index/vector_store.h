@@ -65,19 +65,19 @@ class VectorStore {
     return reinterpret_cast<const std::byte*>(uintptr_t{slot} * 2 + kByteRowTag);
   }
   // Returns the row as floats. Unless it is stored as floats, it is first copied to `scratch`,
-  // which must have space for dimension() floats.
-  const float* Vector(const std::byte* row, float* scratch) const {
+  // which must have space for dimension() floats. See ExternalVectors::Read for `read_error`.
+  const float* Vector(const std::byte* row, float* scratch, Status* read_error) const {
     if (IsFloats(row)) return reinterpret_cast<const float*>(row);
     if (external_ != nullptr) {
-      external_->Read(static_cast<Slot>(reinterpret_cast<uintptr_t>(row) / 2), scratch);
+      external_->Read(static_cast<Slot>(reinterpret_cast<uintptr_t>(row) / 2), scratch, read_error);
     } else {
       DecodeComponents(TypeOf(row), row - TagOf(TypeOf(row)), {scratch, dimension_});
     }
     return scratch;
   }
-  const float* Vector(Slot slot, std::vector<float>* scratch) const {
+  const float* Vector(Slot slot, std::vector<float>* scratch, Status* read_error) const {
     scratch->resize(dimension_);
-    return Vector(Row(slot), scratch->data());
+    return Vector(Row(slot), scratch->data(), read_error);
   }
   bool is_on_disk() const { return external_ != nullptr; }
   // See ExternalVectors::failed_read_count. Always 0 for vectors in memory.

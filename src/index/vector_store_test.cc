@@ -33,7 +33,7 @@ std::vector<float> ByteValuedVector(uint64_t slot, size_t dimension = kDimension
 
 std::vector<float> ReadStoredVector(const VectorStore& store, Slot slot) {
   std::vector<float> scratch;
-  const float* stored = store.Vector(slot, &scratch);
+  const float* stored = store.Vector(slot, &scratch, nullptr);
   return std::vector<float>(stored, stored + scratch.size());
 }
 
@@ -184,7 +184,7 @@ TEST(VectorStore, ByteRowStaysReadableAfterConversionWhileEpochGuardIsHeld) {
     const std::vector<float> non_byte(kDimension, 0.25f);
     ASSERT_TRUE(store.Write(1, non_byte.data()));
     epochs.Collect();
-    store.Vector(row, before.data());
+    store.Vector(row, before.data(), nullptr);
   }
   epochs.Collect();
   EXPECT_TRUE(SameBits(before, ByteValuedVector(0)));

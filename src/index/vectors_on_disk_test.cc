@@ -135,10 +135,9 @@ TEST_F(VectorsOnDisk, CheckpointHoldsLowBitCodes) {
 TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
-  source_->error = Internal("must not be read");
-  ExternalVectors::TakeThreadLocalError().IgnoreError();
+  source_->read_count = 0;
   Reload(*index, OnDiskOptions());
-  EXPECT_EQ(ExternalVectors::TakeThreadLocalError(), OkStatus());
+  EXPECT_EQ(source_->read_count, 0u);
 }
 
 // 8-bit codes represent byte-valued vectors without loss. This test adds one vector with a
@@ -302,6 +301,9 @@ TEST_F(VectorsOnDisk, SearchFailsIfAVectorCannotBeRead) {
   const auto index = Reload(*built, OnDiskOptions());
   source_->error = Corruption("bad checksum");
   EXPECT_EQ(index->Search(vectors[0], {}).status(), source_->error);
+  EXPECT_EQ(index->Search(vectors[0], {.exact = true}).status(), source_->error);
+  EXPECT_EQ(index->Search(vectors[0], {.ignore_codes = true}).status(), source_->error);
+  EXPECT_EQ(index->Distance(vectors[0], Slot{0}).status(), source_->error);
   EXPECT_EQ(index->GetVector(0).status(), source_->error);
   source_->error = OkStatus();
   source_->vectors.erase(0);

@@ -38,7 +38,7 @@ bool IsCodeTooCoarse(const VectorSpace& space, const CodeSet& codes, Slot slot, 
   float* const exact = buffer.data();
   float* const decoded = exact + dimension;
   float* const other = decoded + dimension;
-  space.Normalize(space.vectors().Vector(slot, &stored), exact);
+  space.Normalize(space.vectors().Vector(slot, &stored, /*read_error=*/nullptr), exact);
   codes.quantizer->Decode(codes.Row(slot), decoded);
   codes.quantizer->Decode(codes.Row(neighbor), other);
   double squared_error = 0;
@@ -93,7 +93,8 @@ bool BulkBuilder::MaybeStartBatch() {
   if (core_.external != nullptr) {
     // Without usable codes, a batch would read most vectors from disk.
     const EpochManager::Guard guard = core_.epochs.Enter();
-    if (core_.MakeScorerIf([](const CodeSet&) { return true; }).uses_floats()) return false;
+    const auto any_codes = [](const CodeSet&) { return true; };
+    if (core_.MakeScorerIf(/*read_error=*/nullptr, any_codes).uses_floats()) return false;
   }
   const uint64_t count = LimitBatchSize(std::min(backlog, kBatchSizeMax));
   if (count < std::min(count_min, kBatchSizeMax)) return false;
@@ -144,9 +145,10 @@ void BulkBuilder::StartBatch(uint64_t count) {
   batch_->uses_codes =
       codes != nullptr && (core_.external != nullptr || !(were_coarse || codes->has_clipped_codes));
   if (partition_ == nullptr) partition_ = std::make_unique<Partition>();
-  batch_->search.emplace(core_.options, core_.graph,
-                         Scorer(core_.space, batch_->uses_codes ? codes : nullptr),
-                         core_.SlotCount(), std::move(nodes), partition_.get());
+  batch_->search.emplace(
+      core_.options, core_.graph,
+      Scorer(core_.space, batch_->uses_codes ? codes : nullptr, /*read_error=*/nullptr),
+      core_.SlotCount(), std::move(nodes), partition_.get());
 }
 
 void BulkBuilder::RunTask() {
@@ -201,7 +203,8 @@ bool BulkBuilder::InsertFromCandidates(const Batch& batch, size_t position, Link
   // Low-bit codes find the candidates, but floats in memory select better neighbors.
   const bool is_low_bit_in_memory =
       codes != nullptr && codes->rabitq != nullptr && core_.external == nullptr;
-  const Scorer scorer(core_.space, batch.uses_codes && !is_low_bit_in_memory ? codes : nullptr);
+  const Scorer scorer(core_.space, batch.uses_codes && !is_low_bit_in_memory ? codes : nullptr,
+                      /*read_error=*/nullptr);
   const auto can_rank = [&](Slot neighbor) {
     if (codes == nullptr || is_low_bit_in_memory || codes->lossless) return true;
     const bool is_coarse = IsCodeTooCoarse(core_.space, *codes, slot, neighbor);

@@ -21,7 +21,7 @@ TEST(DistanceMatrix, ProductAgreesWithScorer) {
     index->IndexPending(1);  // Trains the quantizer.
     const IndexCore& core = dynamic_cast<const HnswIndex&>(*index).core();
     const EpochManager::Guard guard = core.epochs.Enter();
-    const Scorer scorer(core.space, core.codes.current());
+    const Scorer scorer(core.space, core.codes.current(), /*read_error=*/nullptr);
     ASSERT_EQ(scorer.codes()->sq8->weights().empty(), scales.size() == 1);
     std::vector<Slot> columns(50);
     std::iota(columns.begin(), columns.end(), 100);

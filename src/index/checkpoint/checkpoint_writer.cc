@@ -168,7 +168,8 @@ void CheckpointWriter::CollectRow(Slot slot) {
   if (core_.external != nullptr) {
     fingerprint = core_.external->fingerprint(slot);
   } else {
-    const std::span vector(core_.vectors.Vector(slot, &vector_), core_.options.dimension);
+    const std::span vector(core_.vectors.Vector(slot, &vector_, /*read_error=*/nullptr),
+                           core_.options.dimension);
     fingerprint = Fingerprint(vector);
     datatype_ = Wider(datatype_, NarrowestType(vector, core_.options.datatype));
   }

@@ -39,7 +39,7 @@ bool VectorRestorer::CopyIfMissing(Slot from, Slot to) {
   if (from >= has_vector_.size() || has_vector_[from] == 0) return false;
   // The slab of `to` may be narrower than that of `from`. If there is no memory to widen it, the
   // node keeps a vector of zeros.
-  const float* const stored = core_.vectors.Vector(from, &scratch_);
+  const float* const stored = core_.vectors.Vector(from, &scratch_, /*read_error=*/nullptr);
   std::vector<float> vector(stored, stored + core_.options.dimension);
   if (!core_.vectors.Write(to, vector.data())) std::fill(vector.begin(), vector.end(), 0.0f);
   Store(to, vector.data());

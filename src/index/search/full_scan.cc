@@ -26,21 +26,22 @@ constexpr double kScanZScoreMax = 3.1;
 
 }  // namespace
 
-void ComputeExactDistances(const IndexCore& core, std::span<Hit> hits, SearchScratch* scratch) {
+void ComputeExactDistances(const Scorer& scorer, std::span<Hit> hits, SearchScratch* scratch) {
+  const VectorStore& vectors = scorer.space().vectors();
   const size_t count = hits.size();
   scratch->rows.resize(count);
   scratch->distances.resize(count);
-  for (size_t i = 0; i < count; ++i) scratch->rows[i] = core.vectors.Row(hits[i].slot);
+  for (size_t i = 0; i < count; ++i) scratch->rows[i] = vectors.Row(hits[i].slot);
   SearchTrace::AddRescored(count);
-  core.vectors.PrefetchRows(scratch->rows.data(), count);
-  core.space.Distances(scratch->exact_query, scratch->rows.data(), count,
-                       scratch->distances.data());
+  vectors.PrefetchRows(scratch->rows.data(), count);
+  scorer.WithFloats().Distances(scratch->exact_query, scratch->rows.data(), count,
+                                scratch->distances.data());
   for (size_t i = 0; i < count; ++i) hits[i].distance = scratch->distances[i];
 }
 
 bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
   k_ = options_.k;
-  Scorer scorer = core_.MakeScorerIf([this](const CodeSet& set) {
+  Scorer scorer = core_.MakeScorerIf(read_error_, [this](const CodeSet& set) {
     return !options_.ignore_codes && !(options_.exact && set.rabitq != nullptr);
   });
   const bool lossless =
@@ -170,7 +171,7 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
   }
   SearchTrace::AddRescored(passed);
   core_.vectors.PrefetchRows(rows.data(), passed);
-  core_.space.Distances(scratch_.exact_query, rows.data(), passed, distances.data());
+  core_.space.Distances(scratch_.exact_query, rows.data(), passed, distances.data(), read_error_);
   for (size_t i = 0; i < passed; ++i) MaybeAddHit(distances[i], slots[i]);
   return true;
 }

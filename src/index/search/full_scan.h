@@ -3,6 +3,7 @@
 #include <span>
 #include <vector>
 
+#include "base/error.h"
 #include "index/filter/slot_filter.h"
 #include "index/graph/graph_search.h"
 #include "index/index_core.h"
@@ -24,7 +25,7 @@ struct SearchScratch {
 };
 
 // Replaces the distances of `hits` with exact ones. scratch->exact_query must be prepared.
-void ComputeExactDistances(const IndexCore& core, std::span<Hit> hits, SearchScratch* scratch);
+void ComputeExactDistances(const Scorer& scorer, std::span<Hit> hits, SearchScratch* scratch);
 
 // An exact, exhaustive search over all vectors that pass a filter. If the index has quantized
 // codes, the search scans them to get a lower bound on each distance, and reads a full vector only
@@ -41,10 +42,15 @@ void ComputeExactDistances(const IndexCore& core, std::span<Hit> hits, SearchScr
 // found. If a vector is replaced during the scan, the scan sees at least one of its versions.
 class FullScan {
  public:
-  // scratch->exact_query must be prepared.
+  // scratch->exact_query must be prepared. See ExternalVectors::Read for `read_error`.
   FullScan(const IndexCore& core, const SearchOptions& options, const HitOrder& order,
-           SlotFilter& filter, SearchScratch* scratch)
-      : core_(core), options_(options), order_(order), filter_(filter), scratch_(*scratch) {}
+           SlotFilter& filter, SearchScratch* scratch, Status* read_error)
+      : core_(core),
+        options_(options),
+        order_(order),
+        filter_(filter),
+        scratch_(*scratch),
+        read_error_(read_error) {}
 
   // Stores up to k best hits in `hits`. Returns false if the request has exhausted its work budget,
   // timed out or been cancelled (see base/budget.h).
@@ -76,6 +82,7 @@ class FullScan {
   const HitOrder& order_;
   SlotFilter& filter_;
   SearchScratch& scratch_;
+  Status* const read_error_;
 
   CodeAccuracy accuracy_ = CodeAccuracy::kLossless;
   size_t k_ = 0;

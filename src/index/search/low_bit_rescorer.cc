@@ -31,7 +31,7 @@ LowBitRescorer::Verdict LowBitRescorer::Rescore(const Scorer& scorer, const Sear
       }
     }
     const std::span<Hit> batch = std::span(rescored_).subspan(first);
-    ComputeExactDistances(core_, batch, &scratch_);
+    ComputeExactDistances(scorer, batch, &scratch_);
     best_.insert(best_.end(), batch.begin(), batch.end());
     std::sort(best_.begin(), best_.end(), order_);
     best_.resize(std::min(best_.size(), k_ + 1));
