@@ -114,6 +114,7 @@ vectron_test(index_threads_test
   SOURCES
     bulk/bulk_threads_test.cc
     checkpoint/checkpoint_runs_test.cc
+    memory/epoch_test.cc
     sparse/sparse_stress_test.cc
     sparse/testing/sparse_model.cc
     stress_test.cc

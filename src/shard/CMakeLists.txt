@@ -18,7 +18,6 @@ vectron_library(vectron_shard
     payload_indexer.cc
     point_id_pool.cc
     point_index.cc
-    read_epochs.cc
     record.cc
     recovery_memory_reservation.cc
     salvage.cc
@@ -52,7 +51,6 @@ vectron_test(shard_test
     id_table_test.cc
     point_id_pool_test.cc
     vector_field_index_test.cc
-    read_epochs_test.cc
     sets/id_set_test.cc
     shard_concurrency_test.cc
     shard_memory_test.cc

@@ -41,7 +41,8 @@ StatusOr<vectron::internal::IndexManifest> ReadManifest(const std::string& dir) 
 }
 
 StatusOr<std::unique_ptr<PointIndex>> LoadCheckpointDir(const std::string& dir, LogIndex applied,
-                                                        const Schema& schema, ReadEpochs* epochs,
+                                                        const Schema& schema,
+                                                        index::EpochManager* epochs,
                                                         const IndexResources& resources) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(dir));
   if (manifest.applied() != applied.value()) {
@@ -87,7 +88,7 @@ StatusOr<std::vector<LogIndex>> IndexCheckpoints::List() {
 }
 
 StatusOr<std::optional<IndexCheckpoints::LoadedCheckpoint>> IndexCheckpoints::Load(
-    const Schema& schema, ReadEpochs* epochs, const IndexResources& resources,
+    const Schema& schema, index::EpochManager* epochs, const IndexResources& resources,
     LogIndex applied_max) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<LogIndex> found, List());
   for (const LogIndex applied : found) {

@@ -26,7 +26,7 @@ class IndexCheckpoints {
   // Loads the newest intact checkpoint that is not newer than `applied_max`. Logs and skips corrupt
   // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be
   // read.
-  StatusOr<std::optional<LoadedCheckpoint>> Load(const Schema& schema, ReadEpochs* epochs,
+  StatusOr<std::optional<LoadedCheckpoint>> Load(const Schema& schema, index::EpochManager* epochs,
                                                  const IndexResources& resources,
                                                  LogIndex applied_max);
 

@@ -38,7 +38,7 @@ class PayloadIndexer {
 
   // Takes a read view (a consistent snapshot of the shard) and builds any missing columns that the
   // filter needs. A build scans all points. Does nothing if the shard cannot serve reads yet. The
-  // caller must not hold a ReadEpochs::Guard, because this method may wait for writes, which may
+  // caller must not hold an epoch guard, because this method may wait for writes, which may
   // wait for that guard to be released.
   Status PrepareFilterContext(FilterContext* filter_context) const;
 

@@ -78,7 +78,7 @@ void PointIdPool::Retire(uint64_t label, uint64_t epoch) {
 }
 
 void PointIdPool::Reclaim(uint64_t epoch) {
-  while (!retired_.empty() && retired_.front().epoch + 2 <= epoch) {
+  while (!retired_.empty() && retired_.front().epoch <= epoch) {
     const uint64_t unit = retired_.front().unit;
     free_lists_[UnitsOf(Key(kPooledBit | unit).size())].push_back(unit);
     retired_.pop_front();

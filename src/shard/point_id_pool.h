@@ -19,8 +19,8 @@ namespace vectron::shard {
 // label. For any other id, the pool stores the id's key (its binary encoding, PointId::Key), and
 // the label encodes the key's position in the pool. Positions and sizes are in 16-byte units.
 //
-// Thread safety: entries are freed by epoch-based reclamation (see ReadEpochs). Any thread may call
-// Resolve while it holds the ReadEpochs::Guard under which it read the label from the index. Any
+// Thread safety: entries are freed by epoch-based reclamation (index/memory/epoch.h). Any thread
+// may call Resolve while it holds the epoch guard under which it read the label from the index. Any
 // thread may call Serialize between Freeze and Thaw. Unless noted otherwise, only the single writer
 // thread may call the other methods.
 class PointIdPool {
@@ -37,10 +37,9 @@ class PointIdPool {
   // Stores the id and returns its label, or LIMIT_EXCEEDED if the pool is full. Requires
   // IsPooled(id).
   StatusOr<uint64_t> Add(const PointId& id);
-  // Allows the label's entry to be reused once all readers of `epoch` have finished (see
-  // ReadEpochs).
+  // Marks the label's entry as unreachable for readers that enter in `epoch` or later.
   void Retire(uint64_t label, uint64_t epoch);
-  // Frees entries that were retired at least two epochs before `epoch`.
+  // Frees the entries that were retired with an epoch of at most `epoch`.
   void Reclaim(uint64_t epoch);
   bool HasRetired() const { return !retired_.empty(); }
 

@@ -30,7 +30,7 @@ TEST(PointIdPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
   Random random(1);
   PointIdPool pool;
   std::map<uint64_t, PointId> live;
-  uint64_t epoch = 0;
+  uint64_t epoch = 1;
   size_t memory_bytes = 0;
   for (int round = 0; round < 20; ++round) {
     while (live.size() < 20'000) {
@@ -43,10 +43,9 @@ TEST(PointIdPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
     if (round == 4) memory_bytes = pool.memory_bytes();
     for (const auto& [label, id] : live) pool.Retire(label, epoch);
     live.clear();
-    pool.Reclaim(epoch + 1);
+    pool.Reclaim(epoch - 1);
     EXPECT_TRUE(pool.HasRetired());
-    epoch += 2;
-    pool.Reclaim(epoch);
+    pool.Reclaim(epoch++);
     EXPECT_FALSE(pool.HasRetired());
   }
   // Allow some growth: id lengths are random, so a free entry of the right size may not exist.
@@ -65,14 +64,14 @@ TEST(PointIdPoolTest, SerializeReturnsStateAtFreeze) {
   };
   add(30'000);
   for (int i = 0; i < 5'000; ++i) {
-    pool.Retire(live.begin()->first, 0);
+    pool.Retire(live.begin()->first, 2);
     live.erase(live.begin());
   }
   pool.Reclaim(2);
   const uint64_t frozen = pool.Freeze();
   const std::map<uint64_t, PointId> at_freeze = live;
   for (int i = 0; i < 5'000; ++i) {
-    pool.Retire(live.begin()->first, 2);
+    pool.Retire(live.begin()->first, 4);
     live.erase(live.begin());
   }
   pool.Reclaim(4);

@@ -92,12 +92,14 @@ void PointIndex::SnapshotDeleter::operator()(Snapshot* snapshot) const { delete 
 
 PointIndex::~PointIndex() = default;
 
-StatusOr<std::unique_ptr<PointIndex>> PointIndex::Create(const Schema& schema, ReadEpochs* epochs,
+StatusOr<std::unique_ptr<PointIndex>> PointIndex::Create(const Schema& schema,
+                                                         index::EpochManager* epochs,
                                                          const IndexResources& resources) {
   return Load(schema, epochs, resources, "", {});
 }
 
-StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, ReadEpochs* epochs,
+StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema,
+                                                       index::EpochManager* epochs,
                                                        const IndexResources& resources,
                                                        const std::string& dir,
                                                        std::span<const std::string> files) {
@@ -356,7 +358,7 @@ void PointIndex::RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label
   for (const VectorField& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
   }
-  id_pool_->Retire(label, epochs_->Epoch());
+  id_pool_->Retire(label, epochs_->Advance());
 }
 
 void PointIndex::Erase(VectorField& field, uint32_t hash, Slot slot) {
@@ -481,7 +483,7 @@ std::vector<PointId> PointIndex::FragmentedPoints(size_t field_number) {
 }
 
 void PointIndex::Reclaim() {
-  if (id_pool_->HasRetired()) id_pool_->Reclaim(epochs_->TryAdvance());
+  if (id_pool_->HasRetired()) id_pool_->Reclaim(epochs_->ReclaimableEpoch());
   for (const VectorField& field : fields_) {
     if (field.stored != nullptr) field.stored->Reclaim(*epochs_);
   }

@@ -12,13 +12,13 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "index/memory/epoch.h"
 #include "index/vector_index.h"
 #include "model/data_ops.h"
 #include "model/point.h"
 #include "shard/checkpoint_policy.h"
 #include "shard/id_table.h"
 #include "shard/point_id_pool.h"
-#include "shard/read_epochs.h"
 #include "shard/schema.h"
 #include "shard/stored_vectors.h"
 #include "shard/vector_field_index.h"
@@ -40,7 +40,7 @@ struct IndexResources {
 // PointIdPool, and its label refers to that entry. "The store" is the shard's RocksDB database.
 //
 // Thread safety: "writer" methods must be called by one thread at a time. Other methods may run
-// concurrently on any thread that holds a ReadEpochs::Guard.
+// concurrently on any thread that holds an epoch guard.
 class PointIndex {
  public:
   struct Neighbor {
@@ -67,14 +67,16 @@ class PointIndex {
   using SnapshotPtr = std::unique_ptr<Snapshot, SnapshotDeleter>;
 
   // `epochs` tracks readers and is not owned.
-  static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema, ReadEpochs* epochs,
+  static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema,
+                                                      index::EpochManager* epochs,
                                                       const IndexResources& resources);
   // Loads the `files` that WriteFiles wrote to `dir`. Returns CORRUPTION or another error if they
   // are unusable. Vector fields without a file get an empty index.
   //
   // Vectors that are kept in memory are read from the store, which may be ahead of the files. Those
   // that it has since replaced or deleted are removed from the index.
-  static StatusOr<std::unique_ptr<PointIndex>> Load(const Schema& schema, ReadEpochs* epochs,
+  static StatusOr<std::unique_ptr<PointIndex>> Load(const Schema& schema,
+                                                    index::EpochManager* epochs,
                                                     const IndexResources& resources,
                                                     const std::string& dir,
                                                     std::span<const std::string> files);
@@ -201,7 +203,8 @@ class PointIndex {
     VectorField field;
   };
 
-  PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
+  PointIndex(const Schema& schema, index::EpochManager* epochs)
+      : schema_(schema), epochs_(epochs) {}
 
   // Loads the index of a vector field from `path`, or creates an empty one if `path` is empty.
   StatusOr<VectorField> MakeField(size_t field_number, const VectorConfig& config,
@@ -235,7 +238,7 @@ class PointIndex {
   bool HasSameVectors(const PointId& id, uint32_t hash, std::span<const NamedVector> vectors) const;
 
   const Schema schema_;
-  ReadEpochs* const epochs_;
+  index::EpochManager* const epochs_;
   std::vector<VectorField> fields_;  // In schema order.
   std::shared_ptr<PointIdPool> id_pool_ = std::make_shared<PointIdPool>();
   std::atomic<bool> is_rebuilding_{false};  // Lets writes skip the mutex.

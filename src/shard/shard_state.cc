@@ -24,7 +24,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
                                                        const InitialState& initial,
                                                        const ShardOptions& options,
                                                        const ShardEnvironment& environment,
-                                                       ReadEpochs* epochs) {
+                                                       index::EpochManager* epochs) {
   if (mode == Mode::kCreate) VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
   Store::Options store_options;
   store_options.create_if_missing = mode == Mode::kCreate;
@@ -154,7 +154,8 @@ std::optional<StateHash> ShardState::HashAt(LogIndex marker_index) const {
   return it == recorded_hashes.end() ? std::nullopt : std::optional(*it);
 }
 
-Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now) {
+Status ShardState::OpenIndex(index::EpochManager* epochs, const IndexResources& resources,
+                             TimePoint now) {
   VECTRON_ASSIGN_OR_RETURN(
       auto loaded, checkpoints.Load(store->schema(), epochs, resources, store_state.applied()));
   // A checkpoint may hold only a small fraction of the points, for example if it was taken early in
@@ -180,7 +181,7 @@ Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources
   return OkStatus();
 }
 
-Status ShardState::BuildIndex(ReadEpochs* epochs, const IndexResources& resources) {
+Status ShardState::BuildIndex(index::EpochManager* epochs, const IndexResources& resources) {
   if (store_state.hash.point_count > 0) {
     VECTRON_LOG_WARN("{}: no usable index checkpoint; rebuilding the index from {} points", path,
                      store_state.hash.point_count);

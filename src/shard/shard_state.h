@@ -15,13 +15,13 @@
 #include "base/ids.h"
 #include "base/mutex.h"
 #include "consensus/session_table.h"
+#include "index/memory/epoch.h"
 #include "model/payload/filter_ref.h"
 #include "shard/checkpoint_policy.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/garbage_stats.h"
 #include "shard/index_checkpoints.h"
 #include "shard/point_index.h"
-#include "shard/read_epochs.h"
 #include "shard/recovery_memory_reservation.h"
 #include "shard/sets/id_set_bitmap_cache.h"
 #include "shard/shard_descriptor.h"
@@ -57,7 +57,7 @@ struct ShardState {
                                                     const InitialState& initial,
                                                     const ShardOptions& options,
                                                     const ShardEnvironment& environment,
-                                                    ReadEpochs* epochs);
+                                                    index::EpochManager* epochs);
   ShardState(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
              MemoryLimit* memory, TimePoint now)
       : shard_id(options.shard),
@@ -189,8 +189,8 @@ struct ShardState {
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.
   Status VerifyStore(Mode mode);
-  Status OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now);
-  Status BuildIndex(ReadEpochs* epochs, const IndexResources& resources);
+  Status OpenIndex(index::EpochManager* epochs, const IndexResources& resources, TimePoint now);
+  Status BuildIndex(index::EpochManager* epochs, const IndexResources& resources);
   std::string CorruptionMarkerPath() const { return path + kCorruptionMarkerFile; }
 
   // Mutable because const reads may detect corruption.

@@ -29,10 +29,8 @@ void StateHolder::Set(std::shared_ptr<ShardState> state) {
 std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) {
   std::shared_ptr<ShardState> old = CurrentShared();
   Set(std::move(next));
-  // Epoch-based reclamation: once the epoch has advanced twice, no reader can still be using the
-  // old state.
-  const uint64_t epoch = epochs_.Epoch();
-  while (epochs_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kEpochPollPeriod);
+  const uint64_t epoch = epochs_.Advance();
+  while (!epochs_.CanReclaim(epoch)) SleepUntil(SystemClock().Now() + kEpochPollPeriod);
   storage::Database& database = old->store->database();
   if (&database != &Current().store->database()) database.DisableManualCompactions();
   return old;

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "base/mutex.h"
-#include "shard/read_epochs.h"
+#include "index/memory/epoch.h"
 #include "shard/shard_options.h"
 
 namespace vectron::shard {
@@ -25,7 +25,7 @@ struct ShardState;
 // holds that mutex while it waits for the guards to be released.
 class StateHolder {
  public:
-  [[nodiscard]] ReadEpochs::Guard Enter() const { return epochs_.Enter(); }
+  index::EpochManager::Guard Enter() const { return epochs_.Enter(); }
   // The result is valid while the caller holds a guard from Enter.
   const ShardState& Current() const { return *current_.load(std::memory_order_acquire); }
   // Returns an owning reference, or null before Set.
@@ -50,12 +50,12 @@ class StateHolder {
   // consistent view.
   Mutex& apply_mutex() const ABSL_LOCK_RETURNED(apply_mutex_) { return apply_mutex_; }
   // Passed to the shard's PointIndex, so that the guards from Enter also protect its point ids.
-  ReadEpochs* epochs() { return &epochs_; }
+  index::EpochManager* epochs() { return &epochs_; }
 
  private:
   // Keeps the state in current_, and the point ids that the vector indexes refer to, alive while a
   // reader uses them. Declared first so that it outlives state_.
-  ReadEpochs epochs_;
+  index::EpochManager epochs_;
   std::atomic<ShardState*> current_{nullptr};
   mutable Mutex state_mutex_;
   std::shared_ptr<ShardState> state_ ABSL_GUARDED_BY(state_mutex_);

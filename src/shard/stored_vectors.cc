@@ -76,18 +76,12 @@ void StoredVectors::Retain(const PointId& id, uint64_t fingerprint) {
   retained_.insert_or_assign(fingerprint, std::move(retained));
 }
 
-void StoredVectors::Reclaim(ReadEpochs& epochs) {
+void StoredVectors::Reclaim(index::EpochManager& epochs) {
   if (open_batch_.snapshot != nullptr) {
-    open_batch_.epoch = epochs.Epoch();
+    open_batch_.epoch = epochs.Advance();
     closed_batches_.push_back(std::exchange(open_batch_, {}));
   }
-  if (closed_batches_.empty()) return;
-  // Epoch-based reclamation: no reader can need a batch once the epoch has advanced twice since the
-  // batch was closed. Try both advances now, so that the batch's snapshot is released immediately
-  // if there are no readers.
-  epochs.TryAdvance();
-  const uint64_t epoch = epochs.TryAdvance();
-  for (; !closed_batches_.empty() && closed_batches_.front().epoch + 2 <= epoch;
+  for (; !closed_batches_.empty() && epochs.CanReclaim(closed_batches_.front().epoch);
        closed_batches_.pop_front()) {
     const Batch& batch = closed_batches_.front();
     MutexLock lock(mutex_);

@@ -15,11 +15,11 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
+#include "index/memory/epoch.h"
 #include "index/vector_source.h"
 #include "model/collection.h"
 #include "model/point.h"
 #include "shard/point_id_pool.h"
-#include "shard/read_epochs.h"
 
 namespace vectron::storage {
 class Database;
@@ -45,7 +45,7 @@ Status ScanStoredVectors(const storage::Database& database, size_t field_number,
 // replaces a vector, and keeps the snapshot until no search can need the old vector.
 //
 // Thread safety: only the writer may call Retain and Reclaim. Any other thread may call Read while
-// it holds a ReadEpochs::Guard.
+// it holds an epoch guard.
 class StoredVectors final : public index::VectorSource {
  public:
   // Reads the vector field with `field_number` from `database`, which must outlive this object.
@@ -63,7 +63,7 @@ class StoredVectors final : public index::VectorSource {
   void Retain(const PointId& id, uint64_t fingerprint);
   // Releases the retained vectors that no reader can need any more. Call it only after the vectors
   // that were replaced or deleted in the store have also been deleted from the index.
-  void Reclaim(ReadEpochs& epochs);
+  void Reclaim(index::EpochManager& epochs);
 
  private:
   using SnapshotPtr = std::shared_ptr<const storage::Snapshot>;
@@ -74,7 +74,7 @@ class StoredVectors final : public index::VectorSource {
   struct Batch {
     SnapshotPtr snapshot;
     std::vector<uint64_t> fingerprints;
-    uint64_t epoch = 0;  // The vectors were deleted from the index in or before this epoch.
+    uint64_t epoch = 0;  // The vectors were deleted from the index before this epoch began.
   };
 
   std::string KeyOf(const PointId& id) const;

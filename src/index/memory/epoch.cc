@@ -1,5 +1,6 @@
 #include "index/memory/epoch.h"
 
+#include <algorithm>
 #include <vector>
 
 namespace vectron::index {
@@ -57,15 +58,18 @@ EpochManager::Guard EpochManager::Enter() const {
 
 uint64_t EpochManager::Advance() { return epoch_.fetch_add(1) + 1; }
 
-bool EpochManager::CanReclaim(uint64_t epoch) const {
+uint64_t EpochManager::ReclaimableEpoch() const {
+  // Load the epoch before the fence. The scan can miss a reader that enters after the fence, and
+  // such a reader may see any object that is unlinked after the fence.
+  uint64_t oldest = epoch_.load();
   Fence();
   for (const Block* block = &first_; block != nullptr; block = block->next.load()) {
     for (const Entry& entry : block->entries) {
       const uint64_t reader_epoch = entry.epoch.load();
-      if (reader_epoch != 0 && reader_epoch < epoch) return false;
+      if (reader_epoch != 0) oldest = std::min(oldest, reader_epoch);
     }
   }
-  return true;
+  return oldest;
 }
 
 void EpochManager::Retire(std::shared_ptr<void> object) {

@@ -50,7 +50,10 @@ class EpochManager {
 
   Guard Enter() const;
   uint64_t Advance();
-  bool CanReclaim(uint64_t epoch) const;
+  bool CanReclaim(uint64_t epoch) const { return epoch <= ReclaimableEpoch(); }
+  // Returns the epoch of the oldest guard, or the current epoch if there is none. This examines all
+  // guards, so call it once for a batch of objects.
+  uint64_t ReclaimableEpoch() const;
 
   // Releases `object` in a later Collect(), after all current guards have been released.
   void Retire(std::shared_ptr<void> object);
