@@ -16,10 +16,8 @@
 namespace vectron {
 
 // Costs in work units. A unit corresponds to roughly one nanosecond of CPU time, but work is
-// computed from these fixed costs and never timed. All replicas must agree on whether a write
-// exceeds its work budget, even if they run different releases. A change to these costs, or to the
-// places where the shard state machine charges them, therefore requires a new format version for
-// the commands in a shard's Raft log.
+// computed from these fixed costs and never timed. Applying a Raft entry charges nothing, so the
+// costs and the places that charge them can change between releases.
 namespace work {
 inline constexpr uint64_t kStep = 8;        // visit a JSON value or a polygon edge
 inline constexpr uint64_t kLookup = 64;     // test a value, or look up or insert a key
@@ -40,9 +38,7 @@ class RequestMemoryPool final : public FairShare {
 };
 
 // The resource limits and usage of one request. Work accumulates; memory is held by MemoryCharge
-// objects and returned when they are destroyed. If no deadline, cancellation flag or pool is set,
-// the outcome depends only on the sequence of charges, so all replicas get the same result when
-// they apply a Raft entry. Thread-safe.
+// objects and returned when they are destroyed. Thread-safe.
 class Budget {
  public:
   struct Options {

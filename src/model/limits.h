@@ -28,11 +28,10 @@ struct Limits {
   size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
   size_t connections_max = 4'096;        // For REST and gRPC separately.
 
-  // Work and memory budgets (base/budget.h). A work unit is roughly one nanosecond of CPU time. A
-  // write blocks all later writes to its shard while it is applied, so writes get a much smaller
-  // work budget than reads.
+  // Work and memory budgets (base/budget.h). A work unit is roughly one nanosecond of CPU time.
   uint64_t read_work_max = 100'000'000'000;
-  uint64_t write_work_max = 1'000'000'000;  // Per shard.
+  // Per shard (shard/scan_bytes.h). A write blocks later writes to its shard while it is applied.
+  size_t write_scan_bytes_max = 128 << 20;
   size_t request_memory_bytes_max = 256 << 20;
   // The memory limit for all requests in flight in a process, combined.
   size_t total_request_memory_bytes_max = 512 << 20;

@@ -197,18 +197,19 @@ Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
 }
 
 // A committed write cannot be aborted, so its cost is estimated from the number of points and
-// checked against the request's memory and work (CPU) budgets before it is proposed to Raft.
+// checked against the request's memory and scan budgets before it is proposed to Raft.
 Status ValidateWriteSize(size_t point_count, const Limits& limits) {
+  constexpr uint64_t kScanBytesPerPoint = 128;
   const uint64_t points_max_by_memory =
       limits.request_memory_bytes_max / kMemoryBytesPerWrittenPoint;
-  const uint64_t points_max_by_work = limits.write_work_max / work::kRecord;
-  if (point_count <= std::min(points_max_by_memory, points_max_by_work)) return OkStatus();
+  const uint64_t points_max_by_scan = limits.write_scan_bytes_max / kScanBytesPerPoint;
+  if (point_count <= std::min(points_max_by_memory, points_max_by_scan)) return OkStatus();
   return MakeError(
       Reason::kLimitExceeded,
       fmt::format("a write to {} points exceeds the {} budget, which covers {} points; "
                   "use smaller batches",
-                  point_count, points_max_by_memory < points_max_by_work ? "memory" : "work",
-                  std::min(points_max_by_memory, points_max_by_work)));
+                  point_count, points_max_by_memory < points_max_by_scan ? "memory" : "scan",
+                  std::min(points_max_by_memory, points_max_by_scan)));
 }
 
 Status ValidateWrittenIds(const std::vector<PointId>& ids, const Limits& limits) {

@@ -141,8 +141,8 @@ TEST(ValidationTest, ChecksBatchesAndIds) {
   EXPECT_THAT(MessageOf(status), HasSubstr("3 points exceeds the memory budget, which covers 2"));
   const DeletePoints many{std::vector<PointId>(20'000)};
   EXPECT_TRUE(ValidateWrite(config, many, Limits{}).ok());
-  EXPECT_THAT(MessageOf(ValidateWrite(config, many, {.write_work_max = 1'000'000})),
-              HasSubstr("exceeds the work budget"));
+  EXPECT_THAT(MessageOf(ValidateWrite(config, many, {.write_scan_bytes_max = 1'000'000})),
+              HasSubstr("exceeds the scan budget"));
   EXPECT_EQ(ValidateWrite(config, DeletePoints{}, limits).message(), "the request has no ids");
   EXPECT_EQ(ValidateIds({PointId(uint64_t{1}), PointId(std::string())}).message(),
             "point 1: a point id must not be empty");
@@ -242,7 +242,7 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
             Reason::kLimitExceeded);
   const std::vector<std::string> keys(1'001, "a");
   // Validation does not limit the number of keys multiplied by the number of points. The shard
-  // limits that product when it applies the write, by charging the write's CPU work budget.
+  // limits that product when it applies the write, with the write's scan budget.
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{many, keys}, Limits{}).ok());
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{{ids[0]}, keys}, Limits{}).ok());
 }

@@ -550,9 +550,10 @@ std::vector<Setting> LimitSettings() {
                           "maximum number of work units that one read may consume; a unit is "
                           "roughly one nanosecond of CPU time",
                           &Limits::read_work_max, INT64_MAX),
-      IntegerLimitSetting("write-work-max",
-                          "maximum number of work units that one write may consume on one shard",
-                          &Limits::write_work_max, INT64_MAX),
+      ByteLimitSetting("write-scan-bytes-max",
+                       "maximum number of stored bytes that one write may scan on one shard; a "
+                       "payload counts once for each condition that tests it",
+                       &Limits::write_scan_bytes_max, 1 << 20, uint64_t{1} << 40),
       ByteLimitSetting("request-memory-bytes-max", "maximum working memory of one request",
                        &Limits::request_memory_bytes_max, 1 << 20, uint64_t{1} << 40),
       ByteLimitSetting("total-request-memory-bytes-max",

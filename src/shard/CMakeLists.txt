@@ -21,6 +21,7 @@ vectron_library(vectron_shard
     record.cc
     recovery_memory_reservation.cc
     salvage.cc
+    scan_bytes.cc
     schema.cc
     sets/id_set_store.cc
     sets/id_set_bitmap_cache.cc

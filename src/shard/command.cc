@@ -17,23 +17,15 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
-// Covers the encoding of an entry and its effect, including the filter semantics and the work that
-// it is charged. Before proposing an entry in a later format, a node must check that the cluster
-// version allows it (model/cluster_version.h).
+// Covers the encoding of an entry and its effect, including the filter semantics and the rules of
+// shard/scan_bytes.h. Before proposing an entry in a later format, a node must check that the
+// cluster version allows it (model/cluster_version.h).
 constexpr uint32_t kCommandFormat = 1;
 
 namespace pb = ::vectron::internal;
 
 Status Malformed(std::string_view detail) {
   return Corruption(fmt::format("malformed shard command: {}", detail));
-}
-
-// Returns true if applying the write can consume the work budget. All other writes only store or
-// remove the given data, so their entries omit work_max.
-bool NeedsWorkBudget(const WriteOp& op) {
-  if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return !upsert->condition.empty();
-  return std::holds_alternative<SetPayload>(op) || std::holds_alternative<DeletePayloadKeys>(op) ||
-         std::holds_alternative<UpdateVectors>(op) || std::holds_alternative<DeleteVectors>(op);
 }
 
 }  // namespace
@@ -45,7 +37,7 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   command->set_format(kCommandFormat);
   command->set_payload_bytes_max(header.payload_bytes_max);
   command->set_change_bytes_max(header.change_bytes_max);
-  if (header.work_max != UINT64_MAX && NeedsWorkBudget(op)) command->set_work_max(header.work_max);
+  command->set_scan_bytes_max(header.scan_bytes_max);
   command->set_range_version(header.range_version);
   command->set_catalog_version(header.catalog.version);
   command->set_via_alias(header.catalog.via_alias);
@@ -107,9 +99,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   CommandHeader& header = decoded.header;
   header.payload_bytes_max = message->payload_bytes_max();
   header.change_bytes_max = message->change_bytes_max();
+  header.scan_bytes_max = message->scan_bytes_max();
   header.range_version = message->range_version();
   header.max_mod_index = message->max_mod_index();
-  if (message->has_work_max()) header.work_max = message->work_max();
   header.catalog = {message->catalog_version(), message->via_alias()};
   if (message->has_fence()) {
     decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};

@@ -23,9 +23,9 @@ struct CommandHeader {
   // Maximum total size of the payloads written by one payload or vector update. Not enforced if the
   // update writes only one point. Vector updates count because they rewrite their points' payloads.
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
-  // Work budget for applying the entry (base/budget.h). An entry that exceeds it fails with
-  // LIMIT_EXCEEDED and changes nothing.
-  uint64_t work_max = UINT64_MAX;
+  // Maximum number of bytes that the write may scan (shard/scan_bytes.h). A write that would exceed
+  // it fails with LIMIT_EXCEEDED and changes nothing.
+  uint64_t scan_bytes_max = Limits{}.write_scan_bytes_max;
   // Version of the shard's hash range that was used to route the write. On a mismatch the write
   // fails with STALE_EPOCH. 0 disables the check.
   uint64_t range_version = 0;

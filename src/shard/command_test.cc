@@ -81,10 +81,12 @@ TEST(CommandTest, NewerFormatIsIncompatible) {
 }
 
 TEST(CommandTest, SizeLimitsAreStoredInEntry) {
-  const auto decoded = DecodeCommand(EncodeCommand(SetPayload{{PointId(1)}, "{}"}, {1000, 5000}));
+  const auto decoded =
+      DecodeCommand(EncodeCommand(SetPayload{{PointId(1)}, "{}"}, {1000, 5000, 9000}));
   ASSERT_TRUE(decoded.ok()) << decoded.status();
   EXPECT_EQ(decoded->header.payload_bytes_max, 1000u);
   EXPECT_EQ(decoded->header.change_bytes_max, 5000u);
+  EXPECT_EQ(decoded->header.scan_bytes_max, 9000u);
 }
 
 ShardDescriptor SampleDescriptor() {

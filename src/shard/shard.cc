@@ -13,6 +13,7 @@
 #include <variant>
 
 #include "base/atomic_file.h"
+#include "base/budget.h"
 #include "base/check.h"
 #include "base/logging.h"
 #include "shard/command.h"
@@ -241,6 +242,8 @@ bool Shard::ReclaimMemoryBeforeApply() {
 }
 
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
+  // Apply shares code with reads, but its outcome must not depend on the budget of any request.
+  const BudgetScope unlimited(nullptr);
   if (!ReclaimMemoryBeforeApply())
     return MakeError(Reason::kDeadlineExceeded, "apply paused until memory is freed");
   MutexLock lock(states_.apply_mutex());
@@ -269,10 +272,10 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
     results.insert(results.end(), replay_count, ApplyResult(std::string()));
     if (state->serveable()) LogReady(*state);
   }
-  apply_work_ = 0;
+  apply_scan_bytes_ = 0;
   for (entries = entries.subspan(replay_count); !entries.empty();) {
     StatusOr<std::vector<ApplyResult>> batch_results =
-        apply_work_ < options_.work_units_before_yield
+        apply_scan_bytes_ < options_.scan_bytes_before_yield
             ? ApplyNext(&state, entries)
             : MakeError(Reason::kDeadlineExceeded, "apply yielded to other shards");
     if (!batch_results.ok()) {
@@ -386,7 +389,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
         states_.ChangeDescriptor(std::move(required_descriptor), options_, environment_));
     return results;
   }
-  apply_work_ += stage.work_used();
+  apply_scan_bytes_ += stage.scan_bytes();
   Status status = results.status();
   // Check memory before writing to the store, because the index update that follows must not fail.
   if (status.ok()) status = CheckSparseMemory(state, stage);
@@ -418,7 +421,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
     if (stage->memory_bytes() >= kBatchBytesMax ||
-        stage->work_used() >= options_.work_units_before_yield)
+        stage->scan_bytes() >= options_.scan_bytes_before_yield)
       break;
     if (entry.command.empty()) {
       results.emplace_back(std::string());

@@ -308,8 +308,8 @@ class Shard : public consensus::StateMachine {
   // Results of the entries that the last Apply call completed before it failed.
   std::map<LogIndex, consensus::ApplyResult> unreported_results_
       ABSL_GUARDED_BY(states_.apply_mutex());
-  // Work units (base/budget.h) used by the current Apply call.
-  uint64_t apply_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
+  // Scan bytes (shard/scan_bytes.h) of the current Apply call.
+  uint64_t apply_scan_bytes_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
 };
 
 }  // namespace vectron::shard

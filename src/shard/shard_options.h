@@ -42,10 +42,10 @@ struct ShardOptions {
   uint64_t checkpoint_changed_min = 20'000;
   std::chrono::milliseconds checkpoint_wait_max{120'000};
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
-  // When applying log entries, the shard yields the thread after this many units of CPU work (see
-  // base/budget.h). Otherwise, a backlog of expensive writes would block other shards, a
+  // When applying log entries, the shard yields the thread after this many scan bytes (see
+  // shard/scan_bytes.h). Otherwise, a backlog of expensive writes would block other shards, a
   // checkpoint, the shard's removal or a shutdown.
-  uint64_t work_units_before_yield = 250'000'000;
+  uint64_t scan_bytes_before_yield = 32 << 20;
   // RocksDB memtable size of the column family that holds vectors. Other column families use less.
   size_t write_buffer_bytes = 24 << 20;
 };

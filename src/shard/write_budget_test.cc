@@ -1,14 +1,16 @@
+#include <absl/strings/str_join.h>
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <numeric>
 
+#include "base/budget.h"
 #include "model/testing/json_filter.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 
-// Tests the limits that a log entry carries with it. The work budget (`work_max`) limits the CPU
-// cost of applying the entry, in deterministic units. `change_bytes_max` limits the total size of
-// the payloads that the entry writes.
+// Tests the limits that a log entry carries with it. `scan_bytes_max` limits the bytes that
+// applying the entry scans, and `change_bytes_max` the total size of the payloads that it writes.
 
 namespace vectron::shard {
 namespace {
@@ -28,9 +30,9 @@ class WriteBudgetTest : public ShardFixture {
     return UpsertPoints{TwoPoints("{}", 2), UpdateMode::kUpsert, JsonFilter(filter)};
   }
 
-  // Resets two points, applies `op` to them and returns true if it succeeds within `work_max`.
+  // Resets two points, applies `op` to them and returns true if it succeeds within `bytes_max`.
   // Checks that a rejected write changes nothing.
-  bool FitsBudget(const WriteOp& op, uint64_t work_max, Batching batching) {
+  bool FitsBudget(const WriteOp& op, uint64_t bytes_max, Batching batching) {
     const UpsertPoints reset{TwoPoints(
         R"({"t":"red green pear","a":[{"n":1},{"n":2}],"g":{"lat":1,"lon":2},"d":"2024-03-01"})",
         1)};
@@ -41,7 +43,7 @@ class WriteBudgetTest : public ShardFixture {
       EXPECT_TRUE(ApplyLog(first, first).ok());
       ++first;
     }
-    log_.push_back({{}, EncodeCommand(op, {.work_max = work_max})});
+    log_.push_back({{}, EncodeCommand(op, {.scan_bytes_max = bytes_max})});
     const Status status = ApplyLog(first, last().value()).value().back().status();
     EXPECT_EQ(ReasonOf(status), status.ok() ? Reason::kNone : Reason::kLimitExceeded) << status;
     for (const Record& record : ScrollAll(*shard_)) {
@@ -50,7 +52,7 @@ class WriteBudgetTest : public ShardFixture {
     return status.ok();
   }
 
-  // Returns the smallest work budget with which `op` succeeds.
+  // Returns the smallest scan budget with which `op` succeeds.
   uint64_t CostOf(const WriteOp& op, Batching batching) {
     uint64_t low = 0;
     for (uint64_t high = 1 << 16; low < high;) {
@@ -73,8 +75,10 @@ TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
       R"({"nested":{"key":"a","filter":{"must":[{"key":"n","match":{"any":[2,3]}}]}}})",
       R"({"key":"g","geo_polygon":{"exterior":{"points":[{"lat":0,"lon":0},)"
       R"({"lat":9,"lon":0},{"lat":0,"lon":9},{"lat":0,"lon":0}]}}})",
+      R"({"has_id":[1,2]})",
   };
   const std::vector<WriteOp> writes = {
+      SetPayload{ids, R"({"m":1})"},
       SetPayload{ids, R"({"m":1})", *PayloadPath::Parse("a[]")},
       DeletePayloadKeys{ids, {"t"}, {*PayloadPath::Parse("a[].n")}},
       UpdateVectors{TwoPoints("", 2)},
@@ -86,7 +90,7 @@ TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
       costs.push_back(CostOf(UpsertIf(filter), batching));
     }
     for (const WriteOp& write : writes) costs.push_back(CostOf(write, batching));
-    EXPECT_EQ(costs, (std::vector<uint64_t>{4836, 5684, 3996, 5582, 4080, 1396, 3668, 2470}));
+    EXPECT_EQ(costs, (std::vector<uint64_t>{792, 990, 198, 396, 198, 166, 180, 920, 300, 230}));
   }
   const StateHash before = shard_->CurrentStateHash();
   Kill();
@@ -96,25 +100,58 @@ TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
 
 TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) {
   Kill();
-  options_.work_units_before_yield = 1;
+  options_.scan_bytes_before_yield = 1;
   Start();
   ASSERT_TRUE(Upsert(TwoPoints("{}", 1)).ok());
-  for (const uint64_t work_max : {1'000, 1, 1'000}) {
-    log_.push_back({{}, EncodeCommand(SetPayload{{PointId(1)}, "{}"}, {.work_max = work_max})});
+  for (const uint64_t bytes_max : {1'000, 1'000, 1, 1'000}) {
+    log_.push_back(
+        {{}, EncodeCommand(SetPayload{{PointId(1)}, "{}"}, {.scan_bytes_max = bytes_max})});
   }
   for (const uint64_t applied : {2, 3}) {
-    EXPECT_EQ(ReasonOf(ApplyLog(2, 4).status()), Reason::kDeadlineExceeded);
+    EXPECT_EQ(ReasonOf(ApplyLog(2, 5).status()), Reason::kDeadlineExceeded);
     EXPECT_EQ(shard_->AppliedIndex(), LogIndex(applied));
   }
-  const auto results = ApplyLog(2, 4).value();
+  const auto results = ApplyLog(2, 5).value();
   EXPECT_EQ(results.at(0).value(), EncodeWriteResult(1));
-  EXPECT_EQ(ReasonOf(results.at(1).status()), Reason::kLimitExceeded);
-  EXPECT_EQ(results.at(2).value(), EncodeWriteResult(1));
+  EXPECT_EQ(results.at(1).value(), EncodeWriteResult(1));
+  EXPECT_EQ(ReasonOf(results.at(2).status()), Reason::kLimitExceeded);
+  EXPECT_EQ(results.at(3).value(), EncodeWriteResult(1));
 }
 
-TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {
-  const WriteOp write = SetPayload{{PointId(1)}, "{}"};
-  EXPECT_EQ(DecodeCommand(EncodeCommand(write))->header.work_max, UINT64_MAX);
+TEST_F(WriteBudgetTest, OutcomeDoesNotDependOnChargedWork) {
+  ASSERT_TRUE(Upsert(TwoPoints(R"({"t":"pear"})", 1)).ok());
+  const WriteOp write = UpsertIf(R"({"must":[{"key":"t","match":{"text":"pear"}}]})");
+  log_.push_back({{}, EncodeCommand(write)});
+  Budget budget({.work_max = 0});
+  const BudgetScope scope(&budget);
+  ASSERT_FALSE(ChargeWork(1'000'000));
+  EXPECT_EQ(ApplyLog(2, 2).value().back().value(), EncodeWriteResult(2));
+}
+
+// Each write and each payload is legal, but the cost of a write is the product of the two sizes.
+TEST_F(WriteBudgetTest, DefaultBudgetRejectsSmallWritesWithHugeCosts) {
+  const auto repeat = [](const std::string& text, size_t count) {
+    return absl::StrJoin(std::vector<std::string>(count, text), ",");
+  };
+  const auto must = [](const std::string& list) { return R"({"must":[)" + list + "]}"; };
+  const std::string origin = R"({"lat":0,"lon":0})";
+  const std::vector<PointId> ids = {PointId(1), PointId(2)};
+  DeletePayloadKeys indexed_paths{ids, {}};
+  indexed_paths.paths.assign(1'000, *PayloadPath::Parse("a[0].b"));
+  const std::vector<WriteOp> writes = {
+      UpsertIf(must(repeat(R"({"key":"a[].n","range":{"gt":0}})", 1'000))),
+      UpsertIf(must(R"({"nested":{"key":"a","filter":)" + must(repeat(must(""), 1'000)) + "}}")),
+      UpsertIf(must(R"({"key":"t","match":{"phrase":")" + repeat("aa", 4'000) + "\"}}")),
+      UpsertIf(must(R"({"key":"g","geo_polygon":{"exterior":{"points":[)" + repeat(origin, 20'000) +
+                    "]}}}")),
+      indexed_paths,
+  };
+  ASSERT_TRUE(Upsert(TwoPoints(R"({"a":[)" + repeat("{}", 100'000) + "]}", 1)).ok());
+  for (const WriteOp& write : writes) {
+    log_.push_back({{}, EncodeCommand(write)});
+    const Status status = ApplyLog(last().value(), last().value()).value().back().status();
+    EXPECT_THAT(std::string(status.message()), ::testing::HasSubstr("scan budget"));
+  }
 }
 
 class ChangeSizeLimitTest : public WriteBudgetTest {

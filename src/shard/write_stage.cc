@@ -7,13 +7,13 @@
 #include <utility>
 #include <variant>
 
-#include "base/budget.h"
 #include "base/check.h"
 #include "base/json_object.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/validation.h"
 #include "shard/fields/payload_indexes.h"
+#include "shard/scan_bytes.h"
 #include "shard/sets/id_set_store.h"
 
 namespace vectron::shard {
@@ -70,19 +70,22 @@ WriteStage::WriteStage(const Store& store, const PointIndex& index, const StoreS
 Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result) {
   payload_bytes_max_ = command.header.payload_bytes_max;
   change_bytes_max_ = command.header.change_bytes_max;
+  scan_bytes_left_ = command.header.scan_bytes_max;
   max_mod_index_ = command.header.max_mod_index;
-  // The budget limits only the amount of work. A time or memory limit would not be deterministic,
-  // and every replica must reach the same result.
-  Budget budget({.work_max = command.header.work_max});
-  Status status;
-  {
-    const BudgetScope scope(&budget);
-    status = std::visit(
-        [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
-        *std::move(command.op));
+  return std::visit(
+      [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
+      *std::move(command.op));
+}
+
+Status WriteStage::CountScan(uint64_t bytes) {
+  if (bytes > scan_bytes_left_) {
+    return MakeError(Reason::kLimitExceeded,
+                     "the write exceeds its scan budget; write fewer points per request, or use "
+                     "fewer conditions or keys");
   }
-  if (command.header.work_max != UINT64_MAX) work_used_ += budget.work_used();
-  return status;
+  scan_bytes_left_ -= bytes;
+  scan_bytes_ += bytes;
+  return OkStatus();
 }
 
 std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
@@ -235,7 +238,8 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
   const auto evaluate = [&](const StagedPoint& point,
                             const std::optional<RecordView>& current) -> Status {
     bool passes = current.has_value();
-    if (passes) ChargeWork(work::kRecord + current->payload.size());
+    if (passes) over_budget = CountScan(ScanBytes(condition, current->payload.size()));
+    VECTRON_RETURN_IF_ERROR(over_budget);
     if (passes && !filter->empty()) {
       FilterInput filter_input = FilterInputOf(point.id, *current, store_.schema());
       filter_input.id_sets = &id_sets;
@@ -245,8 +249,6 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
       if (!matched.ok()) evaluation.rejection = Annotate(matched.status(), point.id.ToString());
       passes = matched.value_or(false);
     }
-    over_budget = CheckBudget();
-    VECTRON_RETURN_IF_ERROR(over_budget);
     evaluation.passes.push_back(passes);
     if (!current.has_value() && !evaluation.missing.has_value()) evaluation.missing = point.id;
     if (passes && !IsExcluded(point.record)) {
@@ -322,10 +324,6 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
 }
 
 Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* rejection) {
-  // Work charged per byte of a vector, for reading the vector, hashing it and comparing it with the
-  // copy in the index. Because the charge is per byte, the work budget also bounds the memory of
-  // the loaded vectors.
-  constexpr uint64_t kWorkPerByte = 4;
   std::vector<std::pair<StagedPoint*, std::vector<NamedVector>>> loaded;
   for (const size_t position : positions) {
     StagedPoint& point = points_[position];
@@ -334,13 +332,12 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* reject
                                store_.ReadVectors(point.key, point.record.header, {}, nullptr));
       loaded.emplace_back(&point, std::move(vectors));
     }
-    // Vectors written earlier in this batch must cost as much work as vectors read from the store.
+    // Vectors written earlier in this batch count like vectors read from the store.
     // Replicas batch entries differently, but must agree on whether a write exceeds its budget.
     for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
-      ChargeWork(ContentBytes(vector) * kWorkPerByte);
+      *rejection = CountScan(ContentBytes(vector));
+      if (!rejection->ok()) return OkStatus();
     }
-    *rejection = CheckBudget();
-    if (!rejection->ok()) return OkStatus();
   }
   for (auto& [point, vectors] : loaded) {
     for (const NamedVector& vector : vectors) vector_bytes_ += ContentBytes(vector);
@@ -512,7 +509,6 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     rejection = payload.ok()
                     ? CheckPayload(*payload, current->payload, changed_count, written_bytes)
                     : payload.status();
-    rejection.Update(CheckBudget());
     if (!rejection.ok()) {
       return rejection = Annotate(rejection, fmt::format("point {}", point.id.ToString()));
     }
@@ -546,10 +542,11 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
 }
 
 Status WriteStage::ApplyOp(LogIndex index, SetPayload op, Result* result) {
-  const auto merge = [&](std::string_view payload) {
+  const auto merge = [&](std::string_view payload) -> StatusOr<std::string> {
     // An existing payload may exceed the limit. See CheckPayload.
-    return MergeIntoPayload(payload, op.at, op.payload,
-                            std::max<uint64_t>(payload_bytes_max_, payload.size()));
+    const uint64_t bytes_max = std::max<uint64_t>(payload_bytes_max_, payload.size());
+    VECTRON_RETURN_IF_ERROR(CountScan(ScanBytes(op, payload.size(), bytes_max)));
+    return MergeIntoPayload(payload, op.at, op.payload, bytes_max);
   };
   return ChangePayloads(index, op.ids, merge, result);
 }
@@ -562,6 +559,7 @@ Status WriteStage::ApplyOp(LogIndex index, OverwritePayload op, Result* result) 
 Status WriteStage::ApplyOp(LogIndex index, DeletePayloadKeys op, Result* result) {
   const auto remove = [&](std::string_view payload) -> StatusOr<std::string> {
     if (payload.empty()) return std::string();
+    VECTRON_RETURN_IF_ERROR(CountScan(ScanBytes(op, payload.size())));
     VECTRON_ASSIGN_OR_RETURN(std::string rest, RemoveJsonKeys(payload, op.keys));
     if (op.paths.empty()) return rest;
     return RemoveFromPayload(rest, op.paths);

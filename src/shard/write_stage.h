@@ -52,9 +52,8 @@ class WriteStage {
     return batch_.size_bytes() + vector_bytes_ + points_.size() * kPointBytes;
   }
 
-  // Total CPU work of the staged entries, in the units of base/budget.h. Entries whose work budget
-  // is unlimited are not counted.
-  uint64_t work_used() const { return work_used_; }
+  // Total scan bytes (shard/scan_bytes.h) of the entries so far, including rejected ones.
+  uint64_t scan_bytes() const { return scan_bytes_; }
 
   // Before writing the batch, the caller adds state() and the client session changes to it.
   storage::WriteBatch& batch() { return batch_; }
@@ -134,7 +133,7 @@ class WriteStage {
   // Returns an error for the first point whose vectors do not match the schema.
   Status CheckVectors(std::span<const Point> points) const;
   // Loads the current vectors of existing points into their StagedPoints. If that exceeds the log
-  // entry's work budget, sets `rejection` and keeps none of the loaded vectors.
+  // entry's scan budget, sets `rejection` and keeps none of the loaded vectors.
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
   // `alter(StagedPoint&, RecordHeader*)` updates the point's vectors, the batch, and the header's
   // bit mask of the vector fields that the point has.
@@ -146,6 +145,9 @@ class WriteStage {
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,
                         Result* result);
 
+  // Deducts `bytes` from the log entry's scan budget, or returns LIMIT_EXCEEDED if too few are
+  // left.
+  Status CountScan(uint64_t bytes);
   // Returns LIMIT_EXCEEDED if replacing `current` with `payload` would exceed the size limit for
   // one payload or for all payloads of the log entry. The entry has already written `written_count`
   // payloads with a total of `written_bytes`.
@@ -184,10 +186,11 @@ class WriteStage {
   std::vector<StateHash> recorded_hashes_;
   std::optional<ChangeIdSet> id_set_change_;
   storage::WriteBatch batch_;
-  uint64_t work_used_ = 0;
+  uint64_t scan_bytes_ = 0;
   // Parameters of the command being applied. They are documented in shard/command.h.
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;
+  uint64_t scan_bytes_left_ = 0;
   uint64_t max_mod_index_ = 0;
   std::string encoded_vector_;  // A buffer that PutVector reuses.
   std::vector<StagedPoint> points_;

@@ -348,7 +348,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   const shard::CommandHeader header{
       .payload_bytes_max = limits_.payload_bytes_max,
       .change_bytes_max = limits_.request_bytes_max,
-      .work_max = limits_.write_work_max,
+      .scan_bytes_max = limits_.write_scan_bytes_max,
       .range_version = call->request.route.version,
       .max_mod_index = call->request.max_mod_index,
       .descriptor = shard.IsDescriptorInLog() ? nullptr : shard.descriptor(),

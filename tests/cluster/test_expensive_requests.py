@@ -1,4 +1,4 @@
-"""Expensive reads stop on timeout or disconnect. All replicas enforce a write's work budget."""
+"""Expensive reads stop on timeout or disconnect. All replicas enforce a write's scan budget."""
 
 import http.client
 import json
@@ -64,8 +64,8 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
         wait_for_searches(cluster, lambda running: running == 0)
 
 
-def test_every_replica_rejects_a_write_that_exceeds_the_work_budget(make_cluster):
-    cluster = make_cluster(3, "--write-work-max", "10000000")
+def test_every_replica_rejects_a_write_that_exceeds_the_scan_budget(make_cluster):
+    cluster = make_cluster(3, "--write-scan-bytes-max", "4MiB")
     node = cluster.nodes[0]
     expensive.load(node, shard_number=1)
     points = [{"id": i, "vector": {}} for i in [*expensive.LARGE_IDS, 99]]
@@ -73,7 +73,7 @@ def test_every_replica_rejects_a_write_that_exceeds_the_work_budget(make_cluster
         code, response = node.http(
             "PUT", expensive.COLLECTION + "/points", {"points": points, "update_filter": condition}
         )
-        assert code == 400 and "work budget" in response["status"]["error"], (name, response)
+        assert code == 400 and "scan budget" in response["status"]["error"], (name, response)
     assert node.http("GET", expensive.COLLECTION + "/points/99")[0] == 404
     cluster.nodes[1].kill9()
     cluster.nodes[1].start()

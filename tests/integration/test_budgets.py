@@ -49,8 +49,8 @@ def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_serv
     server = make_server(
         "--read-work-max",
         "50000000",
-        "--write-work-max",
-        "20000000",
+        "--write-scan-bytes-max",
+        "4MiB",
         "--total-request-memory-bytes-max",
         "64MiB",
     ).start()

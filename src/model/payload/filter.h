@@ -180,9 +180,7 @@ struct FilterCompileOptions {
 
 // Validates an untrusted filter and prepares it for evaluation. Fails with LIMIT_EXCEEDED, or with
 // INVALID_ARGUMENT and the location of the error. Compiling counts toward the current request's
-// work budget, a limit on its CPU use (base/budget.h). A replicated write fails if it exceeds that
-// budget, and all replicas must reach the same result. Changing how much work is counted therefore
-// requires a new format version for the shards' Raft commands.
+// work budget, a limit on its CPU use (base/budget.h).
 StatusOr<Filter> CompileFilter(const FilterRef& filter,
                                const FilterCompileOptions& compile_options = {});
 
