@@ -14,3 +14,15 @@ if(VECTRON_BUILD_TESTS)
   target_link_libraries(check_history PRIVATE vectron_consensus_testing)
   set_target_properties(check_history PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
 endif()
+
+# The library that puts a vectron process under the simulator's control. Sanitizers replace the same
+# functions of the C library, so they cannot be combined with it.
+if(VECTRON_BUILD_TESTS AND NOT VECTRON_SANITIZE)
+  set(sources files machine scheduler simulator sockets threads)
+  list(TRANSFORM sources REPLACE ".+" "simulation/os/\\0.cc")
+  add_library(simulated_os MODULE ${sources})
+  target_link_libraries(simulated_os PRIVATE vectron_flags)
+  # The guards of static variables would call back into this library.
+  target_compile_options(simulated_os PRIVATE -fno-threadsafe-statics)
+  set_target_properties(simulated_os PROPERTIES LIBRARY_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
+endif()

@@ -9,12 +9,12 @@ request that names a field succeeds, the name therefore identifies the collectio
 
 import collections
 import contextlib
+import functools
 import http.client
 import itertools
 import json
 import random
 import re
-import threading
 import time
 import traceback
 
@@ -45,8 +45,8 @@ class MetadataWorkload:
         self._targets = {}
         self._last_seen = {}  # (node name, collection or alias) -> name of the vector field
 
-    def threads(self):
-        """One writer for each register and one observer for each node, not started yet."""
+    def clients(self):
+        """Returns functions to run concurrently: a writer per register, an observer per node."""
         writers = [self._recreate, self._switch_alias, self._set_strict_mode, self._set_index]
         clients = [(self._nodes, [writer], 0.2) for writer in writers]
         observers = [
@@ -59,8 +59,7 @@ class MetadataWorkload:
         ]
         clients += [([node], observers, 0.01) for node in self._nodes]
         return [
-            threading.Thread(target=self._run, args=(number, *client), daemon=True)
-            for number, client in enumerate(clients)
+            functools.partial(self._run, number, *client) for number, client in enumerate(clients)
         ]
 
     def _run(self, number, nodes, operations, pause_s):

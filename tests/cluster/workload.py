@@ -54,7 +54,9 @@ class Workload:
             for number in range(self.clients)
         ]
         if self.metadata:
-            self._threads += self.metadata.threads()
+            self._threads += [
+                threading.Thread(target=client, daemon=True) for client in self.metadata.clients()
+            ]
         for thread in self._threads:
             thread.start()
         return self

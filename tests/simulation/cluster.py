@@ -1,0 +1,125 @@
+"""Simulated nodes with a supervisor, and the ways to talk to them."""
+
+import collections
+import json
+import signal
+
+from simulation.machine import Machine
+from simulation.network import End, Network
+from simulation.world import MS, SECOND, Failure
+
+HTTP_PORT, GRPC_PORT, INTERNAL_PORT = 6333, 6334, 6335
+REQUEST_TIMEOUT_S = 4
+RESTART_DELAY = SECOND
+
+Response = collections.namedtuple("Response", "status body begin end")  # status None: no response
+
+
+class Node(Machine):
+    """A machine that runs `vectron serve`, and restarts it after an exit with an error."""
+
+    def __init__(self, cluster, name):
+        super().__init__(cluster.network, name, cluster.directory, cluster.library)
+        self.arguments = []
+        self.may_exit = False  # whether a fault is a reason for the server to give up
+        self._binary = cluster.binary
+        self._stop_count = 0
+
+    def serve(self):
+        ports = {"http": HTTP_PORT, "grpc": GRPC_PORT, "internal": INTERNAL_PORT}
+        listen = [f"--{name}-listen={self.ip}:{port}" for name, port in ports.items()]
+        # The path of the data directory is the same in every run.
+        fixed = ["--data-dir=/proc/self/cwd/data", "--insecure", "--memory-limit-bytes=4GiB"]
+        if not self.process and not self._stop_count:
+            self.start([self._binary, "serve", *listen, *fixed, *self.arguments], self._on_exit)
+
+    def hold(self, stop):
+        """Calls `stop` with this node, and keeps it from restarting until `release`."""
+        self._stop_count += 1
+        stop(self)
+
+    def release(self, duration, while_down):
+        """Restarts the node after `duration`, once its process has exited."""
+        self.world.wait(duration)
+        deadline = self.world.now + 60 * SECOND
+        while self.process:
+            if self.world.now > deadline:
+                raise Failure(f"{self.name} does not shut down")
+            self.world.wait(100 * MS)
+        while_down()
+        self._stop_count -= 1
+        self.serve()
+
+    def _on_exit(self, code):
+        self.world.log(self.name, f"exited with code {code}")
+        was_stopped = self._stop_count and code in (0, -signal.SIGTERM, 128 + signal.SIGTERM)
+        if not was_stopped and (code <= 0 or not self.may_exit):
+            raise Failure(f"{self.name} exited with code {code}")
+        self.world.at(self.world.now + RESTART_DELAY, self.serve)
+
+
+class _HttpEnd(End):
+    def __init__(self):
+        super().__init__(None)
+        self.data = b""
+        self.wake = None
+
+    def receive(self, data):
+        self.data += data
+        if not data:
+            self.wake()
+
+
+class Cluster:
+    def __init__(self, world, directory, binary, library, node_count):
+        self.world = world
+        self.network = Network(world)
+        self.directory = directory
+        self.binary = binary
+        self.library = library
+        self.nodes = [Node(self, f"node-{i + 1}") for i in range(node_count)]
+        self._operator = Machine(self.network, "operator", directory, library)
+        peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)
+        for node in self.nodes:
+            node.arguments = [f"--peers={peers}"]
+
+    def any_node(self):
+        return self.world.rng.choice(self.nodes)
+
+    def close(self):
+        for machine in self.network.machines.values():
+            machine.kill()
+            machine.disk.flush()
+
+    def request(self, node, method, path, body=None):
+        """Sends a REST request on a new connection."""
+        begin, end, status, result = self.world.now, _HttpEnd(), None, None
+        content = b"" if body is None else json.dumps(body).encode()
+        if self.network.connect(end, node, HTTP_PORT):
+            end.output.send(
+                f"{method} {path}?timeout={REQUEST_TIMEOUT_S} HTTP/1.1\r\nHost: {node.ip}\r\n"
+                "Connection: close\r\nContent-Type: application/json\r\n"
+                f"Content-Length: {len(content)}\r\n\r\n".encode()
+                + content
+            )
+            self.world.wait(2 * REQUEST_TIMEOUT_S * SECOND, lambda wake: setattr(end, "wake", wake))
+            end.close()
+        head, _, text = end.data.partition(b"\r\n\r\n")
+        if f"content-length: {len(text)}\r\n".encode() in head.lower() + b"\r\n":
+            status, result = int(head.split()[1]), json.loads(text)
+        self.world.log(
+            "client",
+            f"{node.name} {method} {path} {content[:120].decode()}, sent at {begin / SECOND:.6f}: "
+            f"{status} {text[:200].decode(errors='replace')}",
+        )
+        return Response(status, result, begin, self.world.now)
+
+    def admin(self, node, *arguments):
+        """Runs `vectron admin` on the operator's machine. Returns its exit code and output."""
+        codes = []
+        command = [self.binary, "admin", *arguments, f"--server={node.ip}:{GRPC_PORT}"]
+        self._operator.start([*command, "--timeout=20"], codes.append)
+        log = self._operator.process.log
+        while not codes:
+            self.world.wait(50 * MS)
+        return codes[0], log.text

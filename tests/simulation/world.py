@@ -1,0 +1,72 @@
+"""Virtual time, the tasks that run on it, and the trace of a run. All times are nanoseconds."""
+
+import hashlib
+import heapq
+import itertools
+import random
+
+import greenlet
+
+MS = 1_000_000
+SECOND = 1_000 * MS
+
+
+class Failure(Exception):
+    """The cluster has broken one of its guarantees."""
+
+
+class World:
+    """A discrete event loop. Its tasks are ordinary functions that may block in `wait`."""
+
+    def __init__(self, seed):
+        self.now = 0
+        self.rng = random.Random(seed)
+        self.trace = []
+        self._hash = hashlib.blake2b(digest_size=8)
+        self._events = []
+        self._order = itertools.count()
+        self._loop = greenlet.getcurrent()
+
+    def at(self, time, function, *args):
+        heapq.heappush(self._events, (max(time, self.now), next(self._order), function, args))
+
+    def spawn(self, function, *args):
+        """Starts a task. An exception in any task ends the run."""
+        task = greenlet.greenlet(function, self._loop)
+        self.at(self.now, task.switch, *args)
+        return task
+
+    def run(self, function):
+        """Runs events until the task `function` has returned."""
+        main = self.spawn(function)
+        while not main.dead:
+            self.now, _, event, args = heapq.heappop(self._events)
+            event(*args)
+
+    def wait(self, timeout, subscribe=None):
+        """Blocks the task until it is woken or `timeout` has passed.
+
+        Calls `subscribe` with a function that wakes the task.
+        """
+        waiting = [greenlet.getcurrent()]
+
+        def resume():
+            if waiting:
+                waiting.pop().switch()
+
+        self.at(self.now + timeout, resume)
+        if subscribe:
+            subscribe(lambda: self.at(self.now, resume))
+        self._loop.switch()
+
+    def log(self, source, text):
+        line = f"{self.now / SECOND:11.6f} {source:8} {text}"
+        self.trace.append(line)
+        self.observe(line.encode())
+
+    def observe(self, data):
+        """Adds bytes to the hash that identifies the run."""
+        self._hash.update(data)
+
+    def digest(self):
+        return self._hash.hexdigest()
