@@ -6,6 +6,7 @@ import ctypes
 import functools
 import os
 import pathlib
+import resource
 import sys
 import tempfile
 import time
@@ -33,7 +34,7 @@ def run_seed(build, traces, always_writes_trace, seed):
     cores = os.sched_getaffinity(0)
     stay_on_this_core()
     with tempfile.TemporaryDirectory(prefix="vectron-", dir="/dev/shm") as directory:
-        library, node_count = build / "tests/libsimulated_os.so", world.rng.choice([3, 3, 5])
+        library, node_count = build / "tests/libsimulated_os.so", world.rng.choice([3, 3, 3, 4, 5])
         cluster = Cluster(world, pathlib.Path(directory), build / "vectron", library, node_count)
         try:
             world.run(lambda: scenario.run(cluster, build / "tests/check_history"))
@@ -66,6 +67,8 @@ def main():
     # The iteration order of Abseil's hash tables depends on addresses.
     if ctypes.CDLL(None).personality(ADDR_NO_RANDOMIZE) < 0:
         print("cannot turn off address randomization; seeds may not repeat", file=sys.stderr)
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
 
     run = functools.partial(run_seed, args.build.resolve(), args.traces, len(args.seeds) == 1)
     failure_count = 0

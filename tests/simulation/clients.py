@@ -1,8 +1,9 @@
 """Clients that record what they observe, and the models that their observations must fit."""
 
+import dataclasses
 import itertools
 import json
-import random
+import math
 import subprocess
 
 from metadata_workload import MetadataWorkload
@@ -27,9 +28,10 @@ class Registers:
     otherwise, makes the history invalid.
     """
 
-    PATH = "/collections/registers"
+    NAME = "registers"
+    PATH = f"/collections/{NAME}"
     DIMENSION = 2
-    POINTS = tuple(range(1, 7))
+    POINTS = (1, 2, 3)
 
     def __init__(self, cluster):
         self.history = []  # in the format of src/consensus/testing/history.h
@@ -91,70 +93,154 @@ class Registers:
         self.history.append({**entry, "begin": response.begin, "end": response.end})
 
 
-class Ledger:
-    """Appends points, enough to cause checkpoints, log truncation and snapshots."""
+@dataclasses.dataclass
+class Version:
+    """A state of a point, and the times between which a linearizable read may see it."""
 
-    PATH = "/collections/ledger"
+    point: dict | None  # None: it does not exist
+    since: int
+    until: float = math.inf
+
+
+class Documents:
+    """Inserts and changes many points. Checks filtered counts, scrolls and exact searches.
+
+    A point is changed only while its state is certain, so the model needs no search for an order.
+    """
+
+    NAME = "documents"
+    PATH = f"/collections/{NAME}"
     DIMENSION = 8
-    BATCH_SIZE = 8
+    COLORS = ("red", "green", "blue")
 
     def __init__(self, cluster):
         self._cluster = cluster
+        self._world = cluster.world
         self._rng = cluster.world.rng
-        self._ids = itertools.count()
-        self._acknowledged = []
-        self._possible = set()  # the points that may exist
+        self._versions = []  # by point id
+        self._certain = []  # the points that exist, and have no write with an unknown outcome
 
     def step(self, node):
-        self._rng.choice([self.append, self.append, self._count, self._search])(node)
+        operations = [self.insert, self._change, self._change, self._count, self._search]
+        self._rng.choices([*operations, self._index, self.read_all], [5] * 5 + [1, 1])[0](node)
 
-    def append(self, node):
-        ids = list(itertools.islice(self._ids, self.BATCH_SIZE))
-        self._possible.update(ids)
-        points = [self._point(point_id) for point_id in ids]
-        response = self._cluster.request(node, "PUT", f"{self.PATH}/points", {"points": points})
-        if response.status == 200:
-            self._acknowledged += ids
-        elif not may_have_applied(response):
-            self._possible.difference_update(ids)
-        return response.status == 200
+    def insert(self, node):
+        points = []
+        for _ in range(6):
+            payload = {"color": self._rng.choice(self.COLORS), "edits": 0}
+            points.append({"id": len(self._versions), "vector": self._vector(), "payload": payload})
+            self._versions.append([Version(None, 0)])
+        changes = {point["id"]: point for point in points}
+        return self._write(changes, node, "PUT", "points", {"points": points})
 
     def read_all(self, node):
-        required = set(self._acknowledged)
-        body = {"limit": len(self._possible) + 1, "with_vector": True}
+        body = {"limit": len(self._versions) + 100, "with_vector": True}
         response = self._cluster.request(node, "POST", f"{self.PATH}/points/scroll", body)
         if response.status != 200:
             return False
-        points = response.body["result"]["points"]
-        found = {point["id"] for point in points}
-        changed = [point["id"] for point in points if point != self._point(point["id"])]
-        lost, unexpected = sorted(required - found), sorted(found - self._possible)
-        if lost or unexpected or changed:
-            raise Failure(f"points lost: {lost}; never written: {unexpected}; changed: {changed}")
+        found = {point["id"]: point for point in response.body["result"]["points"]}
+        for point_id, states in enumerate(self._possible_states(response)):
+            if (point := found.pop(point_id, None)) not in states:
+                raise Failure(f"a scroll has point {point_id} as {point}, not as one of {states}")
+        if found:
+            raise Failure(f"a scroll returned points that nobody wrote: {found}")
         return True
 
-    def _point(self, point_id):
-        rng = random.Random(point_id)
-        vector = [float(rng.randrange(1_000)) for _ in range(self.DIMENSION)]
-        return {"id": point_id, "vector": vector, "payload": {"text": rng.randbytes(1_000).hex()}}
+    def _vector(self):
+        return [self._rng.randrange(1_000) for _ in range(self.DIMENSION)]
+
+    def _change(self, node):
+        if len(self._certain) < 3:
+            return
+        points = self._rng.sample(self._certain, 3)
+        self._certain = [point for point in self._certain if point not in points]
+        ids, color, vector = (
+            [p["id"] for p in points],
+            self._rng.choice(self.COLORS),
+            self._vector(),
+        )
+        selected = {
+            "filter": {"must": [{"has_id": ids}, {"key": "color", "match": {"value": color}}]}
+        }
+        by_id, new = {"points": ids}, {"edits": self._world.now}
+        vectors = {"points": [{"id": point_id, "vector": vector} for point_id in ids]}
+
+        def payload(change):
+            return lambda point: {**point, "payload": change(point["payload"])}
+
+        method, path, body, apply = self._rng.choice(
+            [
+                ("POST", "/delete", by_id, lambda p: None),
+                ("POST", "/delete", selected, lambda p: None if _has(p, color) else p),
+                ("PUT", "/vectors", vectors, lambda p: {**p, "vector": vector}),
+                ("POST", "/payload", {**by_id, "payload": new}, payload(lambda old: old | new)),
+                (
+                    "PUT",
+                    "/payload",
+                    {**by_id, "payload": {"color": color}},
+                    payload(lambda _: {"color": color}),
+                ),
+                ("POST", "/payload/clear", by_id, payload(lambda _: {})),
+            ]
+        )
+        self._write({p["id"]: apply(p) for p in points}, node, method, f"points{path}", body)
+
+    def _write(self, changes, node, method, path, body):
+        for point_id, point in changes.items():
+            self._versions[point_id].append(Version(point, self._world.now))
+        response = self._cluster.request(node, method, f"{self.PATH}/{path}", body)
+        if response.status == 200 or not may_have_applied(response):
+            for point_id in changes:
+                versions = self._versions[point_id]
+                if response.status == 200:
+                    versions[-2].until = response.end
+                else:
+                    versions.pop()
+                if versions[-1].point:
+                    self._certain.append(versions[-1].point)
+        return response.status == 200
+
+    def _possible_states(self, read):
+        """Returns, for each point, the states in which the finished `read` may have seen it."""
+        return [
+            [v.point for v in versions if v.since <= read.end and v.until >= read.begin]
+            for versions in self._versions
+        ]
 
     def _count(self, node):
-        least = len(self._acknowledged)
-        response = self._cluster.request(node, "POST", f"{self.PATH}/points/count", {"exact": True})
+        color = self._rng.choice(self.COLORS)
+        body = {"exact": True, "filter": {"must": [{"key": "color", "match": {"value": color}}]}}
+        response = self._cluster.request(node, "POST", f"{self.PATH}/points/count", body)
         if response.status == 200:
-            count = response.body["result"]["count"]
-            if not least <= count <= len(self._possible):
-                raise Failure(f"counted {count} points, not {least} to {len(self._possible)}")
+            matches = [
+                [_has(p, color) for p in states] for states in self._possible_states(response)
+            ]
+            least, most = sum(map(all, matches)), sum(map(any, matches))
+            if not least <= (count := response.body["result"]["count"]) <= most:
+                raise Failure(f"counted {count} {color} points, not {least} to {most}")
 
     def _search(self, node):
-        if self._acknowledged:
-            point = self._point(self._rng.choice(self._acknowledged[-2 * self.BATCH_SIZE :]))
-            body = {"query": point["vector"], "limit": 1, "params": {"exact": True}}
+        """Searches for the vector of a recently written point."""
+        if self._certain:
+            point = self._rng.choice(self._certain[-6:])
+            body = {"query": point["vector"], "limit": 5, "params": {"exact": True}}
             response = self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)
-            if response.status == 200:
-                found = [hit["id"] for hit in response.body["result"]["points"]]
-                if found != [point["id"]]:
-                    raise Failure(f"an exact search for point {point['id']} found {found}")
+            if response.status == 200 and self._possible_states(response)[point["id"]] == [point]:
+                hits = response.body["result"]["points"]
+                if point["id"] not in [hit["id"] for hit in hits if hit["score"] == 0]:
+                    raise Failure(f"an exact search for point {point['id']} found {hits}")
+
+    def _index(self, node):
+        """Adds or drops a payload index, which must not change any result."""
+        if self._rng.random() < 0.7:
+            body = {"field_name": "color", "field_schema": "keyword"}
+            self._cluster.request(node, "PUT", f"{self.PATH}/index", body)
+        else:
+            self._cluster.request(node, "DELETE", f"{self.PATH}/index/color")
+
+
+def _has(point, color):
+    return point is not None and point["payload"].get("color") == color
 
 
 class Metadata(MetadataWorkload):

@@ -6,11 +6,12 @@ import signal
 
 from simulation.machine import Machine
 from simulation.network import End, Network
-from simulation.world import MS, SECOND, Failure
+from simulation.world import SECOND, Failure
 
 HTTP_PORT, GRPC_PORT, INTERNAL_PORT = 6333, 6334, 6335
 REQUEST_TIMEOUT_S = 4
 RESTART_DELAY = SECOND
+OLD_RELEASE_FLAG = "--cluster-version-max=1"
 
 Response = collections.namedtuple("Response", "status body begin end")  # status None: no response
 
@@ -33,6 +34,9 @@ class Node(Machine):
         if not self.process and not self._stop_count:
             self.start([self._binary, "serve", *listen, *fixed, *self.arguments], self._on_exit)
 
+    def terminate(self):
+        self.process.signal(signal.SIGTERM)
+
     def hold(self, stop):
         """Calls `stop` with this node, and keeps it from restarting until `release`."""
         self._stop_count += 1
@@ -41,12 +45,9 @@ class Node(Machine):
     def release(self, duration, while_down):
         """Restarts the node after `duration`, once its process has exited."""
         self.world.wait(duration)
-        deadline = self.world.now + 60 * SECOND
-        while self.process:
-            if self.world.now > deadline:
-                raise Failure(f"{self.name} does not shut down")
-            self.world.wait(100 * MS)
-        while_down()
+        self.world.wait_until(f"{self.name} to shut down", lambda: not self.process)
+        if while_down:
+            while_down()
         self._stop_count -= 1
         self.serve()
 
@@ -78,10 +79,17 @@ class Cluster:
         self.binary = binary
         self.library = library
         self.nodes = [Node(self, f"node-{i + 1}") for i in range(node_count)]
-        self._operator = Machine(self.network, "operator", directory, library)
+        self._idle_operators = []
         peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)
+        self._peers_flag = f"--peers={peers}"
         for node in self.nodes:
-            node.arguments = [f"--peers={peers}"]
+            node.arguments = [self._peers_flag, OLD_RELEASE_FLAG]
+
+    def add_node(self):
+        node = Node(self, f"node-{len(self.nodes) + 1}")
+        node.arguments = [self._peers_flag]
+        self.nodes.append(node)
+        node.serve()
 
     def any_node(self):
         return self.world.rng.choice(self.nodes)
@@ -89,7 +97,7 @@ class Cluster:
     def close(self):
         for machine in self.network.machines.values():
             machine.kill()
-            machine.disk.flush()
+            machine.disk.close()
 
     def request(self, node, method, path, body=None):
         """Sends a REST request on a new connection."""
@@ -114,12 +122,23 @@ class Cluster:
         )
         return Response(status, result, begin, self.world.now)
 
-    def admin(self, node, *arguments):
-        """Runs `vectron admin` on the operator's machine. Returns its exit code and output."""
-        codes = []
-        command = [self.binary, "admin", *arguments, f"--server={node.ip}:{GRPC_PORT}"]
-        self._operator.start([*command, "--timeout=20"], codes.append)
-        log = self._operator.process.log
-        while not codes:
-            self.world.wait(50 * MS)
+    def status(self):
+        """Returns the cluster's status as some node reports it, or None."""
+        response = self.request(self.any_node(), "GET", "/cluster/status")
+        return response.body["result"] if response.status == 200 else None
+
+    def admin(self, *arguments, timeout_s=REQUEST_TIMEOUT_S):
+        """Runs `vectron admin` on an operator's machine. Returns its exit code and output."""
+        if not self._idle_operators:
+            name = f"admin-{len(self.network.machines)}"
+            self._idle_operators.append(Machine(self.network, name, self.directory, self.library))
+        operator, codes = self._idle_operators.pop(), []
+        arguments = ["admin", *map(str, arguments), f"--server={self.any_node().ip}:{GRPC_PORT}"]
+        self.world.log(operator.name, " ".join(["vectron", *arguments]))
+        operator.start([self.binary, *arguments, f"--timeout={timeout_s}"], codes.append)
+        log = operator.process.log
+        self.world.wait_until(f"`vectron admin {arguments[1]}` to exit", lambda: codes)
+        self._idle_operators.append(operator)
+        if codes[0] < 0:
+            raise Failure(f"`vectron admin {arguments[1]}` died of signal {-codes[0]}")
         return codes[0], log.text

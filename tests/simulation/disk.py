@@ -3,6 +3,7 @@
 import collections
 import errno
 import os
+import shutil
 
 from simulation.world import MS
 
@@ -14,16 +15,21 @@ Undo = collections.namedtuple("Undo", "offset size old_bytes old_size")
 
 
 class Disk:
-    """Changes to file contents are durable once synced. Changes to directories are at once."""
+    """A change to a file, or to the entries of a directory, is durable once that is synced."""
 
-    def __init__(self, world):
+    def __init__(self, world, root):
+        self.root = root
         self.free_bytes = FREE_BYTES
         self.slowdown = 1
         self.write_failure_rate = 0  # of writes and syncs
         self.read_failure_period = 0  # one in this many reads fails
+        self.lies_about = None  # syncs of the files in this directory do nothing
         self._world = world
-        self._sync_time = world.rng.choice([MS // 10, MS, 5 * MS])
+        self._sync_time = world.rng.choice([MS // 10, 5 * MS, 30 * MS])
         self._dirty = {}  # inode -> (descriptor, list of Undo)
+        self._listings = {}  # inode of a directory -> its durable entries, as name -> inode
+        self._files = {}  # inode of a file in a listing -> descriptor
+        root.mkdir()
 
     # These take the path and the inode of a file, and return (errno, latency).
 
@@ -33,17 +39,23 @@ class Disk:
     def truncate(self, path, inode, new_size, _):
         return self._change(path, inode, new_size, 0)
 
-    def sync(self, _path, inode, *_):
+    def sync(self, path, inode, *_):
         latency = int((0.5 + self._world.rng.random()) * self._sync_time * self.slowdown)
         if self._fails():
             return errno.EIO, latency
-        if inode in self._dirty:
+        if inode not in self._dirty:
+            if os.path.isdir(path):
+                self._sync_directory(path)
+        elif not (self.lies_about and os.readlink(path).startswith(str(self.lies_about))):
             undos = self._dirty[inode][1]
             self._world.at(self._world.now + latency, self._synced, inode, undos, undos[-1])
         return 0, latency
 
     def lose_power(self):
-        """Each file loses its latest unsynced writes, or any of their sectors."""
+        """Each file loses its latest unsynced writes, or any of their sectors.
+
+        Directories lose all their unsynced changes, or none.
+        """
         rng = self._world.rng
         for fd, undos in self._dirty.values():
             if rng.random() < 0.7:
@@ -60,13 +72,48 @@ class Disk:
                     last = min(end, (sector + 1) * SECTOR_BYTES)
                     if first < last and is_lost[sector]:
                         os.pwrite(fd, old_bytes[first - undo.offset : last - undo.offset], first)
+        if rng.random() < 0.5:
+            restored = self.root.with_name("restored")
+            self._restore_directory(self.root.stat().st_ino, restored)
+            shutil.rmtree(self.root)
+            restored.rename(self.root)
         self.flush()
 
     def flush(self):
-        """Makes all writes durable."""
-        for fd, _ in self._dirty.values():
+        """Makes all changes durable."""
+        self.close()
+        for path, _, _ in os.walk(self.root):
+            self._sync_directory(path)
+
+    def wipe(self):
+        self.close()
+        shutil.rmtree(self.root)
+        self.root.mkdir()
+
+    def close(self):
+        for fd in [*self._files.values(), *(fd for fd, _ in self._dirty.values())]:
             os.close(fd)
-        self._dirty.clear()
+        self._dirty, self._listings, self._files = {}, {}, {}
+
+    def _sync_directory(self, path):
+        entries = sorted(os.scandir(path), key=lambda entry: entry.name)
+        self._listings[os.stat(path).st_ino] = {entry.name: entry.inode() for entry in entries}
+        for entry in entries:
+            if entry.inode() not in self._files and not entry.is_dir():
+                self._files[entry.inode()] = os.open(entry.path, os.O_RDONLY)
+
+    def _restore_directory(self, inode, path):
+        path.mkdir()
+        for name, child in self._listings.get(inode, {}).items():
+            if child not in self._files:
+                self._restore_directory(child, path / name)
+                continue
+            fd = self._files[child]
+            if os.fstat(fd).st_nlink > 0:
+                # With a directory descriptor, Python calls linkat, which follows the source.
+                os.link(f"/proc/self/fd/{fd}", path / name, src_dir_fd=fd)
+            else:
+                shutil.copyfile(f"/proc/self/fd/{fd}", path / name)
 
     def _fails(self):
         return self.write_failure_rate and self._world.rng.random() < self.write_failure_rate
@@ -74,9 +121,11 @@ class Disk:
     def _change(self, path, inode, offset, size):
         if self._fails():
             return errno.EIO, 0
+        if self.free_bytes == 0 and offset + size > os.stat(path).st_size:
+            return errno.ENOSPC, 0
         fd, undos = self._dirty.get(inode) or (os.open(path, os.O_RDWR), [])
-        old_size = os.fstat(fd).st_size
-        old_bytes = os.pread(fd, size or max(0, old_size - offset), offset)
+        old_size = os.lseek(fd, 0, os.SEEK_END)
+        old_bytes = os.pread(fd, size or old_size - offset, offset) if offset < old_size else b""
         undos.append(Undo(offset, size, old_bytes, old_size))
         self._dirty[inode] = fd, undos
         return 0, 0

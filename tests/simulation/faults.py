@@ -1,30 +1,46 @@
-"""The faults. Each public method of Faults injects one, waits, and then ends it."""
+"""Faults, and changes that an operator makes. Each public method of Faults is one of them."""
 
 import itertools
-import signal
 
+from simulation.cluster import OLD_RELEASE_FLAG, Node
 from simulation.disk import FREE_BYTES, SECTOR_BYTES
 from simulation.world import MS, SECOND
 
+NODE_COUNT_MAX = 6
+NO_WAIT = "--no-wait"
+# Vectron promises to survive these on one node at a time, so they hit only one, the victim.
+DESTRUCTIVE = {"corrupt_file", "failing_reads", "failing_writes", "lost_syncs", "wipe"}
+
 
 class Faults:
-    """Faults overlap freely, except that only the `victim` node may lose synced data."""
+    """Each fault begins, waits and ends. Any number of them may overlap."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, collections):
         self._cluster = cluster
+        self._collections = collections
         self._network = cluster.network
         self._world = cluster.world
         self._rng = cluster.world.rng
+        self.names = self._rng.sample(FAULTS, self._rng.randint(2, 7))  # the faults of this run
         self._victim = self._rng.choice(cluster.nodes)
+        self._victim.may_exit = self._is_destructive = bool(DESTRUCTIVE & set(self.names))
+
+    # Processes ----------------------------------------------------------------
 
     def crash(self):
-        self._restart(self._some_nodes(), lambda node: node.kill())
+        self._restart(self._some_nodes(), Node.kill)
 
     def power_loss(self):
-        self._restart(self._some_nodes(), lambda node: node.lose_power())
+        # A torn log on one node and a destroyed log on another need an operator (ADR 13).
+        nodes = [self._victim] if self._is_destructive else self._some_nodes()
+        self._restart(nodes, Node.lose_power)
+
+    def long_outage(self):
+        """Lasts until the placement driver replaces the node's replicas."""
+        self._restart([self._cluster.any_node()], Node.kill, duration=35 * SECOND)
 
     def shutdown(self):
-        self._restart([self._cluster.any_node()], lambda node: node.process.signal(signal.SIGTERM))
+        self._restart([self._cluster.any_node()], Node.terminate)
 
     def pause(self):
         if process := self._cluster.any_node().process:
@@ -32,14 +48,22 @@ class Faults:
                 self._wait()
 
     def clock_jump(self):
-        self._cluster.any_node().wall_offset += self._rng.choice([-1, 1]) * 10 ** self._rng.randint(
-            8, 14
-        )
+        jump = self._rng.choice([-1, 1]) * 10 ** self._rng.randint(8, 14)
+        self._cluster.any_node().wall_offset += jump
+
+    # The network --------------------------------------------------------------
 
     def partition(self):
         side = self._some_nodes()
         others = [node for node in self._cluster.nodes if node not in side]
         self._cut([*itertools.product(side, others), *itertools.product(others, side)])
+
+    def moving_partition(self):
+        """Isolates one node after another, so that each new quorum includes a lagging replica."""
+        for _ in range(4):
+            links = itertools.permutations(self._cluster.nodes, 2)
+            node = self._cluster.any_node()
+            self._cut([link for link in links if node in link], self._rng.randint(300, 2_000) * MS)
 
     def cut_links(self):
         """Cuts each direction of each link independently."""
@@ -55,48 +79,98 @@ class Faults:
     def reset_connections(self):
         self._network.reset(self._cluster.any_node())
 
+    # Disks --------------------------------------------------------------------
+
     def slow_disk(self):
         self._set_disk(self._cluster.any_node(), "slowdown", self._rng.choice([20, 300]), 1)
 
-    def low_disk_space(self):
-        self._set_disk(
-            self._cluster.any_node(), "free_bytes", self._rng.choice([1, 300]) << 20, FREE_BYTES
-        )
+    def full_disk(self):
+        free_bytes = self._rng.choice([0, 1 << 20, 300 << 20])
+        self._set_disk(self._cluster.any_node(), "free_bytes", free_bytes, FREE_BYTES)
 
     def failing_writes(self):
-        self._victim.may_exit = True
         self._set_disk(self._victim, "write_failure_rate", self._rng.choice([0.02, 1]), 0)
 
     def failing_reads(self):
-        self._victim.may_exit = True
         self._set_disk(self._victim, "read_failure_period", self._rng.choice([1, 20]), 0)
 
     def corrupt_file(self):
-        self._victim.may_exit = True
-        self._restart([self._victim], lambda node: node.kill(), self._corrupt)
+        self._restart([self._victim], Node.kill, self._corrupt)
+
+    def lost_syncs(self):
+        """The victim loses log entries that it has synced, while one other node lacks them."""
+        node = self._victim
+        lagging = self._rng.choice([other for other in self._cluster.nodes if other is not node])
+        node.disk.lies_about = node.disk.root / "raft"
+        links = list(itertools.permutations(self._cluster.nodes, 2))
+        self._cut([link for link in links if lagging in link], self._rng.randint(300, 1_500) * MS)
+        node.disk.lies_about = None
+        self._world.spawn(self._restart, [node], Node.lose_power, None, 50 * MS)
+        self._cut([link for link in links if (node in link) != (lagging in link)])
+
+    def wipe(self):
+        self._restart([self._victim], Node.kill, self._victim.disk.wipe)
+
+    # An operator's changes. They may fail, because of the faults. ---------------
+
+    def join(self):
+        if len(self._cluster.nodes) < NODE_COUNT_MAX:
+            self._cluster.add_node()
+
+    def upgrade(self):
+        for node in list(self._cluster.nodes):
+            if OLD_RELEASE_FLAG in node.arguments:
+                node.arguments.remove(OLD_RELEASE_FLAG)
+                self._restart([node], Node.terminate, duration=self._rng.randint(200, 2_000) * MS)
 
     def drain(self):
         path = f"/cluster/nodes/{self._rng.randint(1, len(self._cluster.nodes))}/drain"
         self._cluster.request(self._cluster.any_node(), "PUT", path)
         self._wait()
-        while self._cluster.request(self._cluster.any_node(), "DELETE", path).status not in (
-            200,
-            404,
-        ):
-            self._world.wait(200 * MS)
+        self._world.wait_until(
+            "a node to be undrained",
+            lambda: (
+                self._cluster.request(self._cluster.any_node(), "DELETE", path).status
+                in (200, 400, 404, 409)
+            ),
+        )
+
+    def move_replica(self):
+        if shard := self._any_shard():
+            source, target = self._rng.sample(range(1, len(self._cluster.nodes) + 1), 2)
+            self._cluster.admin("move", "--shard", shard, "--from", source, "--to", target, NO_WAIT)
+
+    def transfer_leader(self):
+        if shard := self._any_shard():
+            target = self._rng.randint(1, len(self._cluster.nodes))
+            self._cluster.admin("transfer-leader", "--shard", shard, "--to", target)
+
+    def change_replication(self):
+        name = self._rng.choice(self._collections)
+        factor = self._rng.randint(3, len(self._cluster.nodes))
+        self._cluster.admin("replication", "--collection", name, "--factor", factor, NO_WAIT)
+
+    def compact(self):
+        """Also writes checkpoints and truncates the logs, so that lagging replicas need snapshots."""
+        self._cluster.admin("compact", "--collection", self._rng.choice(self._collections))
+
+    def _any_shard(self):
+        workers = (self._cluster.status() or {}).get("workers", [])
+        shards = [replica["shard_id"] for worker in workers for replica in worker["replicas"]]
+        return self._rng.choice(shards or [None])
 
     def _some_nodes(self):
         nodes = self._cluster.nodes
         return self._rng.sample(nodes, self._rng.choice([1, 1, 2, len(nodes)]))
 
     def _duration(self):
-        return int(self._rng.choice([0.05, 0.5, 3, 8]) * (0.5 + self._rng.random()) * SECOND)
+        return int(self._rng.choice([0.05, 0.5, 2, 5]) * (0.5 + self._rng.random()) * SECOND)
 
     def _wait(self):
         self._world.wait(self._duration())
 
-    def _restart(self, nodes, stop, while_down=lambda: None):
-        duration = self._duration()
+    def _restart(self, nodes, stop, while_down=None, duration=None):
+        duration = duration or self._duration()
         for node in nodes:
             if node.process:
                 self._world.log("fault", f"stopping {node.name}")
@@ -104,10 +178,10 @@ class Faults:
                 self._world.spawn(node.release, duration, while_down)
         self._world.wait(duration)
 
-    def _cut(self, links):
+    def _cut(self, links, duration=None):
         self._world.log("fault", "cutting " + ", ".join(f"{a.name} > {b.name}" for a, b in links))
         self._network.cuts.update(links)
-        self._wait()
+        self._world.wait(duration or self._duration())
         self._network.cuts.subtract(links)
         self._network.resume()
 
@@ -122,6 +196,8 @@ class Faults:
         node.disk.flush()
         paths = sorted(node.directory.rglob("*"))
         files = [path for path in paths if path.is_file() and path.stat().st_size]
+        if not files:
+            return
         logs = [path for path in files if path.suffix == ".log"]
         path = rng.choice(rng.choice([files, logs or files]))
         size = path.stat().st_size

@@ -23,6 +23,11 @@ NEVER = 2**62 - 1
 BOOT_TIME = 1_000 * SECOND  # the monotonic clock at the start
 WALL_OFFSET = 1_800_000_000 * SECOND
 TURN_TIMEOUT_S = 120  # real time
+# Makes the server support one more cluster version, and passes on the choice of a planted bug.
+SERVER_ENVIRONMENT = {
+    "VECTRON_TEST_NEXT_RELEASE": "1",
+    "PLANTED_BUG": os.environ.get("PLANTED_BUG", ""),
+}
 
 
 class Machine:
@@ -32,14 +37,15 @@ class Machine:
         self.directory = directory / name
         self.network = network
         self.world = network.world
-        self.disk = Disk(self.world)
+        self.directory.mkdir()
+        self.disk = Disk(self.world, self.directory / "data")
         self.is_on = True
         self.wall_offset = WALL_OFFSET
+        self.tick_phase = self.world.rng.randrange(self.world.tick)
         self.process = None
         self.socket_prefix = f"{directory.name}/{self.ip}"
         self._library = library
         self._boot_count = 0
-        self.directory.mkdir()
         network.machines[int(self.ip)] = self
 
     def start(self, command, on_exit):
@@ -55,6 +61,7 @@ class Machine:
             "SIMULATION_SOCKET_PREFIX": self.socket_prefix,
             "SIMULATION_BOOT_ID": f"{self.name}-{self._boot_count}",
             "TZ": "UTC",
+            **SERVER_ENVIRONMENT,
         }
         self.process = Process(self, command, environment, on_exit)
 
@@ -114,9 +121,10 @@ class SocketEnd(End):
         return not self._input
 
     def read(self):
-        data = b""
-        with contextlib.suppress(ConnectionResetError):
-            data = self._socket.recv(1 << 18)
+        try:
+            data = self._socket.recv(1 << 16)
+        except ConnectionResetError:
+            data = b""
         if not data:
             return self.close()
         self.machine.world.observe(data)
@@ -200,6 +208,7 @@ class Process:
         self.wake_at(self._world.now)
 
     def wake_at(self, time):
+        time += (self.machine.tick_phase - time) % self._world.tick
         if time < self._next_turn:
             self._next_turn = time
             self._world.at(time, self._run_turn, time)
@@ -240,7 +249,7 @@ class Process:
                 operation = {WRITE: disk.write, TRUNCATE: disk.truncate, SYNC: disk.sync}[kind]
                 error, latency = operation(f"/proc/{self._child.pid}/fd/{fd}", inode, value, size)
         self._read_output()
-        self.wake_at(self._world.now + 100_000 if self.unflushed else value - BOOT_TIME)
+        self.wake_at(self._world.now + 1 if self.unflushed else value - BOOT_TIME)
 
     def _exchange(self, reply):
         try:

@@ -1,21 +1,20 @@
 """One run: start a cluster, inject faults under load, end them, and check the outcome."""
 
-from simulation.clients import Ledger, Metadata, Registers, Stop
-from simulation.faults import FAULTS, Faults
-from simulation.world import MS, SECOND, Failure
+from simulation.clients import Documents, Metadata, Registers, Stop
+from simulation.faults import Faults
+from simulation.world import SECOND, Failure
 
-FAULT_PHASE = 15 * SECOND
-RECOVERY_TIME_MAX = 120 * SECOND
+FAULT_PHASE = 8 * SECOND  # in which faults begin
 
 
 def run(cluster, check_history):
     """Runs as a task of the cluster's world. Raises Failure if a check fails."""
-    world, rng = cluster.world, cluster.world.rng
+    world = cluster.world
     for node in cluster.nodes:
         node.serve()
-    registers, ledger = Registers(cluster), Ledger(cluster)
-    _await(world, "the cluster to form", lambda: all(_is_ready(cluster, n) for n in cluster.nodes))
-    for workload in (registers, ledger):
+    registers, documents = Registers(cluster), Documents(cluster)
+    world.wait_until("the cluster to form", lambda: all(_is_up(cluster, n) for n in cluster.nodes))
+    for workload in (registers, documents):
         _create_collection(cluster, workload)
 
     stop = Stop(world)
@@ -25,61 +24,34 @@ def run(cluster, check_history):
             workload.step(cluster.any_node())
 
     clients = [world.spawn(run_client, registers, 0) for _ in range(4)]
-    clients += [world.spawn(run_client, ledger, 0.03) for _ in range(2)]
+    clients += [world.spawn(run_client, documents, 0.01) for _ in range(2)]
     metadata = Metadata(cluster, registers.history, stop)
-    if rng.random() < 0.4:
+    if world.rng.random() < 0.25:
         clients += map(world.spawn, metadata.clients())
 
-    _inject_faults(cluster)
+    faults = _start_faults(cluster, Faults(cluster, [registers.NAME, documents.NAME]))
+    world.wait(2 * SECOND)
     stop.is_set = True
-    _await(world, "the clients", lambda: all(client.dead for client in clients))
-    for node in cluster.nodes:
-        _await_service(cluster, node, registers, ledger)
-    _await(world, "a comparison of the replicas", lambda: _are_replicas_equal(cluster))
-    _await(
-        world,
-        "a healthy cluster",
-        lambda: cluster.admin(cluster.any_node(), "status", "--check")[0] == 0,
-    )
+    world.wait_until("the faults to end", lambda: all(task.dead for task in faults + clients))
+    world.log("fault", "all faults have ended")
+
+    _await_recovery(cluster, registers, documents)
     if metadata.incorrect:
         raise Failure(str(metadata.incorrect[0]))
     registers.check(check_history)
 
 
-def _inject_faults(cluster):
-    """Injects a random subset of the kinds of faults, and returns when all have ended."""
-    world, rng = cluster.world, cluster.world.rng
-    faults, names, tasks = Faults(cluster), rng.sample(FAULTS, rng.randint(1, 6)), []
-    end = world.now + FAULT_PHASE
-    while world.now < end:
-        world.wait(int(rng.expovariate(0.7) * SECOND))
-        name = rng.choice(names)
-        world.log("fault", name)
-        tasks.append(world.spawn(getattr(faults, name)))
-    _await(world, "the faults to end", lambda: all(task.dead for task in tasks))
-    world.log("fault", "all faults have ended")
-
-
-def _await(world, what, condition):
-    deadline = world.now + RECOVERY_TIME_MAX
-    while not condition():
-        if world.now > deadline:
-            raise Failure(f"timed out waiting for {what}")
-        world.wait(500 * MS)
-
-
-def _is_ready(cluster, node):
+def _is_up(cluster, node):
     return cluster.request(node, "GET", "/collections").status == 200
 
 
 def _create_collection(cluster, workload):
     body = {
         "vectors": {"size": workload.DIMENSION, "distance": "Euclid"},
-        "shard_number": cluster.world.rng.randint(1, 3),
+        "shard_number": cluster.world.rng.choice([1, 1, 2]),
         "replication_factor": 3,
     }
-    _await(
-        cluster.world,
+    cluster.world.wait_until(
         f"the creation of {workload.PATH}",
         lambda: (
             cluster.request(cluster.any_node(), "PUT", workload.PATH, body).status in (200, 409)
@@ -87,16 +59,34 @@ def _create_collection(cluster, workload):
     )
 
 
-def _await_service(cluster, node, registers, ledger):
-    _await(
-        cluster.world,
-        f"{node.name} to serve every shard",
-        lambda: ledger.append(node) and registers.read_all(node) and ledger.read_all(node),
+def _start_faults(cluster, faults):
+    """Starts faults at random times, and returns their tasks."""
+    world, tasks = cluster.world, []
+    end = world.now + FAULT_PHASE
+    while world.now < end:
+        world.wait(int(world.rng.expovariate(1.0) * SECOND))
+        name = world.rng.choice(faults.names)
+        world.log("fault", name)
+        tasks.append(world.spawn(getattr(faults, name)))
+    return tasks
+
+
+def _await_recovery(cluster, registers, documents):
+    for node in cluster.nodes:
+        cluster.world.wait_until(
+            f"{node.name} to serve every shard",
+            lambda node=node: (
+                documents.insert(node) and registers.read_all(node) and documents.read_all(node)
+            ),
+        )
+    cluster.world.wait_until("a comparison of the replicas", lambda: _are_replicas_equal(cluster))
+    cluster.world.wait_until(
+        "a healthy cluster", lambda: cluster.admin("status", "--check")[0] == 0
     )
 
 
 def _are_replicas_equal(cluster):
-    code, output = cluster.admin(cluster.any_node(), "verify")
+    code, output = cluster.admin("verify")
     # The comparison may be the first to notice a corrupt file, which is then repaired.
     if "DIFFERENT" in output and "CORRUPTION" not in output:
         raise Failure(output)

@@ -9,6 +9,8 @@ import greenlet
 
 MS = 1_000_000
 SECOND = 1_000 * MS
+# Longer than the 30 s after which a dead node's replicas are replaced.
+RECOVERY_TIME_MAX = 120 * SECOND
 
 
 class Failure(Exception):
@@ -21,6 +23,9 @@ class World:
     def __init__(self, seed):
         self.now = 0
         self.rng = random.Random(seed)
+        # A machine runs at most once in each tick, so its timers and messages may be this late.
+        # Long ticks make a run faster, and short ones allow more orders of events.
+        self.tick = self.rng.choices([2 * MS, 10 * MS, 20 * MS], [1, 9, 20])[0]
         self.trace = []
         self._hash = hashlib.blake2b(digest_size=8)
         self._events = []
@@ -58,6 +63,14 @@ class World:
         if subscribe:
             subscribe(lambda: self.at(self.now, resume))
         self._loop.switch()
+
+    def wait_until(self, what, condition, timeout=RECOVERY_TIME_MAX):
+        deadline, pause = self.now + timeout, 50 * MS
+        while not condition():
+            if self.now > deadline:
+                raise Failure(f"timed out waiting for {what}")
+            self.wait(pause)
+            pause = min(pause * 3 // 2, 3 * SECOND)
 
     def log(self, source, text):
         line = f"{self.now / SECOND:11.6f} {source:8} {text}"
