@@ -16,6 +16,7 @@
 namespace {
 
 using vectron::net::CallEvent;
+using vectron::net::GrpcStatus;
 using vectron::net::Http2Session;
 using vectron::net::Http2Stream;
 using vectron::testing::Http2Peer;
@@ -99,7 +100,7 @@ class Server {
     }
     if (!call->input_ended || call->is_writing || call->finished) return;
     call->finished = true;
-    session_.Finish(&call->stream, net::GrpcStatus::Ok());
+    session_.Finish(&call->stream, GrpcStatus::Ok());
   }
 
   void Read(Call* call) {
