@@ -105,12 +105,19 @@ chaos: ## inject random faults into a cluster and check linearizability (needs r
 	@PYTHONPATH=python $(VENV)/bin/python tests/cluster/chaos.py $(if $(SEED),--seed $(SEED)) \
 		$(if $(MINUTES),--minutes $(MINUTES)) $(if $(NODES),--nodes $(NODES))
 
-.PHONY: simulate
+.PHONY: simulate planted-bugs
+SIMULATOR = PYTHONPATH=tests:tests/cluster $(VENV)/bin/python -m simulation
+
 simulate: ## run clusters on virtual time under seeded faults; SEEDS=<n> or SEEDS=<first>-<last>
 	@scripts/install-deps build test
 	@scripts/build release vectron check_history simulated_os
 	@scripts/test-environment $(VENV)
-	@PYTHONPATH=tests:tests/cluster $(VENV)/bin/python -m simulation $(or $(SEEDS),1-20) --jobs $(JOBS)
+	@$(SIMULATOR) $(or $(SEEDS),1-20) --jobs $(JOBS)
+
+planted-bugs: ## check that the simulator catches bugs planted in a copy of the source; BUGS=<names> SEEDS=<range>
+	@scripts/install-deps build test
+	@scripts/test-environment $(VENV)
+	@$(SIMULATOR).planted_bugs $(BUGS) $(if $(SEEDS),--seeds $(SEEDS)) --jobs $(JOBS)
 
 neon: ## test the ARM64 distance kernels under an emulator
 	@scripts/install-deps neon

@@ -20,7 +20,7 @@ class Node(Machine):
     """A machine that runs `vectron serve`, and restarts it after an exit with an error."""
 
     def __init__(self, cluster, name):
-        super().__init__(cluster.network, name, cluster.directory, cluster.library)
+        super().__init__(cluster.network, name, cluster.directory, cluster.environment)
         self.arguments = []
         self.may_exit = False  # whether a fault is a reason for the server to give up
         self._binary = cluster.binary
@@ -72,12 +72,21 @@ class _HttpEnd(End):
 
 
 class Cluster:
-    def __init__(self, world, directory, binary, library, node_count):
+    def __init__(self, world, directory, build, planted_bug):
         self.world = world
         self.network = Network(world)
         self.directory = directory
-        self.binary = binary
-        self.library = library
+        # Links with the same names in every run, because a path's length can change addresses.
+        (directory / "vectron").symlink_to(build / "vectron")
+        (directory / "os.so").symlink_to(build / "tests/libsimulated_os.so")
+        self.binary = "../vectron"
+        self.environment = {
+            "LD_PRELOAD": "../os.so",
+            "PLANTED_BUG": planted_bug,
+            "TZ": "UTC",
+            "VECTRON_TEST_NEXT_RELEASE": "1",  # support one more cluster version
+        }
+        node_count = world.rng.choice([3, 3, 3, 3, 4, 5])
         self.nodes = [Node(self, f"node-{i + 1}") for i in range(node_count)]
         self._idle_operators = []
         peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)
@@ -131,7 +140,9 @@ class Cluster:
         """Runs `vectron admin` on an operator's machine. Returns its exit code and output."""
         if not self._idle_operators:
             name = f"admin-{len(self.network.machines)}"
-            self._idle_operators.append(Machine(self.network, name, self.directory, self.library))
+            self._idle_operators.append(
+                Machine(self.network, name, self.directory, self.environment)
+            )
         operator, codes = self._idle_operators.pop(), []
         arguments = ["admin", *map(str, arguments), f"--server={self.any_node().ip}:{GRPC_PORT}"]
         self.world.log(operator.name, " ".join(["vectron", *arguments]))

@@ -23,15 +23,10 @@ NEVER = 2**62 - 1
 BOOT_TIME = 1_000 * SECOND  # the monotonic clock at the start
 WALL_OFFSET = 1_800_000_000 * SECOND
 TURN_TIMEOUT_S = 120  # real time
-# Makes the server support one more cluster version, and passes on the choice of a planted bug.
-SERVER_ENVIRONMENT = {
-    "VECTRON_TEST_NEXT_RELEASE": "1",
-    "PLANTED_BUG": os.environ.get("PLANTED_BUG", ""),
-}
 
 
 class Machine:
-    def __init__(self, network, name, directory, library):
+    def __init__(self, network, name, directory, environment):
         self.name = name
         self.ip = ipaddress.IPv4Address("10.0.0.1") + len(network.machines)
         self.directory = directory / name
@@ -44,7 +39,7 @@ class Machine:
         self.tick_phase = self.world.rng.randrange(self.world.tick)
         self.process = None
         self.socket_prefix = f"{directory.name}/{self.ip}"
-        self._library = library
+        self._environment = environment
         self._boot_count = 0
         network.machines[int(self.ip)] = self
 
@@ -54,14 +49,12 @@ class Machine:
         self.network.resume()
         rng = self.world.rng
         environment = {
-            "LD_PRELOAD": str(self._library),
+            **self._environment,
             "SIMULATION_SEED": f"{rng.getrandbits(63):020}",
             "SIMULATION_PREEMPTION_PERIOD": str(rng.choice([0, 300, 3_000])),
             "SIMULATION_IP": str(self.ip),
             "SIMULATION_SOCKET_PREFIX": self.socket_prefix,
             "SIMULATION_BOOT_ID": f"{self.name}-{self._boot_count}",
-            "TZ": "UTC",
-            **SERVER_ENVIRONMENT,
         }
         self.process = Process(self, command, environment, on_exit)
 

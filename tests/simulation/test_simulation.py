@@ -1,4 +1,4 @@
-"""`make simulate` runs many seeds. This checks that a seed passes, and that it repeats exactly."""
+"""About a minute's worth of seeds. `make simulate` runs more."""
 
 import os
 import pathlib
@@ -9,19 +9,30 @@ import sys
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 
 
-def simulate(binary, traces):
-    """Runs one seed in a new process, and returns the hash of its trace."""
-    build = pathlib.Path(binary).parent
+def python(*arguments):
     completed = subprocess.run(
-        [sys.executable, "-m", "simulation", "1", "--build", build, "--traces", traces],
+        [sys.executable, *arguments],
         env={**os.environ, "PYTHONPATH": f"{TESTS}:{TESTS / 'cluster'}"},
         capture_output=True,
         text=True,
         check=False,
     )
     assert completed.returncode == 0, completed.stdout + completed.stderr
-    return re.search(r"trace (\w+)", completed.stdout)[1]
+    return completed.stdout
 
 
-def test_a_seed_gives_the_same_trace_in_two_processes(binary, tmp_path):
-    assert simulate(binary, tmp_path / "first") == simulate(binary, tmp_path / "second")
+def simulate(binary, seeds):
+    """Runs seeds in a new process, and returns the hash of each trace."""
+    traces = TESTS.parent / "build/simulation"
+    output = python("-m", "simulation", seeds, "--build", binary.parent, "--traces", traces)
+    return re.findall(r"trace (\w+)", output)
+
+
+def test_seeds_pass_and_repeat_in_another_process(binary):
+    hashes = simulate(binary, "1-18")
+    assert len(set(hashes)) == 18
+    assert simulate(binary, "17-18") == hashes[-2:]
+
+
+def test_the_planted_bugs_still_fit_the_source():
+    python("-c", "from simulation import planted_bugs; planted_bugs.planted_sources()")

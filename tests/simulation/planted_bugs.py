@@ -1,0 +1,173 @@
+"""Shows that the simulator finds bugs: plants some in a copy of the source, and runs seeds.
+
+The copy is built once, with all bugs. The environment variable PLANTED_BUG turns one of them on.
+"""
+
+import argparse
+import collections
+import pathlib
+import subprocess
+import sys
+
+from simulation import runner
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+# In `path`, the text `old` becomes `new`. There, OLD stands for `old`, and BUG is true if the bug is
+# turned on.
+Edit = collections.namedtuple("Edit", "path old new")
+
+
+def unless_bug(path, condition):
+    return Edit(path, condition, "!BUG && OLD")
+
+
+BUGS = {
+    "acknowledge_before_sync": [
+        unless_bug("consensus/log/log_store.cc", "status.ok() && batch.must_sync()"),
+    ],
+    "vote_with_lost_log_tail": [
+        Edit("consensus/raw_node.cc", "core->node->mark_log_torn(", "if (!BUG) OLD"),
+    ],
+    "read_on_deposed_leader": [
+        Edit(
+            "consensus/read_index_queue.cc",
+            "  std::string context;",
+            """if (BUG && node_->GetStatus().is_leader()) {
+              for (auto& read : std::exchange(queued_, {})) {
+                replica_->WaitApplied(node_->GetStatus().committed, read.waiter);
+              }
+              return OkStatus();
+            } OLD""",
+        ),
+    ],
+    "read_before_apply": [
+        Edit(
+            "consensus/read_index_queue.cc",
+            "WaitApplied(state.index,",
+            "WaitApplied(BUG ? replica_->applied() : state.index,",
+        ),
+    ],
+    "truncate_unflushed_log": [
+        Edit(
+            "consensus/log_truncator.cc",
+            "std::min(durable, status.applied)",
+            "BUG ? status.applied : OLD",
+        ),
+        Edit("consensus/log_truncator.cc", "bytes >= threshold_bytes", "BUG || OLD"),
+    ],
+    "skip_directory_sync": [
+        Edit(
+            "base/atomic_file.cc",
+            '  if (fsync(file.get()) != 0) return ErrnoStatus("cannot sync directory"',
+            "if (!BUG) OLD",
+        ),
+    ],
+    "skip_fence": [
+        unless_bug("worker/request_handler.cc", "!hosted->info.fence.Admits("),
+        unless_bug("worker/request_handler.cc", "!at.shard->fence().Admits("),
+    ],
+    "hide_failed_replica": [
+        Edit(
+            "worker/cluster_link.cc",
+            "    report.shard = failure.key.shard;",
+            "if (BUG) continue; OLD",
+        ),
+    ],
+    "retry_with_new_sequence": [
+        Edit(
+            "gateway/write_request.cc",
+            "worker.Write({part.Route(), session_,",
+            "if (BUG) session_.sequence += 1000; OLD",
+        ),
+    ],
+    "forget_unknown_outcome": [
+        unless_bug("gateway/shard_call.cc", "context_->is_write && IsOutcomeUnknown(error_)"),
+    ],
+    "read_stale_catalog": [
+        Edit(
+            "placement/group_client.cc",
+            "environment_.host->TryReadIndex(kPlacementGroup).has_value()",
+            "BUG || OLD",
+        ),
+    ],
+    "keep_old_vector_in_index": [
+        Edit(
+            "shard/shard.cc",
+            "VECTRON_RETURN_IF_ERROR(index.Set(change.id,",
+            "if (!BUG || !index.Contains(change.id)) OLD",
+        ),
+    ],
+    "keep_deleted_point_in_payload_index": [
+        unless_bug("shard/shard.cc", "payload_indexes != nullptr) payload_indexes->Remove("),
+    ],
+    "apply_depends_on_clock": [
+        Edit(
+            "shard/write_stage.cc",
+            "    Remove(points_[position]);",
+            "if (!BUG || std::chrono::steady_clock::now().time_since_epoch().count() % 23 != 0) OLD",
+        ),
+    ],
+}
+
+
+def planted_sources():
+    """Returns the text of each source file that has a bug, by path."""
+    sources = {}
+    for name, edits in BUGS.items():
+        is_on = f'(std::string_view(std::getenv("PLANTED_BUG")) == "{name}")'
+        for edit in edits:
+            path = f"src/{edit.path}"
+            text = sources.get(path) or (ROOT / path).read_text()
+            if text.count(edit.old) != 1:
+                raise ValueError(f"{name}: {path} must contain {edit.old!r} once")
+            sources[path] = text.replace(
+                edit.old, edit.new.replace("BUG", is_on).replace("OLD", edit.old)
+            )
+    return sources
+
+
+def build_copy(directory):
+    """Builds the server with the bugs, and returns the build directory."""
+    sources = planted_sources()
+    listing = subprocess.check_output(
+        ["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True
+    )
+    for path in listing.splitlines():
+        content = sources[path].encode() if path in sources else (ROOT / path).read_bytes()
+        copy = directory / path
+        if not copy.exists() or copy.read_bytes() != content:
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_bytes(content)
+            copy.chmod((ROOT / path).stat().st_mode)
+    targets = ["vectron", "check_history", "simulated_os"]
+    subprocess.run([directory / "scripts/build", "release", *targets], check=True)
+    return directory / "build/release"
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="planted_bugs", description=__doc__)
+    parser.add_argument("bugs", nargs="*", metavar="BUG", help=", ".join(BUGS))
+    parser.add_argument("--seeds", type=runner.parse_seeds, default="1-500")
+    parser.add_argument("--jobs", type=int, default=1)
+    args = parser.parse_args()
+    if unknown := set(args.bugs) - set(BUGS):
+        parser.error(f"unknown bugs: {', '.join(unknown)}")
+    build = build_copy(ROOT / "build/planted")
+    missed_count = 0
+    for name in args.bugs or BUGS:
+        traces = ROOT / "build/simulation" / name
+        results = runner.run_seeds(build, args.seeds, args.jobs, traces, planted_bug=name)
+        caught = next((result for result in results if result.failure), None)
+        results.close()
+        if caught:
+            print(f"{name}: caught by seed {caught.seed}: {caught.failure.splitlines()[0][:120]}")
+        else:
+            print(f"{name}: NOT CAUGHT")
+            missed_count += 1
+        sys.stdout.flush()
+    return 1 if missed_count else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

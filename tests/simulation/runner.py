@@ -1,0 +1,77 @@
+"""Runs seeds, each as a simulated cluster of its own."""
+
+import collections
+import ctypes
+import functools
+import multiprocessing
+import os
+import pathlib
+import resource
+import signal
+import sys
+import tempfile
+import time
+
+from simulation import scenario
+from simulation.cluster import Cluster
+from simulation.world import SECOND, Failure, World
+
+ADDR_NO_RANDOMIZE = 0x40000
+
+# `failure` is a message, and `trace_path` is set if the trace was written.
+Result = collections.namedtuple(
+    "Result", "seed digest node_count simulated_s real_s failure trace_path"
+)
+
+
+def parse_seeds(text):
+    first, _, last = text.partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+def run_seeds(build, seeds, job_count, traces, planted_bug=""):
+    """Yields a Result for each seed, in order.
+
+    Writes a seed's trace into the directory `traces` if it fails, or if it is the only seed.
+    """
+    # The iteration order of Abseil's hash tables depends on addresses.
+    if ctypes.CDLL(None).personality(ADDR_NO_RANDOMIZE) < 0:
+        print("cannot turn off address randomization; seeds may not repeat", file=sys.stderr)
+    _, file_count_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (file_count_max, file_count_max))
+    with (
+        tempfile.TemporaryDirectory(prefix="vectron-", dir="/dev/shm") as scratch,
+        multiprocessing.Pool(job_count, _start_worker) as pool,
+    ):
+        run = functools.partial(
+            _run_seed, build.resolve(), scratch, traces, len(seeds) == 1, planted_bug
+        )
+        yield from pool.imap(run, seeds)
+
+
+def _start_worker():
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # so that the cluster is closed
+
+
+def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
+    world, start, failure, trace_path = World(seed), time.monotonic(), None, None
+    # Only one thread runs at a time, and switching is fastest within a core.
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {ctypes.CDLL(None).sched_getcpu()})
+    with tempfile.TemporaryDirectory(dir=scratch) as directory:
+        cluster = Cluster(world, pathlib.Path(directory), build, planted_bug)
+        node_count = len(cluster.nodes)
+        try:
+            world.run(lambda: scenario.run(cluster, build / "tests/check_history"))
+        except Failure as error:
+            failure = str(error)
+        finally:
+            cluster.close()
+            os.sched_setaffinity(0, cores)
+    if failure or keeps_trace:
+        traces.mkdir(parents=True, exist_ok=True)
+        trace_path = traces / f"seed-{seed}.log"
+        trace_path.write_text("\n".join([*world.trace, failure or "passed", ""]))
+    real_s = time.monotonic() - start
+    return Result(seed, world.digest(), node_count, world.now / SECOND, real_s, failure, trace_path)
