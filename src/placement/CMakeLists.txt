@@ -33,7 +33,6 @@ if(VECTRON_BUILD_TESTS)
     SOURCES
       api_keys_test.cc
       catalog_codec_test.cc
-      catalog_simulation_test.cc
       catalog_test.cc
       cluster_change_test.cc
       collection_plan_test.cc

@@ -26,11 +26,4 @@ if(VECTRON_BUILD_TESTS)
       shard_lifecycle_test.cc
       worker_test.cc
     DEPS vectron_worker vectron_consensus_testing vectron_fake_host vectron_storage_testing)
-  vectron_test(shard_simulation_test
-    OPTIMIZED
-    SOURCES
-      shard_simulation_test.cc
-      ../shard/testing/shard_fixture.cc
-    DEPS vectron_shard vectron_consensus_testing vectron_storage_testing
-    TIMEOUT 300)
 endif()

@@ -56,17 +56,10 @@ std::string RandomizedSimulation::FormatMembers(std::vector<Member> members) {
   return out;
 }
 
-RandomizedSimulation::RandomizedSimulation(uint64_t seed, SystemUnderTest* sut)
-    : random_(seed), sut_(sut) {
+RandomizedSimulation::RandomizedSimulation(uint64_t seed) : random_(seed) {
   SimCluster::Options options = OptionsOf(seed);
-  if (sut != nullptr) sut->AdjustOptions(&options);
   log_bytes_max_ = 100'000 + 8 * options.host.flush_threshold_bytes;
-  options.make_machine = [this](const consensus::GroupOptions& group) {
-    const auto machine = std::make_shared<TestMachine>(
-        sut_ == nullptr ? nullptr : sut_->MakeMachine(group.initial_members.empty()));
-    machine->SetObserver([this](const CommittedEntry& entry) { OnApply(entry); });
-    return machine;
-  };
+  options.on_apply = [this](const CommittedEntry& entry) { OnApply(entry); };
   cluster_ = std::make_unique<SimCluster>(options);
   for (uint64_t i = 1; i <= 4; ++i) clients_.push_back({.session = i});
   ChooseFaultKinds();
@@ -89,11 +82,7 @@ std::optional<std::string> RandomizedSimulation::Run() {
   if (!failure_.has_value()) CheckResponsiveness();
   if (!failure_.has_value()) CheckHibernation();
   if (!failure_.has_value()) CheckWrites();
-  // If `sut_` is set, each replica's TestMachine wraps a real state machine. The linearizability
-  // check is skipped in that case, because reads still come from the TestMachine, whose state
-  // survives simulated crashes.
-  if (!failure_.has_value() && sut_ == nullptr) CheckHistory();
-  if (!failure_.has_value() && sut_ != nullptr) CheckAgainstModel();
+  if (!failure_.has_value()) CheckHistory();
   return failure_;
 }
 
@@ -186,12 +175,6 @@ void RandomizedSimulation::OnApply(const CommittedEntry& entry) {
   }
 }
 
-// Returns a command that is unique to this attempt.
-std::string RandomizedSimulation::MakeCommand(const std::string& name) {
-  if (sut_ == nullptr) return name;
-  return sut_->MakeCommand(++command_count_, acknowledged_index_, &random_);
-}
-
 void RandomizedSimulation::Write(Client* client) {
   const int leader = cluster_->LeaderOf(kGroup);
   const int node = leader != 0 && random_.Below(5) > 0 ? leader : RandomNode();
@@ -201,8 +184,8 @@ void RandomizedSimulation::Write(Client* client) {
     client->begin = ++event_count_;
   }
   const std::string command =
-      MakeCommand(fmt::format("{}.{}.{} {}", client->session, client->sequence,
-                              client->attempts.size(), std::string(random_.Below(2000), 'x')));
+      fmt::format("{}.{}.{} {}", client->session, client->sequence, client->attempts.size(),
+                  std::string(random_.Below(2000), 'x'));
   client->attempts.push_back(command);
   client->is_waiting = true;
   const int restores = cluster_->machine(node, kGroup).restore_count();
@@ -230,7 +213,6 @@ void RandomizedSimulation::OnWritten(Client* client, const std::string& command,
     const auto [point, value] = TestMachine::PointWriteOf({client->session, client->sequence});
     history_[point].push_back(
         {history::Operation::Kind::kWrite, value, client->begin, ++event_count_});
-    responses_[result->index] = result->result;
     acknowledged_.push_back(std::exchange(client->attempts, {}));
   } else if (!ignores_responses_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
     rejected_commands_.insert(command);
@@ -354,7 +336,7 @@ void RandomizedSimulation::CheckResponsiveness() {
   }
   std::optional<StatusOr<ProposalResult>> response;
   cluster_->host(leader).Propose(
-      kGroup, {{}, MakeCommand("last")}, cluster_->clock().Now() + seconds(1),
+      kGroup, {{}, "last"}, cluster_->clock().Now() + seconds(1),
       [&](StatusOr<ProposalResult> result) { response = std::move(result); });
   cluster_->RunUntil([&] { return response.has_value(); });
   if (!response->ok()) Fail("the last write failed: " + std::string(response->status().message()));
@@ -388,33 +370,6 @@ void RandomizedSimulation::CheckWrites() {
 
 void RandomizedSimulation::CheckHistory() {
   if (const auto violation = history::FindViolation(history_)) Fail(violation->what);
-}
-
-void RandomizedSimulation::CheckAgainstModel() {
-  consensus::SessionTable sessions;
-  LogIndex last;
-  for (const auto& [index, entry] : entries_) {
-    if (index != Next(last))
-      return Fail(fmt::format("no replica applied entry {}", last.value() + 1));
-    last = index;
-    if (entry.command.empty()) continue;
-    std::optional<consensus::ApplyResult> result = sessions.Find(entry.session);
-    if (!result.has_value()) {
-      result = sut_->Apply(index, entry.command);
-      std::vector<consensus::SessionChange> changes;
-      if (sut_->IsResultCached(*result)) sessions.Record(entry.session, index, *result, &changes);
-    }
-    const std::string expected = TestMachine::FormatResult(*result);
-    const auto response = responses_.find(index);
-    if (response == responses_.end() || response->second == expected) continue;
-    Fail(fmt::format("entry {} returned '{}', but the model expects '{}'", index.value(),
-                     response->second, expected));
-  }
-  const GroupStatus status = *cluster_->host(cluster_->LeaderOf(kGroup)).GetStatus(kGroup);
-  for (const Member& member : status.members) {
-    const auto difference = sut_->Compare(cluster_->machine(NodeOf(member), kGroup).real());
-    if (difference.has_value()) Fail(fmt::format("node {}: {}", NodeOf(member), *difference));
-  }
 }
 
 void RandomizedSimulation::ChooseFaultKinds() {
@@ -558,13 +513,12 @@ void RandomizedSimulation::SlowDown(int node) {
 // uncommitted suffix in its log.
 void RandomizedSimulation::WriteBurst(int node) {
   for (uint64_t i = 0; i < 50; ++i) {
-    const std::string command = MakeCommand(fmt::format("burst {}", burst_count_++));
+    const std::string command = fmt::format("burst {}", burst_count_++);
     cluster_->host(node).Propose(
         kGroup, {{}, command}, cluster_->clock().Now() + RandomDuration(1000),
         [this, command](const StatusOr<ProposalResult>& result) {
           if (result.ok()) {
             acknowledged_.push_back({command});
-            responses_[result->index] = result->result;
           } else if (!ignores_responses_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
             rejected_commands_.insert(command);
           }

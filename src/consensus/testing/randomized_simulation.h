@@ -13,7 +13,6 @@
 #include "base/random.h"
 #include "consensus/testing/history.h"
 #include "consensus/testing/sim_cluster.h"
-#include "consensus/testing/system_under_test.h"
 
 namespace vectron::testing {
 
@@ -28,12 +27,9 @@ namespace vectron::testing {
 //   - No replica stops with an error, and each can restart after an injected crash.
 //   - In the end, all members have the same state, follow one leader and respond promptly. The idle
 //     group then hibernates (stops sending heartbeats).
-//   - If a SystemUnderTest supplies a production state machine, that machine has the same state and
-//     returns the same results as a reference model.
 class RandomizedSimulation {
  public:
-  // `sut` must outlive the run. If it is null, the group replicates only a TestMachine.
-  explicit RandomizedSimulation(uint64_t seed, SystemUnderTest* sut = nullptr);
+  explicit RandomizedSimulation(uint64_t seed);
   ~RandomizedSimulation();
 
   // Returns a description of the first failure, or nullopt on success.
@@ -86,7 +82,6 @@ class RandomizedSimulation {
   Duration RandomDuration(uint64_t ms_max);
   int RandomNode();  // Returns a running node with a replica, or 0 if there is none.
 
-  std::string MakeCommand(const std::string& name);
   void Write(Client* client);
   void OnWritten(Client* client, const std::string& command,
                  const StatusOr<consensus::ProposalResult>& result);
@@ -132,11 +127,8 @@ class RandomizedSimulation {
   void CheckHibernation();
   void CheckWrites();
   void CheckHistory();
-  void CheckAgainstModel();
 
   Random random_;
-  SystemUnderTest* const sut_;
-  uint64_t command_count_ = 0;
   std::optional<std::string> failure_;
   std::vector<Client> clients_;
   uint64_t log_bytes_max_ = 0;          // Log size limit after recovery.
@@ -153,7 +145,6 @@ class RandomizedSimulation {
   bool is_recovering_ = false;
 
   std::map<LogIndex, Entry> entries_;                   // As first applied by any replica.
-  std::map<LogIndex, std::string> responses_;           // Results returned to clients.
   std::set<std::string> rejected_commands_;             // Commands that must never be applied.
   std::vector<std::vector<std::string>> acknowledged_;  // All attempts of each acknowledged write.
   LogIndex acknowledged_index_;

@@ -80,8 +80,6 @@ TestMachine::TestMachine(std::string file) : file_(std::move(file)) {
   }
 }
 
-TestMachine::TestMachine(std::shared_ptr<SimMachine> real) : real_(std::move(real)) {}
-
 // Derives a write from the session id and sequence number. One write in five has the value 0, which
 // deletes the point.
 TestMachine::PointWrite TestMachine::PointWriteOf(const WriteSession& session) {
@@ -90,19 +88,14 @@ TestMachine::PointWrite TestMachine::PointWriteOf(const WriteSession& session) {
   return {random.Below(Points().size()), random.Below(5) == 0 ? 0 : value};
 }
 
-std::string TestMachine::FormatResult(const ApplyResult& result) {
-  return result.ok() ? "ok " + *result
-                     : fmt::format("error {}", ReasonName(ReasonOf(result.status())));
-}
-
 LogIndex TestMachine::AppliedIndex() const {
   MutexLock lock(mutex_);
-  return real_ == nullptr ? state_.applied : real_->AppliedIndex();
+  return state_.applied;
 }
 
 LogIndex TestMachine::DurableIndex() const {
   MutexLock lock(mutex_);
-  return real_ == nullptr ? durable_.applied : real_->DurableIndex();
+  return durable_.applied;
 }
 
 ApplyResult TestMachine::ApplyOne(const CommittedEntry& entry) {
@@ -138,21 +131,11 @@ StatusOr<std::vector<ApplyResult>> TestMachine::Apply(std::span<const CommittedE
   std::vector<ApplyResult> results;
   MutexLock lock(mutex_);
   if (!apply_error_.ok()) return apply_error_;
-  for (const CommittedEntry& entry : entries) {
-    // If this object wraps a real state machine (real_), a simulated crash loses only the state of
-    // real_. Raft then replays entries that the wrapper has already applied, so the wrapper skips
-    // them.
-    if (real_ == nullptr || entry.index > state_.applied) results.push_back(ApplyOne(entry));
-  }
-  if (real_ == nullptr) return results;
-  VECTRON_ASSIGN_OR_RETURN(results, real_->Apply(entries));
-  VECTRON_CHECK(real_->AppliedIndex() == entries.back().index);
-  for (ApplyResult& result : results) result = FormatResult(result);
+  for (const CommittedEntry& entry : entries) results.push_back(ApplyOne(entry));
   return results;
 }
 
 void TestMachine::FlushLocked() {
-  if (real_ != nullptr) real_->RequestFlush();
   durable_ = state_;
   if (!file_.empty()) WriteFile(file_, Encode(durable_));
 }
@@ -167,13 +150,6 @@ StatusOr<LogIndex> TestMachine::SaveSnapshot(const std::string& dir) {
   MutexLock lock(mutex_);
   std::filesystem::create_directory(dir);
   WriteFile(dir + "/state", Encode(state_));
-  if (real_ != nullptr && real_->AppliedIndex() < state_.applied) {
-    return MakeError(Reason::kUnavailable, "the real state machine has not caught up yet");
-  }
-  if (real_ != nullptr) {
-    VECTRON_ASSIGN_OR_RETURN(const LogIndex saved, real_->SaveSnapshot(dir + "/real"));
-    VECTRON_CHECK(saved == state_.applied);
-  }
   return state_.applied;
 }
 
@@ -182,7 +158,6 @@ Status TestMachine::RestoreSnapshot(const std::string& dir) {
   ++restore_count_;
   state_ = Decode<State>(ReadFile(dir + "/state"));
   LoadSessions();
-  if (real_ != nullptr) VECTRON_RETURN_IF_ERROR(real_->RestoreSnapshot(dir + "/real"));
   FlushLocked();
   return OkStatus();
 }
@@ -193,11 +168,11 @@ void TestMachine::LoadSessions() {
   VECTRON_CHECK_OK(sessions_.FinishLoad());
 }
 
-std::shared_ptr<SimMachine> TestMachine::CloneDurable() const {
-  auto clone = std::make_shared<TestMachine>(real_ == nullptr ? nullptr : real_->CloneDurable());
+std::shared_ptr<TestMachine> TestMachine::CloneDurable() const {
+  auto clone = std::make_shared<TestMachine>();
   MutexLock lock(mutex_);
   MutexLock clone_lock(clone->mutex_);
-  clone->state_ = clone->durable_ = real_ == nullptr ? durable_ : state_;
+  clone->state_ = clone->durable_ = durable_;
   clone->count_commands_ = count_commands_;
   clone->observer_ = observer_;
   clone->LoadSessions();

@@ -14,24 +14,13 @@
 
 namespace vectron::testing {
 
-// A state machine that supports simulated crashes.
-class SimMachine : public consensus::StateMachine {
- public:
-  // Returns a state machine with only the durable state, as a restart after a crash would find it.
-  virtual std::shared_ptr<SimMachine> CloneDurable() const = 0;
-};
-
 // A small state machine with all the features of a real one: client sessions that deduplicate
 // retried commands, a durable state that lags behind the applied state, and snapshots. Its state is
 // a hash of all applied commands and the number of times that each command was applied.
 //
-// A TestMachine can also wrap a real state machine and forward all calls to it. A simulated crash
-// then loses only the real machine's unflushed state, not the wrapper's hash and counts. Apply
-// converts each of the real machine's results, even an error, to a string with FormatResult.
-//
 // A flush makes the applied state durable, and writes it to the file if one was given. To simulate
 // a restart, construct a new TestMachine from that file, or call CloneDurable.
-class TestMachine : public SimMachine {
+class TestMachine : public consensus::StateMachine {
  public:
   // The state also has eight integer registers, which stand in for the points of a collection. Each
   // command that has a session writes or deletes one of them. Test clients read them to build a
@@ -45,10 +34,6 @@ class TestMachine : public SimMachine {
 
   // Loads the state from `file` if it exists. If `file` is "", the state is kept only in memory.
   explicit TestMachine(std::string file = "");
-  // Wraps `real` and keeps the wrapper's own state in memory.
-  explicit TestMachine(std::shared_ptr<SimMachine> real);
-
-  static std::string FormatResult(const consensus::ApplyResult& result);
 
   LogIndex AppliedIndex() const override;
   LogIndex DurableIndex() const override;
@@ -59,9 +44,9 @@ class TestMachine : public SimMachine {
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
   Status RestoreSnapshot(const std::string& dir) override;
 
-  std::shared_ptr<SimMachine> CloneDurable() const override;
+  // Returns a machine with only the durable state, as a restart after a crash would find it.
+  std::shared_ptr<TestMachine> CloneDurable() const;
 
-  const SimMachine& real() const { return *real_; }
   // Returns the hash of all commands in apply order.
   uint64_t hash() const;
   uint64_t command_count() const;
@@ -95,7 +80,6 @@ class TestMachine : public SimMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string file_;
-  const std::shared_ptr<SimMachine> real_;  // May be null.
   mutable Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
   State durable_ ABSL_GUARDED_BY(mutex_);
