@@ -5,6 +5,7 @@ import errno
 import fcntl
 import ipaddress
 import os
+import re
 import select
 import socket
 import struct
@@ -23,6 +24,13 @@ NEVER = 2**62 - 1
 BOOT_TIME = 1_000 * SECOND  # the monotonic clock at the start
 WALL_OFFSET = 1_800_000_000 * SECOND
 TURN_TIMEOUT_S = 120  # real time
+
+# What the trace leaves out of the server's output.
+TIMESTAMP = re.compile(r"^\d{4}-\S+ ")
+STARTUP_NOISE = re.compile(
+    r"--insecure:|ignoring environment|memory limit \d|may only have|to bootstrap|bootstrapping"
+    r"|^  (data|REST|console|gRPC) |^Press Ctrl-C"
+)
 
 
 class Machine:
@@ -145,7 +153,8 @@ class Log:
         machine = self._process.machine
         self.text += text
         for line in text.replace(f"{machine.directory}/", "").splitlines():
-            machine.world.log(machine.name, line)
+            if not STARTUP_NOISE.search(line):
+                machine.world.log(machine.name, TIMESTAMP.sub("", line))
 
     def close(self):
         self._process.unwatch(self._pipe)

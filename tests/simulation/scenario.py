@@ -35,7 +35,12 @@ def run(cluster, check_history):
     world.wait_until("the faults to end", lambda: all(task.dead for task in faults + clients))
     world.log("fault", "all faults have ended")
 
-    _await_recovery(cluster, registers, documents)
+    try:
+        _await_recovery(cluster, registers, documents)
+    except Failure:
+        for command in ("status", "shards"):  # for the trace
+            cluster.admin(command)
+        raise
     if metadata.incorrect:
         raise Failure(str(metadata.incorrect[0]))
     registers.check(check_history)

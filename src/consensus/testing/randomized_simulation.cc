@@ -163,7 +163,7 @@ void RandomizedSimulation::CheckInvariants() {
 
 void RandomizedSimulation::OnApply(const CommittedEntry& entry) {
   const auto [pos, is_new] =
-      entries_.emplace(entry.index, Entry{entry.term, entry.session, std::string(entry.command)});
+      entries_.emplace(entry.index, Entry{entry.term, std::string(entry.command)});
   const Entry& first = pos->second;
   if (first.term != entry.term || first.command != entry.command) {
     Fail(fmt::format("entry {} differs: '{:.40}' of term {} and '{:.40}' of term {}",

@@ -65,7 +65,6 @@ class RandomizedSimulation {
 
   struct Entry {
     Term term;
-    WriteSession session;
     std::string command;
   };
 
