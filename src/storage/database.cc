@@ -13,6 +13,7 @@
 #include <limits>
 #include <numeric>
 
+#include "base/atomic_file.h"
 #include "base/check.h"
 #include "base/logging.h"
 #include "base/mutex.h"
@@ -190,10 +191,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   rocks.statistics = shared.statistics_;
   rocks.listeners.push_back(database->listener_);
 
-  if (options.create_if_missing) {
-    const rocksdb::Status create_status = shared.env_->CreateDirIfMissing(options.dir);
-    if (!create_status.ok()) return FromRocksStatus(create_status, options.dir);
-  }
+  // RocksDB would create the directory too, but would not sync its parent.
+  if (options.create_if_missing) VECTRON_RETURN_IF_ERROR(MakeDirectories(options.dir));
   // Check that the database exists before opening it. RocksDB would create the directory and only
   // then notice that there is no database.
   if (!options.create_if_missing &&
