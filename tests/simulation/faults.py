@@ -23,7 +23,7 @@ class Faults:
         self._rng = cluster.world.rng
         self.names = self._rng.sample(FAULTS, self._rng.randint(2, 7))  # the faults of this run
         self._victim = self._rng.choice(cluster.nodes)
-        self._victim.may_exit = self._is_destructive = bool(DESTRUCTIVE & set(self.names))
+        self._victim.may_exit = self.is_destructive = bool(DESTRUCTIVE & set(self.names))
 
     # Processes ----------------------------------------------------------------
 
@@ -32,7 +32,7 @@ class Faults:
 
     def power_loss(self):
         # A torn log on one node and a destroyed log on another need an operator (ADR 13).
-        nodes = [self._victim] if self._is_destructive else self._some_nodes()
+        nodes = [self._victim] if self.is_destructive else self._some_nodes()
         self._restart(nodes, Node.lose_power)
 
     def long_outage(self):

@@ -152,7 +152,7 @@ class Log:
             return self.close()
         machine = self._process.machine
         self.text += text
-        for line in text.replace(f"{machine.directory}/", "").splitlines():
+        for line in text.replace("/proc/self/cwd/", "").splitlines():
             if not STARTUP_NOISE.search(line):
                 machine.world.log(machine.name, TIMESTAMP.sub("", line))
 

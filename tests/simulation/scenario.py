@@ -25,14 +25,17 @@ def run(cluster, check_history):
 
     clients = [world.spawn(run_client, registers, 0) for _ in range(4)]
     clients += [world.spawn(run_client, documents, 0.01) for _ in range(2)]
+    faults = Faults(cluster, [registers.NAME, documents.NAME])
     metadata = Metadata(cluster, registers.history, stop)
-    if world.rng.random() < 0.25:
+    # A shard that is created while nodes are down or drained starts with too few replicas to
+    # survive the loss of a disk.
+    if not faults.is_destructive and world.rng.random() < 0.4:
         clients += map(world.spawn, metadata.clients())
 
-    faults = _start_faults(cluster, Faults(cluster, [registers.NAME, documents.NAME]))
+    tasks = clients + _start_faults(cluster, faults)
     world.wait(2 * SECOND)
     stop.is_set = True
-    world.wait_until("the faults to end", lambda: all(task.dead for task in faults + clients))
+    world.wait_until("the faults to end", lambda: all(task.dead for task in tasks))
     world.log("fault", "all faults have ended")
 
     try:

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstdarg>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <random>
 #include <string>
@@ -72,6 +73,12 @@ FILE* fopen64(const char* path, const char* mode) {
   if (!IsKernelFile(path)) return REAL(fopen64)(path, mode);
   const int fd = OpenKernelFile(path);
   return fd < 0 ? nullptr : fdopen(fd, mode);
+}
+
+// Keeps the data directory's real path, which differs between runs, out of the server's messages.
+char* realpath(const char* path, char* resolved) noexcept {
+  if (!std::string_view(path).starts_with("/proc/self/cwd")) return REAL(realpath)(path, resolved);
+  return resolved == nullptr ? strdup(path) : std::strcpy(resolved, path);
 }
 
 pid_t getpid() noexcept { return 1000; }
