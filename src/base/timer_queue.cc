@@ -10,7 +10,7 @@ TimerQueue::TimerQueue(const std::string& name, const Clock& clock)
 
 TimerQueue::~TimerQueue() { Stop(); }
 
-TimerQueue::TimerId TimerQueue::RunAt(TimePoint when, std::function<void()> task) {
+TimerQueue::TimerId TimerQueue::RunAt(TimePoint when, Task task) {
   bool is_first = false;
   TimerId id = 0;
   {
@@ -25,13 +25,13 @@ TimerQueue::TimerId TimerQueue::RunAt(TimePoint when, std::function<void()> task
   return id;
 }
 
-TimerQueue::TimerId TimerQueue::RunAfter(Duration delay, std::function<void()> task) {
+TimerQueue::TimerId TimerQueue::RunAfter(Duration delay, Task task) {
   return RunAt(clock_.Now() + delay, std::move(task));
 }
 
 bool TimerQueue::Cancel(TimerId id) {
   // Destroyed after the lock is released, because destroying its captures may run arbitrary code.
-  std::function<void()> dropped;
+  Task dropped;
   MutexLock lock(mutex_);
   const auto time = times_.find(id);
   if (time == times_.end()) return false;
@@ -43,7 +43,7 @@ bool TimerQueue::Cancel(TimerId id) {
 }
 
 void TimerQueue::Stop() {
-  std::map<Key, std::function<void()>> dropped;
+  std::map<Key, Task> dropped;
   {
     MutexLock lock(mutex_);
     stopping_ = true;
@@ -54,9 +54,14 @@ void TimerQueue::Stop() {
   thread_.Join();
 }
 
+bool TimerQueue::is_stopped() const {
+  MutexLock lock(mutex_);
+  return stopping_;
+}
+
 void TimerQueue::Run() {
   for (;;) {
-    std::function<void()> task;
+    Task task;
     {
       MutexLock lock(mutex_);
       while (!stopping_) {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <future>
 #include <vector>
 
 namespace vectron {
@@ -57,6 +58,20 @@ TEST(TimerQueueTest, TasksDoNotRunAfterCancelOrStop) {
   timers.Stop();
   timers.RunAfter(milliseconds(0), [&] { trace.Add(4); });
   EXPECT_EQ(trace.Count(), 1u);
+}
+
+TEST(TimerQueueTest, UrgentTasksOvertakeOthersAndKeepTheirOwnOrder) {
+  std::vector<int> order;
+  std::promise<void> finished;
+  TimerQueue timers("test-timers", SystemClock());
+  timers.Post([&] {
+    timers.Post([&] { order.push_back(3); });
+    timers.PostUrgent([&] { order.push_back(1); });
+    timers.PostUrgent([&] { order.push_back(2); });
+    timers.Post([&] { finished.set_value(); });
+  });
+  finished.get_future().wait();
+  EXPECT_EQ(order, (std::vector<int>{1, 2, 3}));
 }
 
 TEST(TimerQueueTest, TasksMayAddTasks) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <system_error>
+#include <utility>
 
 #include "base/check.h"
 #include "base/logging.h"
@@ -114,27 +115,19 @@ Driver::Driver(const PlacementOptions& options, const PlacementEnvironment& envi
     : options_(options),
       environment_(environment),
       scheduler_options_{.replicas_per_worker_max = options.replicas_per_worker_max},
+      executor_(std::make_shared<TimerQueue>("placement", *environment.clock)),
+      watchers_(executor_.get(), options.watcher_count_max),
       metrics_(environment.metrics),
-      liveness_(options.worker_alive_timeout),
-      timers_("placement", *environment.clock),
-      watchers_(std::make_shared<MapWatchers>(&timers_, options.watcher_count_max)) {}
+      liveness_(options.worker_alive_timeout) {}
 
 Status Driver::Start() {
   Random random(options_.seed);
   cluster_id_ = options_.cluster_id.empty() ? MakeClusterId(&random) : options_.cluster_id;
   CatalogMachine::Options machine_options;
   machine_options.dir = options_.dir;
-  machine_options.on_cluster_map_change =
-      [weak = weak_from_this()](const cluster::ClusterMapPtr& map) {
-        const std::shared_ptr<Driver> self = weak.lock();
-        if (self == nullptr) return;
-        // Maps replayed at startup are older than those that watchers have already seen.
-        if (self->ready_) self->watchers_->Publish(map);
-        // Run on the timer thread, because completing a pending change may call into the Raft host,
-        // which must not happen inside Apply.
-        self->timers_.RunAfter(Duration::zero(), [self] { self->CompletePending(); });
-        self->WakeScheduler();
-      };
+  machine_options.on_cluster_map_change = [this, executor = executor_](const auto&) {
+    executor->PostUrgent([this] { OnMapChanged(); });
+  };
   std::error_code error;
   if (environment_.host->HasLog(kPlacementGroup) && !std::filesystem::exists(options_.dir, error) &&
       !error) {
@@ -144,59 +137,49 @@ Status Driver::Start() {
   }
   VECTRON_ASSIGN_OR_RETURN(machine_, CatalogMachine::Open(std::move(machine_options)));
   client_ =
-      std::make_shared<GroupClient>(GroupClient::Environment{environment_.clock, environment_.host,
-                                                             &timers_, machine_, options_.node},
+      std::make_unique<GroupClient>(GroupClient::Environment{environment_.clock, environment_.host,
+                                                             executor_, machine_, options_.node},
                                     random.Next() | 1);
   // A missing checkpoint is detected here, as a gap between the applied index and the log.
   VECTRON_RETURN_IF_ERROR(
       Annotate(environment_.host->StartGroup(
                    {kPlacementGroup, options_.self, InitialRaftMembers(options_)}, machine_),
                options_.dir));
-  leader_last_seen_ = Now();
-  ScheduleMaintenance(Duration::zero());
-  AwaitReady();
+  executor_->Post([this] {
+    leader_last_seen_ = Now();
+    RunMaintenance();
+    AwaitReady();
+  });
   return OkStatus();
 }
 
-void Driver::AwaitReady() {
-  client_->Read(kNoDeadline, [weak = weak_from_this()](const StatusOr<CatalogPtr>& catalog) {
-    const std::shared_ptr<Driver> self = weak.lock();
-    if (self == nullptr) return;
-    if (catalog.ok()) return self->OnReady();
-    // The read fails while peers are unreachable, as they are after a change of address.
-    self->timers_.RunAfter(kReadyRetryDelay, [weak] {
-      if (const std::shared_ptr<Driver> driver = weak.lock()) driver->AwaitReady();
-    });
-  });
-}
-
-void Driver::Stop(bool with_checkpoint) {
-  if (stopped_.exchange(true)) return;
-  if (client_ != nullptr) client_->Stop();
-  timers_.Stop();
-  watchers_->Close();
-  PendingChanges dropped;  // its destructor fails the pending calls, outside the lock
-  {
-    MutexLock lock(mutex_);
-    std::swap(dropped, pending_);
-  }
-  if (client_ == nullptr) return;
-  const Status stopped = environment_.host->StopGroup(kPlacementGroup);
-  if (!stopped.ok())
-    VECTRON_LOG_WARN("placement: failed to stop the raft group: {}", stopped.ToString());
-  if (!with_checkpoint) return;
+void Driver::Stop() {
+  if (!Shutdown()) return;
   const Status saved = machine_->WriteCheckpoint();
   if (!saved.ok()) VECTRON_LOG_WARN("placement: {}", saved.ToString());
 }
 
+bool Driver::Shutdown() {
+  if (std::exchange(is_stopped_, true)) return false;
+  executor_->Stop();  // this thread now owns the executor's state
+  watchers_.Close();
+  if (client_ == nullptr) return false;
+  client_->Stop();
+  pending_ = {};  // fails the pending calls
+  const Status stopped = environment_.host->StopGroup(kPlacementGroup);
+  if (!stopped.ok())
+    VECTRON_LOG_WARN("placement: failed to stop the raft group: {}", stopped.ToString());
+  return true;
+}
+
 void Driver::InitializeCluster() {
-  if (options_.initial_members.empty() || initializing_.exchange(true)) return;
+  if (options_.initial_members.empty() || std::exchange(in_flight_.initialization, true)) return;
   const size_t member_count = InitialPlacementSize(options_.initial_members);
   InitCluster init_command{cluster_id_, options_.initial_members,
                            static_cast<uint32_t>(member_count)};
   client_->Propose(WithTimestamp(std::move(init_command)), Now() + kInitTimeout,
-                   [self = shared_from_this()](const StatusOr<CommandResult>& result) {
-                     self->initializing_ = false;  // allows a retry on failure
+                   [this](const StatusOr<CommandResult>& result) {
+                     in_flight_.initialization = false;  // allows a retry on failure
                      if (!result.ok()) {
                        VECTRON_LOG_WARN("placement: failed to initialize the cluster: {}",
                                         result.status().ToString());
@@ -204,19 +187,27 @@ void Driver::InitializeCluster() {
                    });
 }
 
+void Driver::AwaitReady() {
+  ReadCatalog(kNoDeadline, [this](const StatusOr<CatalogPtr>& catalog) {
+    if (catalog.ok()) return OnReady();
+    // The read fails while peers are unreachable, as they are after a change of address.
+    executor_->RunAfter(kReadyRetryDelay, [this] { AwaitReady(); });
+  });
+}
+
 void Driver::OnReady() {
-  ready_ = true;
+  is_ready_ = true;
   const cluster::ClusterMapPtr map = machine_->Map();
-  watchers_->Publish(map);
+  watchers_.Publish(map);
   VECTRON_LOG_INFO("placement: cluster {}, map version {}, {} collections", map->cluster_id,
                    map->version, map->collections.size());
 }
 
-void Driver::ScheduleMaintenance(Duration delay) {
-  timers_.RunAfter(delay, [weak = weak_from_this()] {
-    const std::shared_ptr<Driver> self = weak.lock();
-    if (self != nullptr) self->RunMaintenance();
-  });
+void Driver::OnMapChanged() {
+  // Maps replayed at startup are older than those that watchers have already seen.
+  if (is_ready_) watchers_.Publish(machine_->Map());
+  CompletePending();
+  WakeScheduler();
 }
 
 void Driver::RunMaintenance() {
@@ -228,46 +219,38 @@ void Driver::RunMaintenance() {
     InitializeCluster();
   } else if (is_leader) {
     has_desired_membership = ReconcileMembers(*group);
-    bool is_due = false;
-    {
-      MutexLock lock(mutex_);
-      is_due = Now() >= next_scheduler_run_;
-    }
-    if (is_due) RunSchedulerIfCaughtUp();
+    if (Now() >= next_scheduler_run_) RunSchedulerIfCaughtUp();
     AbortAbandonedChanges();
   }
   CompletePending();
-  UpdateMetrics(is_leader);
-  ScheduleMaintenance(!ready_                  ? kStartupMaintenancePeriod
-                      : has_desired_membership ? kMaintenancePeriod
-                                               : kBusyMaintenancePeriod);
+  metrics_.Update(*machine_->Current(), watchers_.count(), is_leader ? &liveness_ : nullptr, Now());
+  const Duration period = !is_ready_               ? kStartupMaintenancePeriod
+                          : has_desired_membership ? kMaintenancePeriod
+                                                   : kBusyMaintenancePeriod;
+  executor_->RunAfter(period, [this] { RunMaintenance(); });
 }
 
 void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
   if (!group.ok() || group->is_removed) {
-    return watchers_->SetError(
+    return watchers_.SetError(
         MakeError(Reason::kUnavailable, "this node is no longer a member of the placement group"));
   }
-  if (!group->health.ok()) return watchers_->SetError(group->health);
+  if (!group->health.ok()) return watchers_.SetError(group->health);
   if (group->is_stalled) {
-    return watchers_->SetError(
+    return watchers_.SetError(
         MakeError(Reason::kUnavailable, "the disk of this placement member is full or stalled"));
   }
-  if (group->leader.has_value() && ready_) leader_last_seen_ = Now();
+  if (group->leader.has_value() && is_ready_) leader_last_seen_ = Now();
   const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessTimeout;
-  watchers_->SetError(is_leaderless
-                          ? MakeError(Reason::kUnavailable,
-                                      "this placement member has no leader or has not caught up")
-                          : OkStatus());
+  watchers_.SetError(is_leaderless
+                         ? MakeError(Reason::kUnavailable,
+                                     "this placement member has no leader or has not caught up")
+                         : OkStatus());
 }
 
-// Calls from different threads are serialized. Otherwise a stale status could be processed after a
-// newer one and look like a leadership change, which would reset all liveness state.
 Status Driver::CheckLeader() {
-  MutexLock leadership_lock(leadership_mutex_);
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
   if (!group.ok()) return group.status();
-  MutexLock lock(mutex_);
   if (!group->is_leader) {
     leadership_.reset();
     if (!group->leader.has_value()) return NotLeader(kPlacementGroup, std::nullopt);
@@ -289,39 +272,27 @@ Status Driver::CheckLeader() {
 }
 
 void Driver::WakeScheduler() {
-  if (wakeup_pending_.exchange(true)) return;
-  timers_.RunAfter(kWakeupDelay, [weak = weak_from_this()] {
-    const std::shared_ptr<Driver> self = weak.lock();
-    if (self == nullptr) return;
-    self->wakeup_pending_ = false;
-    if (self->CheckLeader().ok()) self->RunSchedulerIfCaughtUp();
+  if (std::exchange(is_wakeup_pending_, true)) return;
+  executor_->RunAfter(kWakeupDelay, [this] {
+    is_wakeup_pending_ = false;
+    if (CheckLeader().ok()) RunSchedulerIfCaughtUp();
   });
 }
 
 void Driver::RunSchedulerIfCaughtUp() {
-  std::optional<Term> catch_up_term;
-  {
-    MutexLock lock(mutex_);
-    if (!leadership_.has_value()) return;
-    if (!leadership_->has_caught_up) catch_up_term = leadership_->term;
-  }
+  if (!leadership_.has_value()) return;
   // Decisions based on a stale catalog could undo newer ones.
-  if (catch_up_term.has_value()) return CatchUp(*catch_up_term);
+  if (!leadership_->has_caught_up) return CatchUp(leadership_->term);
   RunScheduler();
 }
 
 void Driver::CatchUp(Term term) {
-  if (catching_up_.exchange(true)) return;
-  client_->Read(Now() + kUpdateTimeout, [self = shared_from_this(),
-                                         term](const StatusOr<CatalogPtr>& catalog) {
-    self->catching_up_ = false;
+  if (std::exchange(in_flight_.catch_up, true)) return;
+  ReadCatalog(Now() + kUpdateTimeout, [this, term](const StatusOr<CatalogPtr>& catalog) {
+    in_flight_.catch_up = false;
     if (!catalog.ok()) return;  // RunMaintenance will retry
-    {
-      MutexLock lock(self->mutex_);
-      const bool is_same_term = self->leadership_.has_value() && self->leadership_->term == term;
-      if (is_same_term) self->leadership_->has_caught_up = true;
-    }
-    self->WakeScheduler();
+    if (leadership_.has_value() && leadership_->term == term) leadership_->has_caught_up = true;
+    WakeScheduler();
   });
 }
 
@@ -332,37 +303,28 @@ bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
     if (replica.state == cluster::ReplicaState::kLeaving) continue;
     desired.push_back({replica.replica, replica.node, false});
   }
+  if (!leadership_.has_value() || leadership_->term != group.term) return false;
+  if (!leadership_->has_caught_up) return false;
   const bool has_desired_members = HasDesiredMembers(group, desired);
-  bool has_changed = false;
-  bool is_change_due = false;
-  {
-    MutexLock lock(mutex_);
-    if (!leadership_.has_value() || leadership_->term != group.term) return false;
-    if (!leadership_->has_caught_up) return false;
-    const uint64_t reached = has_desired_members ? catalog->placement.conf_version : 0;
-    has_changed = std::exchange(leadership_->conf_version, reached) != reached;
-    is_change_due = Now() >= leadership_->next_change_time;
-  }
-  if (has_changed) WakeScheduler();
+  const uint64_t reached = has_desired_members ? catalog->placement.conf_version : 0;
+  if (std::exchange(leadership_->conf_version, reached) != reached) WakeScheduler();
   if (has_desired_members) return true;
   auto next = NextMembershipStep(group, desired);
-  if (next.has_value() && is_change_due)
+  if (next.has_value() && Now() >= leadership_->next_change_time)
     ProposeMembershipChange({*std::move(next), group.membership_index});
   return false;
 }
 
 void Driver::ProposeMembershipChange(consensus::MembershipChange change) {
-  if (changing_members_.exchange(true)) return;
+  if (std::exchange(in_flight_.membership_change, true)) return;
   environment_.host->ChangeMembers(
       kPlacementGroup, std::move(change), Now() + kMembershipChangeTimeout,
-      [self = shared_from_this()](const StatusOr<LogIndex>& index) {
-        self->changing_members_ = false;
+      PostingTo<LogIndex>(executor_, [this](const StatusOr<LogIndex>& index) {
+        in_flight_.membership_change = false;
         if (index.ok()) return;
         VECTRON_LOG_DEBUG("placement: membership change failed: {}", index.status().ToString());
-        MutexLock lock(self->mutex_);
-        if (self->leadership_.has_value())
-          self->leadership_->next_change_time = self->Now() + kMembershipRetryDelay;
-      });
+        if (leadership_.has_value()) leadership_->next_change_time = Now() + kMembershipRetryDelay;
+      }));
 }
 
 ClusterView Driver::MakeView(const Catalog& catalog) const {
@@ -376,92 +338,70 @@ ClusterView Driver::MakeView(const Catalog& catalog) const {
 }
 
 void Driver::RunScheduler() {
-  if (update_in_flight_.exchange(true)) {
-    rerun_scheduler_ = true;
-    return;
-  }
-  rerun_scheduler_ = false;
+  should_rerun_scheduler_ = in_flight_.replica_update;
+  if (in_flight_.replica_update) return;
+  next_scheduler_run_ = Now() + kSchedulePeriod;
   const CatalogPtr catalog = machine_->Current();
-  UpdateReplicas update;
-  std::optional<ReplicaId> next_leader;
-  {
-    MutexLock lock(mutex_);
-    next_scheduler_run_ = Now() + kSchedulePeriod;
-    const ClusterView view = MakeView(*catalog);
-    Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
-    transfers_.clear();
-    for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
-    lags_.Update(view, Now());
-    metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()));
-    update = std::move(plan.update);
-    next_leader = plan.placement_leader;
+  const ClusterView view = MakeView(*catalog);
+  Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
+  transfers_.clear();
+  for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
+  lags_.Update(view, Now());
+  metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()));
+  if (plan.placement_leader.has_value()) {
+    environment_.host->TransferLeadership(kPlacementGroup, *plan.placement_leader);
   }
-  if (next_leader.has_value()) environment_.host->TransferLeadership(kPlacementGroup, *next_leader);
-  if (update.empty()) {
-    update_in_flight_ = false;
-    return;
-  }
-  client_->Propose(
-      WithTimestamp(std::move(update)), Now() + kUpdateTimeout,
-      [self = shared_from_this(), map_version = catalog->map_version](
-          const StatusOr<CommandResult>& result) { self->OnReplicasUpdated(map_version, result); });
+  if (plan.update.empty()) return;
+  in_flight_.replica_update = true;
+  client_->Propose(WithTimestamp(std::move(plan.update)), Now() + kUpdateTimeout,
+                   [this, version = catalog->map_version](const auto& result) {
+                     OnReplicasUpdated(version, result);
+                   });
 }
 
 void Driver::OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
-  update_in_flight_ = false;
+  in_flight_.replica_update = false;
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("placement: replica update failed: {}", result.status().ToString());
   }
   // An update that changed the map may unblock further changes.
   const bool map_changed = result.ok() && result->map_version > known_version;
-  if (rerun_scheduler_ || map_changed) WakeScheduler();
+  if (should_rerun_scheduler_ || map_changed) WakeScheduler();
 }
 
 void Driver::CompletePending() {
-  PendingChanges::Completions completions;
-  {
-    MutexLock lock(mutex_);
-    if (pending_.size() == 0) return;
-    // Read the catalog while holding the lock. If it were read earlier, `pending_` could contain a
-    // change that was committed after the read.
-    completions = pending_.CollectFinished(*machine_->Current(), liveness_, Now());
-    if (!leadership_.has_value()) {
-      // Shards confirm their fences in heartbeats, which now go to the new leader. Fail the calls
-      // that wait for a fence, so that they are retried there.
-      const auto failed = pending_.FailFenceWaits(NotLeader(kPlacementGroup, std::nullopt));
-      completions.insert(completions.end(), failed.begin(), failed.end());
-    }
+  if (pending_.size() == 0) return;
+  PendingChanges::Completions completions =
+      pending_.CollectFinished(*machine_->Current(), liveness_, Now());
+  if (!leadership_.has_value()) {
+    // Shards confirm their fences in heartbeats, which now go to the new leader. Fail the calls
+    // that wait for a fence, so that they are retried there.
+    const auto failed = pending_.FailFenceWaits(NotLeader(kPlacementGroup, std::nullopt));
+    completions.insert(completions.end(), failed.begin(), failed.end());
   }
   for (const std::function<void()>& respond : completions) respond();
+}
+
+void Driver::CompletePendingBy(Deadline deadline) {
+  executor_->RunAt(deadline, [this] { CompletePending(); });
+  CompletePending();
 }
 
 // This may also abort a FencedChange that is between two of its steps. That is harmless, because
 // the FencedChange then restarts.
 void Driver::AbortAbandonedChanges() {
   AbortChanges abort;
-  {
-    MutexLock lock(mutex_);
-    abort.fences = pending_.AbandonedFences(*machine_->Current());
-  }
-  if (abort.fences.empty() || abort_in_flight_.exchange(true)) return;
+  abort.fences = pending_.AbandonedFences(*machine_->Current());
+  if (abort.fences.empty() || std::exchange(in_flight_.abort, true)) return;
   client_->Propose(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
-                   [self = shared_from_this()](const auto&) { self->abort_in_flight_ = false; });
-}
-
-void Driver::UpdateMetrics(bool is_leader) {
-  const CatalogPtr catalog = machine_->Current();
-  const size_t watcher_count = watchers_->count();
-  MutexLock lock(mutex_);
-  metrics_.Update(*catalog, watcher_count, is_leader ? &liveness_ : nullptr, Now());
+                   [this](const auto&) { in_flight_.abort = false; });
 }
 
 bool Driver::IsNewLeader() const {
   return leadership_.has_value() && Now() < leadership_->since + kNewLeaderGracePeriod;
 }
 
-Status Driver::RejectIfBusy() {
-  if (stopped_) return MakeError(Reason::kShuttingDown, "the placement driver is shutting down");
-  MutexLock lock(mutex_);
+Status Driver::RejectIfBusy() const {
   if (pending_.size() < options_.pending_change_count_max) return OkStatus();
   return MakeError(Reason::kOverloaded,
                    fmt::format("too many cluster changes in flight ({})", pending_.size()),
@@ -470,19 +410,21 @@ Status Driver::RejectIfBusy() {
 
 void Driver::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                               Callback<cluster::CollectionInfo> done) {
-  Status status = ValidateCollectionConfig(settings.config);
-  if (status.ok()) status = RejectIfBusy();
-  if (!status.ok()) return done(std::move(status));
-  BeginCreation(std::make_shared<CreateCall>(
-      CreateCall{std::move(settings), deadline, Responder(std::move(done))}));
+  const Status valid = ValidateCollectionConfig(settings.config);
+  if (!valid.ok()) return done(valid);
+  auto call = std::make_shared<CreateCall>(
+      CreateCall{std::move(settings), deadline, Responder(std::move(done))});
+  executor_->Post([this, call] {
+    if (const Status busy = RejectIfBusy(); !busy.ok()) return call->respond(busy);
+    BeginCreation(call);
+  });
 }
 
 void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
-  client_->Read(call->deadline,
-                [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
-                  if (!catalog.ok()) return call->respond(catalog.status());
-                  self->PlanCreation(call, *catalog);
-                });
+  ReadCatalog(call->deadline, [this, call](const StatusOr<CatalogPtr>& catalog) {
+    if (!catalog.ok()) return call->respond(catalog.status());
+    PlanCreation(call, *catalog);
+  });
 }
 
 void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog) {
@@ -504,25 +446,19 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   if (config.replication_factor == 0) {
     config.replication_factor = DefaultReplicationFactor(*catalog);
   }
-  StatusOr<std::vector<std::vector<NodeId>>> placements;
-  bool must_wait = Now() + kRetryDelay < call->deadline;
-  {
-    MutexLock lock(mutex_);
-    const ClusterView view = MakeView(*catalog);
-    must_wait = must_wait && IsNewLeader() && !AreMostWorkersConfirmedAlive(view);
-    if (!must_wait) placements = PlanCollectionPlacement(config, view, scheduler_options_);
-  }
-  if (must_wait) {
-    timers_.RunAfter(kRetryDelay, [self = shared_from_this(), call] { self->BeginCreation(call); });
+  const ClusterView view = MakeView(*catalog);
+  if (Now() + kRetryDelay < call->deadline && IsNewLeader() &&
+      !AreMostWorkersConfirmedAlive(view)) {
+    executor_->RunAfter(kRetryDelay, [this, call] { BeginCreation(call); });
     return;
   }
+  auto placements = PlanCollectionPlacement(config, view, scheduler_options_);
   if (!placements.ok()) return call->respond(placements.status());
   auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
                                                    call->settings.attributes};
-  client_->Propose(WithTimestamp(std::move(body)), call->deadline,
-                   [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
-                     self->OnCreated(call, result);
-                   });
+  client_->Propose(
+      WithTimestamp(std::move(body)), call->deadline,
+      [this, call](const StatusOr<CommandResult>& result) { OnCreated(call, result); });
 }
 
 void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
@@ -542,31 +478,27 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
     }
     call->respond(std::move(info));
   };
-  {
-    MutexLock lock(mutex_);
-    pending_.AddCreationWait(call->settings.config.name, CollectionId(result->id), call->deadline,
-                             std::move(respond));
-  }
-  timers_.RunAt(call->deadline, [self = shared_from_this()] { self->CompletePending(); });
-  CompletePending();
+  pending_.AddCreationWait(call->settings.config.name, CollectionId(result->id), call->deadline,
+                           std::move(respond));
+  CompletePendingBy(call->deadline);
 }
 
 void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  Status status = ValidateCollectionName(name);
-  if (status.ok()) status = RejectIfBusy();
-  if (!status.ok()) return done(std::move(status));
+  const Status valid = ValidateCollectionName(name);
+  if (!valid.ok()) return done(valid);
   auto respond = std::make_shared<Responder<bool>>(std::move(done));
-  client_->Read(deadline, [self = shared_from_this(), respond, name = std::move(name),
-                           deadline](const StatusOr<CatalogPtr>& catalog) {
+  ReadCatalog(deadline, [this, respond, name = std::move(name),
+                         deadline](const StatusOr<CatalogPtr>& catalog) {
     if (!catalog.ok()) return (*respond)(catalog.status());
+    if (const Status busy = RejectIfBusy(); !busy.ok()) return (*respond)(busy);
     if (!(*catalog)->collections.contains(name)) return (*respond)(false);
-    const Status leader = self->CheckLeader();  // shards confirm fences only to the leader
+    const Status leader = CheckLeader();  // shards confirm fences only to the leader
     if (!leader.ok()) return (*respond)(leader);
-    self->CommitFenced(vectron::placement::DropCollection{name}, **catalog, FenceMode::kAbort,
-                       deadline, [respond](const StatusOr<CommandResult>& result) {
-                         if (!result.ok()) return (*respond)(result.status());
-                         (*respond)(result->id != 0);
-                       });
+    CommitFenced(vectron::placement::DropCollection{name}, **catalog, FenceMode::kAbort, deadline,
+                 [respond](const StatusOr<CommandResult>& result) {
+                   if (!result.ok()) return (*respond)(result.status());
+                   (*respond)(result->id != 0);
+                 });
   });
 }
 
@@ -576,73 +508,58 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, 
   // command or to report the failure.
   const Deadline latest = Now() + (deadline - Now()) / 4 * 3;
   const Duration wait_max = mode == FenceMode::kForce ? options_.fence_timeout : kFenceWaitMax;
-  auto await_fences = [self = shared_from_this(), mode, latest, wait_max](
-                          FenceScopes scopes, Callback<FenceVersions> enforced) {
-    const Deadline until = std::min<Deadline>(latest, self->Now() + wait_max);
-    {
-      MutexLock lock(self->mutex_);
-      if (!self->stopped_) {
-        self->pending_.AddFenceWait(std::move(scopes), mode,
-                                    self->Now() + self->options_.fence_timeout, until,
-                                    std::exchange(enforced, nullptr));
-      }
-    }
-    if (enforced) {
-      return enforced(MakeError(Reason::kShuttingDown, "the placement driver is shutting down"));
-    }
-    self->timers_.RunAt(until, [self] { self->CompletePending(); });
-    self->CompletePending();
+  auto await_fences = [this, mode, latest, wait_max](FenceScopes scopes,
+                                                     Callback<FenceVersions> enforced) {
+    const Deadline until = std::min<Deadline>(latest, Now() + wait_max);
+    pending_.AddFenceWait(std::move(scopes), mode, Now() + options_.fence_timeout, until,
+                          std::move(enforced));
+    CompletePendingBy(until);
   };
-  std::make_shared<FencedChange>(
-      FencedChange::Environment{environment_.clock, client_, std::move(await_fences)},
-      WithTimestamp(std::move(body)), deadline, std::move(done))
+  std::make_shared<FencedChange>(FencedChange::Environment{environment_.clock, client_.get(),
+                                                           executor_, std::move(await_fences)},
+                                 WithTimestamp(std::move(body)), deadline, std::move(done))
       ->Start(catalog);
 }
 
 void Driver::GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
-  client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
-                              const StatusOr<CatalogPtr>& catalog) mutable {
-    if (!catalog.ok()) return respond(catalog.status());
-    respond(self->machine_->Map());  // at least as new as `catalog`
+  client_->Read(deadline, [machine = machine_,
+                           done = std::move(done)](const StatusOr<CatalogPtr>& catalog) mutable {
+    if (!catalog.ok()) return done(catalog.status());
+    done(machine->Map());  // at least as new as `catalog`
   });
 }
 
 void Driver::WatchMap(uint64_t known_version, Deadline deadline,
                       Callback<cluster::ClusterMapPtr> done) {
-  watchers_->Watch(known_version, deadline, std::move(done));
+  watchers_.Watch(known_version, deadline, std::move(done));
 }
 
 void Driver::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                            Callback<uint64_t> done) {
-  const Status status = RejectIfBusy();
-  if (!status.ok()) return done(status);
-  StartAdminCommand(std::make_shared<AdminCommandCall>(
-      AdminCommandCall{std::move(change), deadline, Responder(std::move(done))}));
+  auto call = std::make_shared<AdminCommandCall>(
+      AdminCommandCall{std::move(change), deadline, Responder(std::move(done))});
+  executor_->Post([this, call] {
+    if (const Status busy = RejectIfBusy(); !busy.ok()) return call->respond(busy);
+    StartAdminCommand(call);
+  });
 }
 
 void Driver::StartAdminCommand(const std::shared_ptr<AdminCommandCall>& call) {
-  client_->Read(call->deadline,
-                [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
-                  if (!catalog.ok()) return call->respond(catalog.status());
-                  self->ExecuteAdminCommand(call, **catalog);
-                });
+  ReadCatalog(call->deadline, [this, call](const StatusOr<CatalogPtr>& catalog) {
+    if (!catalog.ok()) return call->respond(catalog.status());
+    ExecuteAdminCommand(call, **catalog);
+  });
 }
 
 void Driver::ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call,
                                  const Catalog& catalog) {
   const Status leader = CheckLeader();
   if (!leader.ok()) return call->respond(leader);
-  StatusOr<AdminPlan> admin_plan;
-  bool is_new_leader = false;
-  {
-    MutexLock lock(mutex_);
-    admin_plan = PlanAdminCommand(call->change, MakeView(catalog));
-    is_new_leader = IsNewLeader();
-  }
+  StatusOr<AdminPlan> admin_plan = PlanAdminCommand(call->change, MakeView(catalog));
   if (!admin_plan.ok()) {
     // The workers may not have reported to the new leader yet.
     const bool is_retryable =
-        ReasonOf(admin_plan.status()) == Reason::kUnavailable && is_new_leader;
+        ReasonOf(admin_plan.status()) == Reason::kUnavailable && IsNewLeader();
     return is_retryable ? RetryAdminCommand(call, admin_plan.status())
                         : call->respond(admin_plan.status());
   }
@@ -655,43 +572,36 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call,
   const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(call->change) ||
                          std::holds_alternative<cluster::ForceChangeAliases>(call->change);
   const FenceMode mode = is_forced ? FenceMode::kForce : FenceMode::kAbort;
-  CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
-               [self = shared_from_this(), call, retry_if_noop,
-                pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
-                 const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
-                                       (result.ok() && retry_if_noop && result->id == 0);
-                 if (is_stale) {
-                   return self->RetryAdminCommand(
-                       call, MakeError(Reason::kUnavailable,
-                                       "the command conflicted with concurrent cluster changes"));
-                 }
-                 if (!result.ok()) return call->respond(result.status());
-                 self->OnAdminCommandApplied(call, pin, result->map_version);
-               });
+  CommitFenced(
+      *std::move(admin_plan->command), catalog, mode, call->deadline,
+      [this, call, retry_if_noop, pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
+        const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
+                              (result.ok() && retry_if_noop && result->id == 0);
+        if (is_stale) {
+          return RetryAdminCommand(
+              call, MakeError(Reason::kUnavailable,
+                              "the command conflicted with concurrent cluster changes"));
+        }
+        if (!result.ok()) return call->respond(result.status());
+        OnAdminCommandApplied(call, pin, result->map_version);
+      });
 }
 
 void Driver::RetryAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Status& error) {
   if (Now() + kRetryDelay >= call->deadline) return call->respond(error);
-  timers_.RunAfter(kRetryDelay,
-                   [self = shared_from_this(), call] { self->StartAdminCommand(call); });
+  executor_->RunAfter(kRetryDelay, [this, call] { StartAdminCommand(call); });
 }
 
 void Driver::OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call,
                                    std::optional<Pin> pin, uint64_t map_version) {
   const bool is_transfer = pin.has_value() && pin->leader != NodeId();
   const Deadline until = std::min(call->deadline, Now() + kLeaderTransferTimeout);
-  if (pin.has_value()) {
-    MutexLock lock(mutex_);
-    pins_.Add(*pin, until, Now());
-    if (is_transfer) {
-      pending_.AddLeaderTransferWait(pin->shard, pin->leader, until,
-                                     [call](const auto& version) { call->respond(version); });
-    }
-  }
+  if (pin.has_value()) pins_.Add(*pin, until, Now());
   WakeScheduler();
   if (!is_transfer) return call->respond(map_version);
-  timers_.RunAt(until, [self = shared_from_this()] { self->CompletePending(); });
-  CompletePending();
+  pending_.AddLeaderTransferWait(pin->shard, pin->leader, until,
+                                 [call](const auto& version) { call->respond(version); });
+  CompletePendingBy(until);
 }
 
 void Driver::Register(cluster::RegisterRequest request, Deadline deadline,
@@ -700,35 +610,35 @@ void Driver::Register(cluster::RegisterRequest request, Deadline deadline,
   if (!status.ok()) return done(status);
   auto call = std::make_shared<RegisterCall>(
       RegisterCall{std::move(request), deadline, Responder(std::move(done))});
-  client_->Read(deadline, [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
+  ReadCatalog(deadline, [this, call](const StatusOr<CatalogPtr>& catalog) {
     if (!catalog.ok()) return call->respond(catalog.status());
     const cluster::RegisterRequest& request = call->request;
     const bool is_new = request.node == NodeId() && !request.addresses.internal.empty();
-    if (is_new && self->environment_.fetch_store_id && self->CheckLeader().ok()) {
-      return self->VerifyAddress(call);
+    if (is_new && environment_.fetch_store_id && CheckLeader().ok()) {
+      return VerifyAddress(call);
     }
-    self->CommitRegistration(call, **catalog);
+    CommitRegistration(call, **catalog);
   });
 }
 
 void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
   environment_.fetch_store_id(
       call->request.addresses.internal, std::min(call->deadline, Now() + kVerifyAddressTimeout),
-      [self = shared_from_this(), call](const StatusOr<StoreId>& store) {
-        const CatalogPtr catalog = self->machine_->Current();
+      PostingTo<StoreId>(executor_, [this, call](const StatusOr<StoreId>& store) {
+        const CatalogPtr catalog = machine_->Current();
         // If the address is taken, CommitRegistration produces a more specific error.
         const bool is_address_taken = FindAddressHolder(call->request, *catalog) != nullptr;
         if (is_address_taken || (store.ok() && *store == call->request.store)) {
-          return self->CommitRegistration(call, *catalog);
+          return CommitRegistration(call, *catalog);
         }
         // Not retryable, because other placement members would get the same result.
         call->respond(
             Internal(fmt::format("the placement driver (node {}) cannot reach this node at {}: {}. "
                                  "Set --advertise to an address that the other nodes can reach",
-                                 self->options_.node.value(), call->request.addresses.internal,
+                                 options_.node.value(), call->request.addresses.internal,
                                  store.ok() ? "a different node responds at that address"
                                             : std::string(store.status().message()))));
-      });
+      }));
 }
 
 void Driver::CommitRegistration(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
@@ -743,20 +653,16 @@ void Driver::CommitRegistration(const std::shared_ptr<RegisterCall>& call, const
   }
   client_->Propose(
       WithTimestamp(std::move(body)), call->deadline,
-      [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
+      [this, call](const StatusOr<CommandResult>& result) {
         if (!result.ok()) return call->respond(result.status());
         const NodeId node(result->id);
-        if (self->CheckLeader().ok()) {
-          MutexLock lock(self->mutex_);
-          self->liveness_.OnRegister(node, self->Now());
-        }
-        call->respond(cluster::RegisterResponse{node, self->machine_->Current()->cluster_id});
+        if (CheckLeader().ok()) liveness_.OnRegister(node, Now());
+        call->respond(cluster::RegisterResponse{node, machine_->Current()->cluster_id});
       });
 }
 
 Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
-                               RegisterNode* command) {
-  MutexLock lock(mutex_);
+                               RegisterNode* command) const {
   if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
     const auto timeout = std::chrono::ceil<std::chrono::seconds>(options_.worker_alive_timeout);
     return MakeError(Reason::kUnavailable,
@@ -772,55 +678,48 @@ Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& c
   return OkStatus();
 }
 
-void Driver::Heartbeat(const cluster::HeartbeatRequest& request,
+void Driver::Heartbeat(cluster::HeartbeatRequest request,
                        Callback<cluster::HeartbeatResponse> done) {
-  if (stopped_) {
-    return done(MakeError(Reason::kShuttingDown, "the placement driver is shutting down"));
-  }
-  const Status leader = CheckLeader();
-  if (!leader.ok()) return done(leader);
+  executor_->PostUrgent(
+      [this, request = std::move(request), respond = Responder(std::move(done))]() mutable {
+        respond(RecordHeartbeat(request));
+      });
+}
+
+StatusOr<cluster::HeartbeatResponse> Driver::RecordHeartbeat(
+    const cluster::HeartbeatRequest& request) {
+  VECTRON_RETURN_IF_ERROR(CheckLeader());
   const CatalogPtr catalog = machine_->Current();
   const auto node = catalog->nodes.find(request.node);
   if (node == catalog->nodes.end()) {
-    if (!ready_) {
-      return done(MakeError(Reason::kUnavailable, "this placement member has not caught up yet"));
+    if (!is_ready_) {
+      return MakeError(Reason::kUnavailable, "this placement member has not caught up yet");
     }
-    return done(InvalidArgument(fmt::format("node {} is not registered", request.node.value())));
+    return InvalidArgument(fmt::format("node {} is not registered", request.node.value()));
   }
   if (node->second.state == cluster::NodeState::kRemoved) {
-    return done(InvalidArgument(
-        fmt::format("node {} was permanently removed from this cluster", request.node.value())));
+    return InvalidArgument(
+        fmt::format("node {} was permanently removed from this cluster", request.node.value()));
   }
-  const Status supported = CheckClusterVersionSupported(
-      "this node", request.versions, catalog->cluster_version, Reason::kInvalidArgument);
-  if (!supported.ok()) return done(supported);
+  VECTRON_RETURN_IF_ERROR(CheckClusterVersionSupported(
+      "this node", request.versions, catalog->cluster_version, Reason::kInvalidArgument));
+  if (liveness_.OnHeartbeat(request, Now())) WakeScheduler();
   cluster::HeartbeatResponse response{catalog->map_version};
-  bool has_updates = false;
-  {
-    MutexLock lock(mutex_);
-    has_updates = liveness_.OnHeartbeat(request, Now());
-    const auto transfers = transfers_.find(request.node);
-    if (transfers != transfers_.end()) response.transfers = transfers->second;
-  }
+  const auto transfers = transfers_.find(request.node);
+  if (transfers != transfers_.end()) response.transfers = transfers->second;
   CompletePending();
-  if (has_updates) WakeScheduler();
-  done(std::move(response));
+  return response;
 }
 
 void Driver::GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
-  client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
-                              const StatusOr<CatalogPtr>& catalog) mutable {
+  ReadCatalog(deadline, [this, respond = Responder(std::move(done))](
+                            const StatusOr<CatalogPtr>& catalog) mutable {
     if (!catalog.ok()) return respond(catalog.status());
-    const Status leader = self->CheckLeader();
+    const Status leader = CheckLeader();
     if (!leader.ok()) return respond(leader);
-    cluster::ClusterStatus status;
-    {
-      MutexLock lock(self->mutex_);
-      const ClusterView view = self->MakeView(**catalog);
-      const Plan plan = MakePlan(view, self->scheduler_options_, self->pins_.Active(self->Now()));
-      status = DescribeCluster(view, plan, self->liveness_, self->lags_, self->Now());
-    }
-    respond(std::move(status));
+    const ClusterView view = MakeView(**catalog);
+    const Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
+    respond(DescribeCluster(view, plan, liveness_, lags_, Now()));
   });
 }
 

@@ -1,13 +1,12 @@
 #pragma once
 
-#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include "base/mutex.h"
 #include "base/responder.h"
 #include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
@@ -25,26 +24,36 @@
 
 namespace vectron::placement {
 
-// The placement driver. Implements the Placement class; see placement.h for the contract. Callbacks
-// hold the Driver by shared_ptr, so a late response from the Raft host is safe.
-class Driver : public std::enable_shared_from_this<Driver> {
+// The placement driver. See placement.h for the contract.
+//
+// Threading: one serial executor owns all mutable state. The public methods post their work to it,
+// and so do the callbacks of the Raft host. Planning can take long, so heartbeats and new maps are
+// urgent tasks, which wait only for the task that is running. GetMap and WatchMap need no state of
+// the executor and run on the caller's thread.
+//
+// Stop drops the queued tasks and all later ones, so a task may refer to `this`. The Responder in a
+// dropped task fails its call.
+class Driver final : public Placement {
  public:
   Driver(const PlacementOptions& options, const PlacementEnvironment& environment);
+  ~Driver() override { Shutdown(); }
 
   Status Start();
-  void Stop(bool with_checkpoint);
+  void Stop() override;
 
   void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
-                        Callback<cluster::CollectionInfo> done);
-  void DropCollection(std::string name, Deadline deadline, Callback<bool> done);
-  void GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
-  void WatchMap(uint64_t known_version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
-  void ChangeCluster(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
+                        Callback<cluster::CollectionInfo> done) override;
+  void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
+  void GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) override;
+  void WatchMap(uint64_t known_version, Deadline deadline,
+                Callback<cluster::ClusterMapPtr> done) override;
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
+                     Callback<uint64_t> done) override;
   void Register(cluster::RegisterRequest request, Deadline deadline,
-                Callback<cluster::RegisterResponse> done);
-  void Heartbeat(const cluster::HeartbeatRequest& request,
-                 Callback<cluster::HeartbeatResponse> done);
-  void GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done);
+                Callback<cluster::RegisterResponse> done) override;
+  void Heartbeat(cluster::HeartbeatRequest request,
+                 Callback<cluster::HeartbeatResponse> done) override;
+  void GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
 
  private:
   struct CreateCall {
@@ -80,15 +89,22 @@ class Driver : public std::enable_shared_from_this<Driver> {
     return {environment_.clock->WallTimeMs(), std::move(body)};
   }
 
-  // Startup.
+  // A linearizable read whose callback runs on the executor. Thread-safe.
+  void ReadCatalog(Deadline deadline, Callback<CatalogPtr> done) const {
+    client_->Read(deadline, PostingTo(executor_, std::move(done)));
+  }
+
+  // Startup and shutdown.
+  // Stops the executor and the Raft group. Returns false if the group was not running.
+  bool Shutdown();
   void InitializeCluster();
   // Retries a linearizable read of the catalog until it succeeds. No cluster map is published to
   // watchers before that.
   void AwaitReady();
   void OnReady();
+  void OnMapChanged();
 
   // Background tasks: placement group membership and scheduling.
-  void ScheduleMaintenance(Duration delay);
   void RunMaintenance();
   // Fails the pending WatchMap calls if this member no longer receives catalog updates, so that the
   // callers switch to another member.
@@ -109,16 +125,17 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
   // Responds to the calls in `pending_` that have completed or timed out.
   void CompletePending();
+  // Calls CompletePending now and at `deadline`.
+  void CompletePendingBy(Deadline deadline);
   // Clears a collection's "change pending" flag (`pending_change_scope`) if the change has failed
   // or was started by an earlier leader.
   void AbortAbandonedChanges();
-  void UpdateMetrics(bool is_leader);
-  ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  ClusterView MakeView(const Catalog& catalog) const;
 
   // Requests from gateways, workers and operators.
-  Status RejectIfBusy();
+  Status RejectIfBusy() const;
   // Whether leadership is so recent that workers may not have reported yet.
-  bool IsNewLeader() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool IsNewLeader() const;
   void BeginCreation(const std::shared_ptr<CreateCall>& call);
   void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
   void OnCreated(const std::shared_ptr<CreateCall>& call, const StatusOr<CommandResult>& result);
@@ -140,44 +157,46 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // Updates `command` so that the registering node takes over the address of `holder`. Fails if
   // `holder` is alive.
   Status TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
-                         RegisterNode* command);
+                         RegisterNode* command) const;
+  StatusOr<cluster::HeartbeatResponse> RecordHeartbeat(const cluster::HeartbeatRequest& request);
 
   const PlacementOptions options_;
   const PlacementEnvironment environment_;
   const SchedulerOptions scheduler_options_;
-  PlacementMetrics metrics_;
+  // Shared with the callbacks of the Raft host, which may run after the driver is destroyed.
+  const std::shared_ptr<TimerQueue> executor_;
+  MapWatchers watchers_;
+  bool is_stopped_ = false;  // accessed only by the thread that stops the driver
+
+  // Constant after Start.
   std::string cluster_id_;  // used if this node initializes the cluster
-
   std::shared_ptr<CatalogMachine> machine_;
-  std::shared_ptr<GroupClient> client_;
-  std::atomic<bool> ready_{false};  // has read the initialized catalog at least once
-  std::atomic<bool> initializing_{false};
-  std::atomic<bool> stopped_{false};
+  std::unique_ptr<GroupClient> client_;
 
-  std::atomic<bool> wakeup_pending_{false};
-  std::atomic<bool> catching_up_{false};
-  std::atomic<bool> changing_members_{false};
-  std::atomic<bool> abort_in_flight_{false};
-  std::atomic<bool> update_in_flight_{false};  // an UpdateReplicas is in flight
-  std::atomic<bool> rerun_scheduler_{false};   // a scheduler run was requested during that update
-
-  Mutex leadership_mutex_;  // serializes CheckLeader; acquired before mutex_
-  Mutex mutex_;
-  Liveness liveness_ ABSL_GUARDED_BY(mutex_);
-  LagMeter lags_ ABSL_GUARDED_BY(mutex_);  // replication lag
-  PendingChanges pending_ ABSL_GUARDED_BY(mutex_);
-  std::optional<Leadership> leadership_ ABSL_GUARDED_BY(mutex_);
+  // Accessed only by the executor.
+  PlacementMetrics metrics_;
+  bool is_ready_ = false;  // has read the initialized catalog at least once
+  // At most one background operation of each kind is in flight.
+  struct {
+    bool initialization = false;
+    bool catch_up = false;
+    bool membership_change = false;
+    bool replica_update = false;
+    bool abort = false;
+  } in_flight_;
+  bool is_wakeup_pending_ = false;
+  bool should_rerun_scheduler_ = false;  // a run was requested during the replica update
+  Liveness liveness_;
+  LagMeter lags_;  // replication lag
+  PendingChanges pending_;
+  std::optional<Leadership> leadership_;
   // Shards that are exempt from rebalancing because an operator recently moved them.
-  PinTable pins_ ABSL_GUARDED_BY(mutex_);
+  PinTable pins_;
   // Leadership transfers to send in the next heartbeat responses.
-  std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
-  TimePoint next_scheduler_run_ ABSL_GUARDED_BY(mutex_);
-  TimePoint last_leader_check_ ABSL_GUARDED_BY(mutex_);  // when CheckLeader last ran
-
-  TimePoint leader_last_seen_;  // accessed only by RunMaintenance
-
-  TimerQueue timers_;
-  std::shared_ptr<MapWatchers> watchers_;
+  std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_;
+  TimePoint next_scheduler_run_;
+  TimePoint last_leader_check_;  // when CheckLeader last ran
+  TimePoint leader_last_seen_;
 };
 
 }  // namespace vectron::placement

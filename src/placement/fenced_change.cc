@@ -90,11 +90,13 @@ void FencedChange::Restart() {
     return respond_(MakeError(Reason::kUnavailable,
                               "timed out because of concurrent changes; nothing was changed"));
   }
-  environment_.client->Read(deadline_,
+  environment_.client->Read(
+      deadline_,
+      PostingTo<CatalogPtr>(environment_.executor,
                             [self = shared_from_this()](const StatusOr<CatalogPtr>& catalog) {
                               if (!catalog.ok()) return self->respond_(catalog.status());
                               self->Start(**catalog);
-                            });
+                            }));
 }
 
 }  // namespace vectron::placement

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/responder.h"
+#include "base/timer_queue.h"
 #include "placement/catalog.h"
 #include "placement/group_client.h"
 
@@ -23,12 +24,13 @@ namespace vectron::placement {
 // If a concurrent change interferes, the steps start over. Abandoning the change at any step is
 // safe, because the placement driver's leader clears any marks left over from step 1.
 //
-// One step runs at a time. The callback of the current step keeps this object alive.
+// All steps run on the executor. The callback of the current step keeps this object alive.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {
  public:
   struct Environment {
     const Clock* clock = nullptr;
-    std::shared_ptr<GroupClient> client;
+    GroupClient* client = nullptr;
+    std::shared_ptr<TimerQueue> executor;  // the client's
     // Waits until the shards of the given collections enforce their fences. For the errors, see
     // PendingChanges::AddFenceWait.
     std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;

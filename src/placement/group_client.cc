@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "base/responder.h"
 #include "placement/catalog_codec.h"
 
 namespace vectron::placement {
@@ -34,141 +35,111 @@ DiskSpaceUse SpaceUseOf(const Command& command) {
   return adds_data ? DiskSpaceUse::kAddData : DiskSpaceUse::kEssential;
 }
 
-}  // namespace
+// Whether a call that began at `start` and failed with `status` should be retried on this member.
+bool ShouldRetry(const GroupClient::Environment& environment, const Status& status, TimePoint start,
+                 Deadline deadline) {
+  const Reason reason = ReasonOf(status);
+  const bool is_transient = reason == Reason::kUnavailable || reason == Reason::kOutcomeUnknown ||
+                            (reason == Reason::kNotLeader &&
+                             LeaderHint(status).value_or(environment.self) == environment.self);
+  const TimePoint next = environment.clock->Now() + kCallRetryDelay;
+  if (!is_transient || next >= deadline) return false;
+  return next < start + kLeaderWait || environment.host->UnreachablePeers().empty();
+}
 
-struct GroupClient::ReadCall {
+// Has its own copy of the environment, because it may outlive the GroupClient.
+struct CatalogRead {
+  GroupClient::Environment environment;
   TimePoint start;
   Deadline deadline;
   Responder<CatalogPtr> respond;
 };
 
-struct GroupClient::ProposeCall {
-  ProposeCall(const Command& change, Deadline until, Callback<CommandResult> done)
-      : command(EncodeCommand(change)),
-        space_use(SpaceUseOf(change)),
-        deadline(until),
-        respond(std::move(done)) {}
-  // If the call is destroyed between two attempts, an earlier attempt may have been applied.
-  ~ProposeCall() {
-    if (maybe_applied && respond.pending()) {
-      respond(OutcomeUnknown("the placement driver is shutting down"));
-    }
-  }
+void TryRead(const std::shared_ptr<CatalogRead>& call) {
+  if (call->environment.executor->is_stopped()) return call->respond(ShuttingDown());
+  call->environment.host->ReadIndex(
+      kPlacementGroup, call->deadline, [call](const StatusOr<LogIndex>& index) {
+        Status status = index.status();
+        if (index.ok()) {
+          CatalogPtr catalog = call->environment.machine->Current();
+          if (!catalog->cluster_id.empty()) return call->respond(std::move(catalog));
+          status = MakeError(Reason::kUnavailable, "the cluster is being initialized");
+        }
+        if (!ShouldRetry(call->environment, status, call->start, call->deadline)) {
+          return call->respond(std::move(status));
+        }
+        call->environment.executor->RunAfter(kCallRetryDelay, [call] { TryRead(call); });
+      });
+}
 
-  const std::string command;
-  const DiskSpaceUse space_use;
-  WriteSession session;
-  TimePoint start;
-  const Deadline deadline;
-  bool maybe_applied = false;  // an earlier attempt's outcome is unknown
-  Responder<CommandResult> respond;
-};
+}  // namespace
 
 GroupClient::GroupClient(const Environment& environment, uint64_t session)
     : environment_(environment), session_(session) {}
 
-bool GroupClient::IsTransient(const Status& status) const {
-  switch (ReasonOf(status)) {
-    case Reason::kUnavailable:
-    case Reason::kOutcomeUnknown:
-      return true;
-    case Reason::kNotLeader: {
-      const std::optional<NodeId> leader = LeaderHint(status);
-      return !leader.has_value() || *leader == environment_.self;
-    }
-    default:
-      return false;
-  }
-}
-
-bool GroupClient::HasTimeToRetry(TimePoint start, Deadline deadline) const {
-  const TimePoint next = environment_.clock->Now() + kCallRetryDelay;
-  if (next >= deadline) return false;
-  return next < start + kLeaderWait || environment_.host->UnreachablePeers().empty();
-}
-
-void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) {
+void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) const {
   if (environment_.host->TryReadIndex(kPlacementGroup).has_value()) {
     CatalogPtr catalog = environment_.machine->Current();
     if (!catalog->cluster_id.empty()) return done(std::move(catalog));
   }
-  TryRead(std::make_shared<ReadCall>(
-      ReadCall{environment_.clock->Now(), deadline, Responder(std::move(done))}));
-}
-
-void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
-  if (stopped_) return call->respond(ShuttingDown());
-  environment_.host->ReadIndex(
-      kPlacementGroup, call->deadline,
-      [self = shared_from_this(), call](const StatusOr<LogIndex>& index) {
-        Status status = index.status();
-        if (index.ok()) {
-          CatalogPtr catalog = self->environment_.machine->Current();
-          if (!catalog->cluster_id.empty()) return call->respond(std::move(catalog));
-          status = MakeError(Reason::kUnavailable, "the cluster is being initialized");
-        }
-        const bool in_time = self->HasTimeToRetry(call->start, call->deadline);
-        if (!self->IsTransient(status) || !in_time) return call->respond(std::move(status));
-        self->environment_.timers->RunAfter(kCallRetryDelay, [self, call] { self->TryRead(call); });
-      });
+  TryRead(std::make_shared<CatalogRead>(
+      CatalogRead{environment_, environment_.clock->Now(), deadline, Responder(std::move(done))}));
 }
 
 void GroupClient::Propose(const Command& command, Deadline deadline, Callback<CommandResult> done) {
-  auto call = std::make_shared<ProposeCall>(command, deadline, std::move(done));
-  call->start = environment_.clock->Now();
+  std::string encoded = EncodeCommand(command);
   // Reject a command that cannot be decoded. Once committed, it would halt every replica.
-  const Status decodable = DecodeCommand(call->command).status();
-  if (!decodable.ok()) return call->respond(InvalidArgument(std::string(decodable.message())));
-  {
-    MutexLock lock(mutex_);
-    call->session = {session_, next_sequence_++, 0};
-    outstanding_.insert(call->session.sequence);
-  }
-  TryPropose(call);
+  const Status decodable = DecodeCommand(encoded).status();
+  if (!decodable.ok()) return done(InvalidArgument(std::string(decodable.message())));
+  const uint64_t sequence = next_sequence_++;
+  proposals_.emplace(sequence, ProposeCall{std::move(encoded), SpaceUseOf(command),
+                                           environment_.clock->Now(), deadline, std::move(done)});
+  TryPropose(sequence);
 }
 
-void GroupClient::TryPropose(const std::shared_ptr<ProposeCall>& call) {
-  if (stopped_) return Finish(call, ShuttingDown());
-  {
-    MutexLock lock(mutex_);
-    call->session.acked_below = *outstanding_.begin();
-  }
+void GroupClient::TryPropose(uint64_t sequence) {
+  ProposeCall& call = proposals_.at(sequence);
+  call.is_with_host = true;
+  const WriteSession session{session_, sequence, /*acked_below=*/proposals_.begin()->first};
   environment_.host->Propose(
-      kPlacementGroup, {call->session, call->command, call->space_use}, call->deadline,
-      [self = shared_from_this(), call](const StatusOr<consensus::ProposalResult>& applied) {
-        self->OnProposed(call, applied);
-      });
+      kPlacementGroup, {session, call.command, call.space_use}, call.deadline,
+      PostingTo<consensus::ProposalResult>(
+          environment_.executor,
+          [this, sequence](const auto& applied) { OnProposed(sequence, applied); }));
 }
 
-void GroupClient::OnProposed(const std::shared_ptr<ProposeCall>& call,
+void GroupClient::OnProposed(uint64_t sequence,
                              const StatusOr<consensus::ProposalResult>& applied) {
-  if (applied.ok()) return Finish(call, DecodeResult(applied->result));
+  if (applied.ok()) return Finish(sequence, DecodeResult(applied->result));
   const Status& status = applied.status();
-  if (IsOutcomeUnknown(status)) call->maybe_applied = true;
-  const bool in_time = HasTimeToRetry(call->start, call->deadline);
-  if (IsTransient(status) && in_time) {
-    environment_.timers->RunAfter(kCallRetryDelay,
-                                  [self = shared_from_this(), call] { self->TryPropose(call); });
-    return;
-  }
-  Finish(call, status);
+  ProposeCall& call = proposals_.at(sequence);
+  call.is_with_host = false;
+  if (IsOutcomeUnknown(status)) call.maybe_applied = true;
+  if (!ShouldRetry(environment_, status, call.start, call.deadline))
+    return Finish(sequence, status);
+  environment_.executor->RunAfter(kCallRetryDelay, [this, sequence] { TryPropose(sequence); });
 }
 
-void GroupClient::Finish(const std::shared_ptr<ProposeCall>& call, StatusOr<CommandResult> result) {
-  {
-    MutexLock lock(mutex_);
-    outstanding_.erase(call->session.sequence);
+void GroupClient::Stop() {
+  while (!proposals_.empty()) {
+    auto& [sequence, call] = *proposals_.begin();
+    if (call.is_with_host) call.maybe_applied = true;
+    Finish(sequence, ShuttingDown());
   }
+}
+
+void GroupClient::Finish(uint64_t sequence, StatusOr<CommandResult> result) {
+  ProposeCall call = std::move(proposals_.extract(sequence).mapped());
   const Reason reason = result.ok() ? Reason::kNone : ReasonOf(result.status());
   const bool had_no_effect = reason == Reason::kNotLeader || reason == Reason::kUnavailable ||
                              reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
                              reason == Reason::kMemoryFull || reason == Reason::kShuttingDown ||
                              reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
   // The last attempt had no effect, but an earlier one may have been applied.
-  if (call->maybe_applied && had_no_effect) {
+  if (call.maybe_applied && had_no_effect) {
     result = OutcomeUnknown(std::string(result.status().message()));
   }
-  call->respond(std::move(result));
+  call.done(std::move(result));
 }
 
 }  // namespace vectron::placement

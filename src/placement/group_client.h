@@ -1,14 +1,12 @@
 #pragma once
 
-#include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
-#include <set>
 #include <string>
 
+#include "base/callback.h"
 #include "base/clock.h"
-#include "base/mutex.h"
-#include "base/responder.h"
 #include "base/timer_queue.h"
 #include "consensus/host.h"
 #include "placement/catalog.h"
@@ -19,14 +17,16 @@ namespace vectron::placement {
 // Reads and modifies the catalog (the cluster's metadata) through this node's member of the
 // placement driver's Raft group. Retries a call, at most until its deadline, if the group has no
 // leader or the outcome of a proposal is unknown. Each change carries a session id and a sequence
-// number, so it is applied at most once however often it is proposed. Thread-safe. Calls that are
-// in flight on destruction fail with SHUTTING_DOWN.
-class GroupClient : public std::enable_shared_from_this<GroupClient> {
+// number, so it is applied at most once however often it is proposed.
+//
+// Read is thread-safe. Propose must be called on the executor, and its callback runs there. The
+// owner must stop the executor and then call Stop.
+class GroupClient {
  public:
   struct Environment {
     const Clock* clock = nullptr;
     consensus::Host* host = nullptr;
-    TimerQueue* timers = nullptr;
+    std::shared_ptr<TimerQueue> executor;
     std::shared_ptr<CatalogMachine> machine;
     NodeId self;
   };
@@ -35,8 +35,8 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
   GroupClient(const Environment& environment, uint64_t session);
 
   // Linearizable read of the catalog; waits until the cluster is initialized. Fails with
-  // UNAVAILABLE at the deadline.
-  void Read(Deadline deadline, Callback<CatalogPtr> done);
+  // UNAVAILABLE at the deadline. `done` runs on any thread.
+  void Read(Deadline deadline, Callback<CatalogPtr> done) const;
 
   // Proposes `command`. Errors:
   // - The error that ApplyCommand returned, if the command was committed but rejected.
@@ -44,29 +44,29 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
   // - NOT_LEADER (with a leader hint), OVERLOADED, DISK_FULL or UNAVAILABLE, if it was not applied.
   void Propose(const Command& command, Deadline deadline, Callback<CommandResult> done);
 
-  // Fails calls that are waiting to retry, and all future calls, with SHUTTING_DOWN.
-  void Stop() { stopped_ = true; }
+  // Fails the proposals in flight: with OUTCOME_UNKNOWN if they may have been applied, and
+  // otherwise with SHUTTING_DOWN. Their callbacks run on the calling thread.
+  void Stop();
 
  private:
-  struct ReadCall;
-  struct ProposeCall;
+  struct ProposeCall {
+    std::string command;
+    DiskSpaceUse space_use;
+    TimePoint start;
+    Deadline deadline;
+    Callback<CommandResult> done;
+    bool is_with_host = false;   // an attempt is in progress
+    bool maybe_applied = false;  // an earlier attempt's outcome is unknown
+  };
 
-  void TryRead(const std::shared_ptr<ReadCall>& call);
-  void TryPropose(const std::shared_ptr<ProposeCall>& call);
-  void OnProposed(const std::shared_ptr<ProposeCall>& call,
-                  const StatusOr<consensus::ProposalResult>& applied);
-  // Whether a retry on this member may succeed soon.
-  bool IsTransient(const Status& status) const;
-  // Whether a call that began at `start` has time for another attempt on this member.
-  bool HasTimeToRetry(TimePoint start, Deadline deadline) const;
-  void Finish(const std::shared_ptr<ProposeCall>& call, StatusOr<CommandResult> result);
+  void TryPropose(uint64_t sequence);
+  void OnProposed(uint64_t sequence, const StatusOr<consensus::ProposalResult>& applied);
+  void Finish(uint64_t sequence, StatusOr<CommandResult> result);
 
   const Environment environment_;
   const uint64_t session_;
-  std::atomic<bool> stopped_{false};
-  Mutex mutex_;
-  uint64_t next_sequence_ ABSL_GUARDED_BY(mutex_) = 1;
-  std::set<uint64_t> outstanding_ ABSL_GUARDED_BY(mutex_);  // sequence numbers in flight
+  uint64_t next_sequence_ = 1;
+  std::map<uint64_t, ProposeCall> proposals_;  // in flight, by sequence number
 };
 
 }  // namespace vectron::placement

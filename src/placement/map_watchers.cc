@@ -45,8 +45,7 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
                          {{"retry_after_ms", "1000"}});
     } else {
       const uint64_t id = next_id_++;
-      const auto timer =
-          timers_->RunAt(deadline, [self = shared_from_this(), id] { self->Expire(id); });
+      const auto timer = timers_->RunAt(deadline, [this, id] { Expire(id); });
       waiters_.emplace(id, Waiter{known_version, Responder(std::move(done)), timer});
       return;
     }

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <map>
-#include <memory>
 
 #include "base/clock.h"
 #include "base/mutex.h"
@@ -14,9 +13,10 @@ namespace vectron::placement {
 
 // Holds the pending WatchMap calls (long polls for a newer cluster map). Thread-safe; callbacks run
 // with no locks held.
-class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
+class MapWatchers {
  public:
-  // `timers` must outlive this object. `count_max` limits the number of pending calls.
+  // `timers` must outlive this object, and be stopped before it is destroyed. `count_max` limits
+  // the number of pending calls.
   MapWatchers(TimerQueue* timers, size_t count_max) : timers_(timers), count_max_(count_max) {}
 
   // Sends `map` to the watchers whose `known_version` is older. Does nothing if `map` is not newer

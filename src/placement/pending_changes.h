@@ -25,7 +25,7 @@ namespace vectron::placement {
 // marks the collection as changing by setting its `pending_change_scope` (see fencing.h).
 //
 // Not thread-safe. The owner calls CollectFinished after each state change and runs the returned
-// callbacks with no locks held.
+// callbacks, which may add further requests.
 class PendingChanges {
  public:
   using Completions = std::vector<std::function<void()>>;

@@ -92,8 +92,9 @@ class Placement : public cluster::PlacementApi {
   // host a new member.
   static Status Destroy(const std::string& dir, consensus::Host* host);
 
-  // Fails pending calls with SHUTTING_DOWN, stops the group and writes a checkpoint. Idempotent.
-  // The destructor does the same but skips the checkpoint.
+  // Fails pending calls with SHUTTING_DOWN or OUTCOME_UNKNOWN, stops the group and writes a
+  // checkpoint. Idempotent, but only one thread may call it. The destructor does the same but skips
+  // the checkpoint.
   virtual void Stop() = 0;
 };
 

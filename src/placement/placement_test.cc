@@ -391,7 +391,7 @@ TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
       [&](auto done) { placement_->GetMap(DeadlineAfter(milliseconds(100)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Heartbeat({NodeId(1), 0, {}}).status()), Reason::kNotLeader);
-  auto created = StartCreate(Config("a"));
+  auto created = SendCreate(Config("a"));
   EXPECT_EQ(created.wait_for(milliseconds(100)), std::future_status::timeout);
   host_->SetIsLeader(kPlacementGroup, true);
   HeartbeatAsLeader(NodeId(1));
@@ -518,6 +518,23 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
     MutexLock lock(mutex);
     never_notified.WaitFor(mutex, milliseconds(20));
   }
+}
+
+TEST_F(PlacementTest, HeartbeatsAndMapReadsDoNotQueueBehindPlanning) {
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  slow_host().HoldNextResponse();  // blocks the driver's executor
+  std::vector<std::string> responses;
+  std::promise<void> planned;
+  placement_->GetStatus(DeadlineAfter(seconds(10)), [&](const auto&) {
+    responses.push_back("status");
+    planned.set_value();
+  });
+  placement_->Heartbeat({NodeId(1), 0, {}}, [&](const auto&) { responses.push_back("heartbeat"); });
+  EXPECT_EQ(Map()->nodes.size(), 1u);
+  slow_host().Release();
+  planned.get_future().wait();
+  placement_->Stop();
+  EXPECT_EQ(responses, (std::vector<std::string>{"heartbeat", "status"}));
 }
 
 TEST_F(PlacementTest, CorruptCheckpointFailsStart) {

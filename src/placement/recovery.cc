@@ -66,12 +66,15 @@ StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string&
 
 // Proposes `command`, with retries, because the surviving replica must first elect itself leader
 // and replay its log. Retrying is safe because the command is idempotent.
-Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, GroupClient* client) {
+Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, TimerQueue* executor,
+                       GroupClient* client) {
   Status status;
   for (int attempt = 0; attempt < kRecoveryAttemptsMax; ++attempt) {
     status = SyncCall<CommandResult>([&](Callback<CommandResult> done) {
-               client->Propose({clock.WallTimeMs(), command}, clock.Now() + kRecoveryAttemptTimeout,
-                               std::move(done));
+               executor->Post([&command, &clock, client, done = std::move(done)]() mutable {
+                 client->Propose({clock.WallTimeMs(), command},
+                                 clock.Now() + kRecoveryAttemptTimeout, std::move(done));
+               });
              }).status();
     if (status.ok()) break;
   }
@@ -160,14 +163,13 @@ Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& o
   VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
       {.group = kPlacementGroup, .self = command.member.replica, .recovered_from = options.self},
       machine));
-  TimerQueue timers("recovery", *environment.clock);
-  const auto client = std::make_shared<GroupClient>(
-      GroupClient::Environment{environment.clock, environment.host, &timers, machine, options.node},
-      options.seed | 1);
-  Status status = ProposeRecovery(command, *environment.clock, client.get());
-  client->Stop();
+  const auto executor = std::make_shared<TimerQueue>("recovery", *environment.clock);
+  GroupClient client({environment.clock, environment.host, executor, machine, options.node},
+                     options.seed | 1);
+  Status status = ProposeRecovery(command, *environment.clock, executor.get(), &client);
+  executor->Stop();
+  client.Stop();
   status.Update(environment.host->StopGroup(kPlacementGroup));
-  timers.Stop();
   return status.ok() ? machine->WriteCheckpoint() : status;
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/sync_call.h"
+#include "base/testing/eventually.h"
 #include "base/thread.h"
 #include "consensus/testing/fake_host.h"
 #include "placement/placement.h"
@@ -81,12 +82,19 @@ class PlacementFixture : public ::testing::Test {
       placement_->CreateCollection({config}, DeadlineAfter(timeout), std::move(done));
     });
   }
-  std::future<StatusOr<cluster::CollectionInfo>> StartCreate(
+  std::future<StatusOr<cluster::CollectionInfo>> SendCreate(
       CollectionConfig config, Duration timeout = std::chrono::seconds(10)) {
     auto promise = std::make_shared<std::promise<StatusOr<cluster::CollectionInfo>>>();
     placement_->CreateCollection({std::move(config)}, DeadlineAfter(timeout),
                                  [promise](auto info) { promise->set_value(std::move(info)); });
     return promise->get_future();
+  }
+  // Returns once the collection is in the map, without waiting for its shards to have leaders.
+  std::future<StatusOr<cluster::CollectionInfo>> StartCreate(
+      const CollectionConfig& config, Duration timeout = std::chrono::seconds(10)) {
+    auto created = SendCreate(config, timeout);
+    EXPECT_TRUE(Eventually([&] { return Map()->collections.contains(config.name); }));
+    return created;
   }
   StatusOr<bool> Drop(const std::string& name) {
     return SyncCall<bool>([&](auto done) {
