@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "concurrent_searcher.h"
 #include "data_set.h"
@@ -147,7 +147,7 @@ class ChurnBenchmark {
   }
 
   std::unique_ptr<index::VectorIndex> MakeIndex() const {
-    index::IndexOptions options;
+    index::IndexOptions options{.runtime = &SystemRuntime()};
     options.dimension = static_cast<uint32_t>(base_.dimension());
     auto index = index::VectorIndex::Create(options);
     VECTRON_CHECK_OK(index);
@@ -166,7 +166,7 @@ class ChurnBenchmark {
     const auto index = MakeIndex();
     const double start = Seconds(ClockType::kProcess);
     for (size_t i = 0; i < arguments_.count; ++i) Put(round * arguments_.count + i, index.get());
-    RunInParallel("build", arguments_.threads + 1, [&](int) {
+    SystemRuntime().RunInParallel("build", arguments_.threads + 1, [&](int) {
       while (index->IndexPending(64) > 0) {
       }
     });
@@ -207,7 +207,7 @@ class ChurnBenchmark {
       background_.push_back(std::make_unique<Thread>("link", ThreadPriority::kNormal, [this] {
         while (!stop_) {
           // Sleep so that idling is not counted as CPU time.
-          if (!RunIndexingStep()) SleepUntil(SystemClock().Now() + kIdleSleep);
+          if (!RunIndexingStep()) SystemRuntime().SleepFor(kIdleSleep);
         }
       }));
     }
@@ -225,7 +225,7 @@ class ChurnBenchmark {
     for (int idle = 0; idle < kIdlePolls;) {
       const bool made_progress = RunIndexingStep();
       idle = made_progress || index_->Stats().unindexed_vector_count > 0 ? 0 : idle + 1;
-      if (!made_progress) SleepUntil(SystemClock().Now() + kIdleSleep);
+      if (!made_progress) SystemRuntime().SleepFor(kIdleSleep);
     }
   }
 
@@ -281,7 +281,7 @@ class ChurnBenchmark {
     const index::IndexStats stats = index.Stats();
     IndexMeasurement state{0, stats.memory_bytes, std::vector<double>(queries_.size())};
     std::atomic<size_t> next{0};
-    RunInParallel("recall", arguments_.threads + 1, [&](int) {
+    SystemRuntime().RunInParallel("recall", arguments_.threads + 1, [&](int) {
       for (size_t i = next++; i < queries_.size(); i = next++) {
         state.recalls[i] = RecallOf(index, i);
       }

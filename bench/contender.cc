@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "hnswlib_index.h"
 
@@ -12,7 +13,7 @@ namespace vectron::bench {
 
 Contender BuildVectron(const BuildOptions& options, const DataSet& data,
                        std::shared_ptr<index::VectorIndex>* index) {
-  index::IndexOptions index_options;
+  index::IndexOptions index_options{.runtime = &SystemRuntime()};
   index_options.dimension = static_cast<uint32_t>(data.dimension);
   index_options.metric = data.metric;
   index_options.quantization = options.quantization;
@@ -29,7 +30,7 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
     VECTRON_CHECK_OK(built->Put({data.Row(i), data.dimension}, i));
   }
   result.put_seconds = Seconds(options.clock_type) - start;
-  RunInParallel("build", options.threads, [&](int) {
+  SystemRuntime().RunInParallel("build", options.threads, [&](int) {
     while (built->IndexPending(64) > 0) {
     }
   });
@@ -61,7 +62,7 @@ Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
   // hnswlib needs its first element before the others are added in parallel.
   index->Add(data.Row(0), 0);
   std::atomic<size_t> next{1};
-  RunInParallel("build", options.threads, [&](int) {
+  SystemRuntime().RunInParallel("build", options.threads, [&](int) {
     for (size_t i = next.fetch_add(1); i < data.count(); i = next.fetch_add(1)) {
       index->Add(data.Row(i), static_cast<uint32_t>(i));
     }

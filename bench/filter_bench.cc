@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "data_set.h"
 #include "filter_sets.h"
@@ -55,7 +56,7 @@ bool RestoreVectors(const DataSet& data, index::VectorIndex* index) {
 // Loads the checkpoint if it exists. Otherwise builds the index and writes the checkpoint.
 StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& arguments,
                                                           const DataSet& data) {
-  index::IndexOptions options;
+  index::IndexOptions options{.runtime = &SystemRuntime()};
   options.dimension = static_cast<uint32_t>(data.dimension);
   struct stat stat {};
   if (!arguments.checkpoint.empty() && ::stat(arguments.checkpoint.c_str(), &stat) == 0) {
@@ -68,7 +69,7 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
   for (size_t i = 0; i < data.count(); ++i) {
     VECTRON_RETURN_IF_ERROR(index->Put({data.Row(i), data.dimension}, i).status());
   }
-  RunInParallel("build", arguments.threads, [&](int) {
+  SystemRuntime().RunInParallel("build", arguments.threads, [&](int) {
     while (index->IndexPending(64) > 0) {
     }
   });

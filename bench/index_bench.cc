@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "contender.h"
 #include "data_set.h"
@@ -152,7 +153,7 @@ double MeasureQps(int threads, ClockType clock_type, const DataSet& data,
   std::atomic<size_t> searches{0};
   const double start = Seconds(clock_type);
   const double end = Seconds(ClockType::kWall) + kScalingSeconds;
-  RunInParallel("search", threads, [&](int thread) {
+  SystemRuntime().RunInParallel("search", threads, [&](int thread) {
     std::vector<uint32_t> labels;
     const size_t count = data.query_count();
     const size_t first = count / static_cast<size_t>(threads) * static_cast<size_t>(thread);

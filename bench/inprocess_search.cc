@@ -33,6 +33,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/runtime.h"
 #include "contender.h"
 #include "data_set.h"
 #include "net/grpc/grpc_server.h"
@@ -115,8 +116,9 @@ Status Run(char** argv) {
   std::unique_ptr<net::GrpcServer> server;
   if (vectron_index != nullptr) {
     service = std::make_unique<SearchService>(*vectron_index);
-    VECTRON_ASSIGN_OR_RETURN(server,
-                             net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {service.get()}));
+    VECTRON_ASSIGN_OR_RETURN(
+        server,
+        net::GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"}, {service.get()}));
   }
   fmt::print(
       "{{\"points\": {}, \"dimension\": {}, \"threads\": {}, \"seconds\": {:.3f}, "

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "cluster/peer/worker_service.h"
 #include "cluster/peer/worker_stubs.h"
 #include "net/grpc/client/unary_client_call.h"
@@ -80,7 +81,8 @@ class EmptyService final : public net::Service {
   cluster::WorkerService service(&hello);
   NoopWorker worker;
   service.Attach(&worker);
-  auto server = net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&empty, &service});
+  auto server =
+      net::GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"}, {&empty, &service});
   VECTRON_CHECK_OK(server);
   const std::string address = (*server)->address() + "\n";
   VECTRON_CHECK(write(fd, address.data(), address.size()) > 0);
@@ -184,14 +186,14 @@ int Run(int argc, char** argv) {
   std::string address(64, '\0');
   address.resize(static_cast<size_t>(read(pipe_ends[0], address.data(), address.size())) - 1);
 
-  auto channels = cluster::PeerChannels::Start({});
+  auto channels = cluster::PeerChannels::Start(&SystemRuntime(), {});
   VECTRON_CHECK_OK(channels);
   cluster::PeerDirectory directory;
   directory.Set({.node = NodeId(1), .addresses = {.internal = address}});
   cluster::WorkerStubs stubs(channels->get(), &directory);
   cluster::WorkerApi* const worker = stubs.Find(NodeId(1));
   const auto channel = *(*channels)->NewChannel(address);
-  const auto deadline = [] { return SystemClock().Now() + std::chrono::seconds(10); };
+  const auto deadline = [] { return SystemRuntime().Now() + std::chrono::seconds(10); };
 
   SearchQuery query{.vector = std::vector<float>(dimension, 0.5f), .k = 10};
   query.params.set_ef(64);

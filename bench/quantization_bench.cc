@@ -16,6 +16,7 @@
 #include <ctime>
 #include <numeric>
 
+#include "base/runtime.h"
 #include "data_set.h"
 #include "index/hnsw_index.h"
 #include "index/search_trace.h"
@@ -82,7 +83,7 @@ StatusOr<std::string> MeasureSearches(const index::VectorIndex& index, const Dat
 }
 
 Status Measure(Quantization quantization, uint32_t ef, DataSet* data) {
-  index::IndexOptions options;
+  index::IndexOptions options{.runtime = &SystemRuntime()};
   options.dimension = static_cast<uint32_t>(data->dimension);
   options.metric = data->metric;
   options.quantization = quantization;

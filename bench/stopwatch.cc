@@ -2,13 +2,13 @@
 
 #include <time.h>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 
 namespace vectron::bench {
 
 double Seconds(ClockType clock_type) {
   if (clock_type == ClockType::kWall) {
-    return std::chrono::duration<double>(SystemClock().Now().time_since_epoch()).count();
+    return std::chrono::duration<double>(SystemRuntime().Now().time_since_epoch()).count();
   }
   timespec time{};
   clock_gettime(

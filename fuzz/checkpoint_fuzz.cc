@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/random.h"
+#include "base/runtime.h"
 #include "fuzz_target.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/vector_index.h"
@@ -62,7 +63,7 @@ class GeneratedVectors final : public VectorSource {
 };
 
 IndexOptions OptionsOf(uint8_t option_bits) {
-  IndexOptions options;
+  IndexOptions options{.runtime = &vectron::SystemRuntime()};
   options.metric = vectron::kMetrics[option_bits / 2 % 4];
   options.quantization = kQuantizations[(option_bits >> kQuantizationShift) % 4];
   // Low-bit codes need more than 64 dimensions.

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/runtime.h"
 #include "fuzz_target.h"
 #include "net/grpc/client/client_session.h"
 #include "net/grpc/http2_session.h"
@@ -87,7 +88,8 @@ std::string ServerResponses(bool with_message) {
                         // A dummy pointer is enough: the session copies `call` into its events but
                         // never dereferences it.
                         auto* const call = reinterpret_cast<vectron::net::ServerCall*>(&streams);
-                        streams.push_back(std::make_unique<Http2Stream>(call, id, 1 << 20));
+                        streams.push_back(std::make_unique<Http2Stream>(
+                            call, id, 1 << 20, vectron::SystemRuntime().Now()));
                         return streams.back().get();
                       });
   Client client;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/runtime.h"
 #include "fuzz_target.h"
 #include "net/grpc/http2_session.h"
 #include "net/grpc/status.h"
@@ -29,7 +30,8 @@ constexpr size_t kReceivedBytesMax = 1 << 18;
 // dereferences that pointer.
 struct Call {
   explicit Call(int32_t id)
-      : stream(reinterpret_cast<vectron::net::ServerCall*>(this), id, kMessageBytesMax) {}
+      : stream(reinterpret_cast<vectron::net::ServerCall*>(this), id, kMessageBytesMax,
+               vectron::SystemRuntime().Now()) {}
 
   Http2Stream stream;
   std::string message;

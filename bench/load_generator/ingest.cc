@@ -10,7 +10,7 @@
 
 #include "ack_log.h"
 #include "base/mutex.h"
-#include "base/random.h"
+#include "base/runtime.h"
 #include "cli/client.h"
 #include "cli/json_output.h"
 #include "progress.h"
@@ -54,7 +54,7 @@ class Ingester {
       : options_(options),
         file_(file),
         row_end_(options.row_count == 0 ? file.count() : options.first_row + options.row_count),
-        session_(RandomSeed() | 1) {
+        session_(SystemRuntime().NewSeed() | 1) {
     for (int i = 0; i < options.load.client_count; ++i) {
       clients_.push_back(std::make_unique<ClientState>(options.server));
     }
@@ -127,7 +127,7 @@ class Ingester {
   }
 
   Status Send(ClientState* state, uint64_t sequence) {
-    const TimePoint start = SystemClock().Now();
+    const TimePoint start = SystemRuntime().Now();
     for (int attempt = 0;; ++attempt) {
       state->request.mutable_session()->set_acked_below(AckedBelow(sequence));
       const Status status =
@@ -141,7 +141,7 @@ class Ingester {
                                            ? kOverloadedRetryTimeout
                                        : IsTransientError(status) ? options_.retry_timeout
                                                                   : milliseconds(0);
-      const TimePoint next = SystemClock().Now() + RetryAfter(status, attempt);
+      const TimePoint next = SystemRuntime().Now() + RetryAfter(status, attempt);
       if (next > start + retry_limit) {
         MarkFinished(sequence);  // The batch is abandoned and never sent again.
         return status;
@@ -150,7 +150,7 @@ class Ingester {
         MutexLock lock(mutex_);
         ++retry_count_;
       }
-      SleepUntil(next);
+      SystemRuntime().SleepFor(next - SystemRuntime().Now());
     }
   }
 
@@ -258,7 +258,7 @@ StatusOr<v1::Stats> WaitIndexed(const IngestOptions& options, cli::Client* clien
     }
     progress->Update(stats.indexed_vector_count());
     if (stats.unindexed_vector_count() == 0) return stats;
-    SleepUntil(SystemClock().Now() + kIndexPollPeriod);
+    SystemRuntime().SleepFor(kIndexPollPeriod);
   }
 }
 
@@ -279,7 +279,7 @@ Status RunIngest(const IngestOptions& options) {
   }
   Ingester ingester(options, file);
   VECTRON_RETURN_IF_ERROR(ingester.WaitConnected());
-  const TimePoint start = SystemClock().Now();
+  const TimePoint start = SystemRuntime().Now();
   LoadOptions load = options.load;
   load.op_count = ingester.batch_count();
   load.ops_per_second = options.points_per_second / options.batch_size;
@@ -290,7 +290,7 @@ Status RunIngest(const IngestOptions& options) {
                            }));
   progress.reset();
   const auto seconds_since_start = [start] {
-    return std::chrono::duration<double>(SystemClock().Now() - start).count();
+    return std::chrono::duration<double>(SystemRuntime().Now() - start).count();
   };
   const double acked_seconds = seconds_since_start();
   cli::JsonOutput json;

@@ -9,6 +9,7 @@
 #include <memory>
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "process_stats.h"
 
@@ -53,18 +54,18 @@ void RunClient(const LoadOptions& options, int client, TimePoint start,
   while (!state->stop.load(std::memory_order_relaxed)) {
     const uint64_t index = state->next.fetch_add(1, std::memory_order_relaxed);
     if (index >= count) return;
-    TimePoint begin = SystemClock().Now();
+    TimePoint begin = SystemRuntime().Now();
     if (options.ops_per_second > 0) {
       begin = start + std::chrono::duration_cast<Duration>(std::chrono::duration<double>(
                           static_cast<double>(index) / options.ops_per_second));
       if (begin >= end) return;
-      SleepUntil(begin);
+      SystemRuntime().SleepFor(begin - SystemRuntime().Now());
     } else if (begin >= end) {
       return;
     }
     const Status status = operation(client, index);
     if (status.ok()) {
-      result->latency.Record(SystemClock().Now() - begin);
+      result->latency.Record(SystemRuntime().Now() - begin);
       ++result->ok_count;
     } else {
       result->errors.Add(status);
@@ -123,7 +124,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   LoadState state;
   std::vector<ClientResult> parts(client_count);
   std::vector<std::unique_ptr<Thread>> threads;
-  const TimePoint start = SystemClock().Now();
+  const TimePoint start = SystemRuntime().Now();
   for (size_t i = 0; i < client_count; ++i) {
     threads.push_back(std::make_unique<Thread>(
         fmt::format("client-{}", i), ThreadPriority::kNormal,
@@ -131,7 +132,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   }
   for (auto& thread : threads) thread->Join();
   LoadResult result;
-  result.elapsed = SystemClock().Now() - start;
+  result.elapsed = SystemRuntime().Now() - start;
   result.client_cpu = OwnCpuTime() - client_cpu_before;
   for (const ClientResult& part : parts) {
     result.latency.Merge(part.latency);

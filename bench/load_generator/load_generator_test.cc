@@ -9,6 +9,7 @@
 #include <fstream>
 
 #include "base/random.h"
+#include "base/runtime.h"
 #include "base/testing/temp_dir.h"
 #include "ground_truth.h"
 #include "latency_histogram.h"
@@ -53,8 +54,8 @@ TEST(LatencyHistogramTest, RecordsExtremeDurationsAndMerges) {
 TEST(ProcessStatsTest, MeasuresOwnCpuTimeAndFailsForDeadProcess) {
   const auto before = ProcessCpuTime(getpid());
   ASSERT_TRUE(before.ok()) << before.status();
-  const TimePoint end = SystemClock().Now() + milliseconds(60);
-  while (SystemClock().Now() < end) {
+  const TimePoint end = SystemRuntime().Now() + milliseconds(60);
+  while (SystemRuntime().Now() < end) {
   }
   EXPECT_GT(*ProcessCpuTime(getpid()), *before);
   EXPECT_FALSE(ProcessCpuTime(0x7ffffff0).ok());

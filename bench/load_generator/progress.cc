@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "base/runtime.h"
+
 namespace vectron::bench {
 namespace {
 
@@ -27,20 +29,20 @@ Progress::Progress(std::string label, std::string unit, uint64_t total, bool qui
       total_(total),
       quiet_(quiet),
       terminal_(isatty(STDERR_FILENO) == 1),
-      start_(SystemClock().Now()),
+      start_(SystemRuntime().Now()),
       next_draw_(start_ + (terminal_ ? kRedrawPeriod : kLogLinePeriod)) {}
 
 Progress::~Progress() {
   MutexLock lock(mutex_);
   if (quiet_) return;
-  Draw(SystemClock().Now());
+  Draw(SystemRuntime().Now());
   if (terminal_) fmt::print(stderr, "\n");
 }
 
 void Progress::Update(uint64_t done) {
   MutexLock lock(mutex_);
   done_ = std::max(done_, done);
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = SystemRuntime().Now();
   if (quiet_ || now < next_draw_) return;
   next_draw_ = now + (terminal_ ? kRedrawPeriod : kLogLinePeriod);
   Draw(now);

@@ -4,6 +4,7 @@
 #include <openssl/err.h>
 
 #include "auth/session.h"
+#include "base/runtime.h"
 #include "gateway/testing/gateway_fixture.h"
 
 namespace vectron::auth {
@@ -11,7 +12,7 @@ namespace {
 
 class AccessControlTest : public gateway::GatewayFixture {
  protected:
-  AccessControl without_keys_{{.clock = &SystemClock()}};
+  AccessControl without_keys_{{.clock = &SystemRuntime()}};
 };
 
 TEST_F(AccessControlTest, RequestsDuringStartupReportProgress) {
@@ -51,7 +52,7 @@ TEST_F(AccessControlTest, RequiringCredentialsEndsAnonymousSessions) {
 }
 
 TEST_F(AccessControlTest, ForgedTokenLeavesNoOpenSslErrorOnTheThread) {
-  AccessControl control({.clock = &SystemClock(), .api_key = "secret"});
+  AccessControl control({.clock = &SystemRuntime(), .api_key = "secret"});
   // The JWT's header decodes to {"alg":"RS256"}.
   EXPECT_FALSE(control.Authenticate({"eyJhbGciOiJSUzI1NiJ9.e30.AAAA", "", "", ""}).ok());
   EXPECT_EQ(ERR_peek_error(), 0u);

@@ -10,7 +10,6 @@ vectron_library(vectron_backup
     job_queue.cc
     manifest.cc
     object_store.cc
-    periodic_task.cc
     repository.cc
     reshard.cc
     restore_backup.cc

@@ -12,7 +12,6 @@
 #include "backup/create_backup.h"
 #include "backup/directory_store.h"
 #include "backup/job_queue.h"
-#include "backup/periodic_task.h"
 #include "backup/repository.h"
 #include "backup/restore_backup.h"
 #include "backup/retention.h"
@@ -20,7 +19,7 @@
 #include "backup/staging_collection.h"
 #include "backup/streams.h"
 #include "base/logging.h"
-#include "base/random.h"
+#include "base/periodic_task.h"
 #include "base/sha256.h"
 #include "storage/files.h"
 
@@ -147,17 +146,17 @@ void CollectGarbageAfterJob(Job* job, Repository* repository) {
 
 class BackupEngineImpl final : public BackupEngine {
  public:
-  BackupEngineImpl(EngineOptions options, Repositories repositories, const Clock* clock,
+  BackupEngineImpl(EngineOptions options, Repositories repositories, Runtime* runtime,
                    MetricsRegistry* metrics)
       : options_(std::move(options)),
         repositories_(std::move(repositories)),
-        clock_(*clock),
+        runtime_(*runtime),
         last_success_gauges_(prometheus::BuildGauge()
                                  .Name("vectron_backup_last_success_timestamp_seconds")
                                  .Help("The oldest of the collections' newest good backups in the "
                                        "target; 0 if there is none")
                                  .Register(*metrics)),
-        jobs_(clock, metrics) {
+        jobs_(runtime, metrics) {
     for (const auto& [name, url] : options_.targets) last_success_gauges_.Add({{"target", name}});
   }
   ~BackupEngineImpl() override { Stop(); }
@@ -170,16 +169,18 @@ class BackupEngineImpl final : public BackupEngine {
     // A restore holds a lease on the temporary (staging) collection that it fills. The reaper drops
     // staging collections whose lease has expired.
     reaper_task_.emplace(
-        "restore-reaper", options_.lease / 6,
+        &runtime_, PeriodicTask::Options{"restore-reaper", options_.lease / 6},
         [reaper = StagingReaper(&cluster_, options_.lease)]() mutable { reaper.Run(); });
-    gc_task_.emplace("backup-gc", options_.gc_period, [this] { CollectAllGarbage(); });
+    gc_task_.emplace(&runtime_, PeriodicTask::Options{"backup-gc", options_.gc_period},
+                     [this] { CollectAllGarbage(); });
     state_ = State::kServing;
     metrics_task_.emplace(
-        "backup-metrics", options_.gc_period,
+        &runtime_,
+        PeriodicTask::Options{
+            .name = "backup-metrics", .period = options_.gc_period, .runs_at_start = true},
         [this] {
           for (const auto& [name, repository] : repositories_) UpdateLastSuccess(name);
-        },
-        PeriodicTask::FirstRun::kNow);
+        });
   }
 
   void Stop() override {
@@ -340,9 +341,9 @@ class BackupEngineImpl final : public BackupEngine {
   }
 
   std::string GenerateBackupName() const {
-    const absl::Time now = absl::FromUnixMillis(clock_.WallTimeMs());
+    const absl::Time now = absl::FromUnixMillis(runtime_.WallTimeMs());
     return fmt::format("{}-{:08x}", absl::FormatTime("%Y%m%d-%H%M%S", now, absl::UTCTimeZone()),
-                       static_cast<uint32_t>(RandomSeed()));
+                       static_cast<uint32_t>(runtime_.NewSeed()));
   }
 
   void CollectAllGarbage() {
@@ -378,7 +379,7 @@ class BackupEngineImpl final : public BackupEngine {
 
   const EngineOptions options_;
   const Repositories repositories_;
-  const Clock& clock_;
+  Runtime& runtime_;
   std::atomic<State> state_{State::kStarting};
   ClusterAccess cluster_;  // Constant once the state is kServing.
   prometheus::Family<prometheus::Gauge>& last_success_gauges_;
@@ -395,25 +396,26 @@ class BackupEngineImpl final : public BackupEngine {
 }  // namespace
 
 StatusOr<std::unique_ptr<BackupEngine>> BackupEngine::Open(const EngineOptions& options,
-                                                           const Clock* clock,
+                                                           Runtime* runtime,
                                                            MetricsRegistry* metrics) {
   Repositories repositories;
   for (const auto& [name, url] : options.targets) {
     const std::string record_path =
         options.default_dir.empty() ? "" : options.default_dir + "/known-targets/" + Sha256Hex(url);
-    StatusOr<std::unique_ptr<ObjectStore>> store = OpenObjectStore(url, record_path);
+    StatusOr<std::unique_ptr<ObjectStore>> store = OpenObjectStore(runtime, url, record_path);
     if (!store.ok()) return Annotate(store.status(), fmt::format("backup target '{}'", name));
     repositories[name] =
-        std::make_unique<Repository>(name, *std::move(store), clock, options.lease);
+        std::make_unique<Repository>(name, *std::move(store), runtime, options.lease);
   }
   if (!options.default_dir.empty() && !repositories.contains(kDefaultTarget)) {
     repositories[kDefaultTarget] = std::make_unique<Repository>(
         kDefaultTarget,
-        MakeDirectoryStore(options.default_dir, {.reserve_bytes = options.default_dir_reserve_bytes,
-                                                 .is_in_data_dir = true}),
-        clock, options.lease);
+        MakeDirectoryStore(
+            runtime, options.default_dir,
+            {.reserve_bytes = options.default_dir_reserve_bytes, .is_in_data_dir = true}),
+        runtime, options.lease);
   }
-  return std::make_unique<BackupEngineImpl>(options, std::move(repositories), clock, metrics);
+  return std::make_unique<BackupEngineImpl>(options, std::move(repositories), runtime, metrics);
 }
 
 }  // namespace vectron::backup

@@ -8,8 +8,8 @@
 
 #include "backup/backup_service.h"
 #include "backup/cluster_access.h"
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -31,9 +31,10 @@ struct EngineOptions {
 // The BackupService of a node. Start and Stop must be called from one thread.
 class BackupEngine : public BackupService {
  public:
-  // Returns INVALID_ARGUMENT for an invalid target. `clock` and `metrics` must outlive the engine.
+  // Returns INVALID_ARGUMENT for an invalid target. `runtime` and `metrics` must outlive the
+  // engine.
   static StatusOr<std::unique_ptr<BackupEngine>> Open(const EngineOptions& options,
-                                                      const Clock* clock, MetricsRegistry* metrics);
+                                                      Runtime* runtime, MetricsRegistry* metrics);
 
   // Until this is called, requests fail with STARTING.
   virtual void Start(ClusterAccess cluster) = 0;

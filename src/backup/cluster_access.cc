@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "backup/job.h"
-#include "base/random.h"
 #include "model/cluster_version.h"
 #include "shard/snapshot_store.h"
 
@@ -47,7 +46,7 @@ ShardTransfer::ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node
       node_(node),
       shard_(shard),
       worker_(cluster->find_worker(node)),
-      id_(RandomSeed()) {}
+      id_(cluster->runtime->NewSeed()) {}
 
 ShardTransfer::~ShardTransfer() {
   if (worker_ == nullptr) return;
@@ -69,7 +68,7 @@ StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offs
 }
 
 Status ShardTransfer::BeginImport() {
-  const TransferBackoff backoff(cluster_.clock, &job_);
+  const TransferBackoff backoff(cluster_.runtime, &job_);
   while (true) {
     const Status status = Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
     if (!absl::IsUnavailable(status)) return status;
@@ -94,7 +93,7 @@ StatusOr<uint64_t> ShardTransfer::Import() {
 cluster::FileTransferRequest ShardTransfer::MakeRequest(TransferStep step, Duration timeout) const {
   cluster::FileTransferRequest request;
   request.route.shard = shard_;
-  request.read.deadline = cluster_.clock->Now() + timeout;
+  request.read.deadline = cluster_.runtime->Now() + timeout;
   request.transfer_id = id_;
   request.step = step;
   return request;

@@ -5,9 +5,9 @@
 #include <functional>
 #include <string>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/ids.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "model/limits.h"
@@ -25,7 +25,7 @@ struct ClusterAccess {
   // The timeout of a call that does a small, fixed amount of work.
   static constexpr std::chrono::seconds kCallTimeout{30};
 
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   std::string cluster_id;
   cluster::PlacementApi* placement = nullptr;
   std::function<cluster::WorkerApi*(NodeId)> find_worker;  // Returns null for an unknown node.
@@ -40,7 +40,7 @@ struct ClusterAccess {
   std::string scratch_dir;
   uint64_t disk_reserve_bytes = 0;  // Free space that a download must leave on the disk.
 
-  Deadline CallDeadline() const { return clock->Now() + kCallTimeout; }
+  Deadline CallDeadline() const { return runtime->Now() + kCallTimeout; }
   // Reads the cluster map linearizably. Returns UNSUPPORTED until all nodes support backups.
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };

@@ -91,7 +91,7 @@ Status CheckVectorFieldsUnchanged(const ClusterAccess& cluster, const cluster::C
 StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
                                   const cluster::CollectionInfo& collection, size_t position,
                                   Job* job) {
-  const TransferBackoff backoff(cluster.clock, job);
+  const TransferBackoff backoff(cluster.runtime, job);
   cluster::ShardInfo shard = collection.shards[position];
   while (true) {
     StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, shard, job);
@@ -207,7 +207,7 @@ Status BackUpCollections(const CollectionsByName& selected, const CreateOptions&
 
 Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
                     Repository* repository, Job* job) {
-  Manifest manifest{cluster.clock->WallTimeMs(), options.label, {}, "", cluster.cluster_id};
+  Manifest manifest{cluster.runtime->WallTimeMs(), options.label, {}, "", cluster.cluster_id};
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
   const CollectionsByName selected = SelectCollections(*map, options.collections);
   if (selected.empty()) job->Warn("the cluster has no collections, so the backup is empty");

@@ -12,7 +12,6 @@
 #include "backup/streams.h"
 #include "base/atomic_file.h"
 #include "base/logging.h"
-#include "base/random.h"
 #include "storage/file.h"
 #include "storage/files.h"
 
@@ -48,8 +47,8 @@ class DirectoryObject final : public ByteSource {
 
 class DirectoryStore final : public ObjectStore {
  public:
-  DirectoryStore(std::string dir, DirectoryStoreOptions options)
-      : dir_(std::move(dir)), options_(std::move(options)) {
+  DirectoryStore(Runtime* runtime, std::string dir, DirectoryStoreOptions options)
+      : runtime_(runtime), dir_(std::move(dir)), options_(std::move(options)) {
     std::error_code error;
     was_marker_seen_ = std::filesystem::exists(options_.record_path, error);
   }
@@ -74,7 +73,7 @@ class DirectoryStore final : public ObjectStore {
     if (!exists) return MissingError();
     const std::string directory = std::filesystem::path(PathOf(key)).parent_path();
     const std::string temporary =
-        fmt::format("{}/{}{:016x}", directory, kIncompletePrefix, RandomSeed());
+        fmt::format("{}/{}{:016x}", directory, kIncompletePrefix, runtime_->NewSeed());
     Status status = MakeDirectories(directory);
     if (status.ok() && size_bytes > 0)
       status = storage::RequireFreeSpace(directory, size_bytes + options_.reserve_bytes);
@@ -189,6 +188,7 @@ class DirectoryStore final : public ObjectStore {
 
   std::string PathOf(const std::string& key) const { return dir_ + "/" + key; }
 
+  Runtime* const runtime_;
   const std::string dir_;
   const DirectoryStoreOptions options_;
   std::atomic<bool> was_seen_{false};
@@ -197,8 +197,9 @@ class DirectoryStore final : public ObjectStore {
 
 }  // namespace
 
-std::unique_ptr<ObjectStore> MakeDirectoryStore(std::string dir, DirectoryStoreOptions options) {
-  return std::make_unique<DirectoryStore>(std::move(dir), std::move(options));
+std::unique_ptr<ObjectStore> MakeDirectoryStore(Runtime* runtime, std::string dir,
+                                                DirectoryStoreOptions options) {
+  return std::make_unique<DirectoryStore>(runtime, std::move(dir), std::move(options));
 }
 
 }  // namespace vectron::backup

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "backup/object_store.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -23,7 +24,7 @@ struct DirectoryStoreOptions {
 // CreateIfMissing creates it, only if its parent exists and this store has never seen it. It also
 // puts a marker file into `dir`. Once the store has seen the marker, a `dir` without it is an empty
 // mount point, and counts as missing.
-std::unique_ptr<ObjectStore> MakeDirectoryStore(std::string dir,
+std::unique_ptr<ObjectStore> MakeDirectoryStore(Runtime* runtime, std::string dir,
                                                 DirectoryStoreOptions options = {});
 
 }  // namespace vectron::backup

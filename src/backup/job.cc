@@ -42,7 +42,7 @@ Status Job::CheckCancelled() const {
 }
 
 Status Job::Sleep(Duration delay) const {
-  SleepUntil(SystemClock().Now() + delay);
+  runtime_.SleepFor(delay);
   return CheckCancelled();
 }
 

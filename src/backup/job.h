@@ -11,9 +11,9 @@
 
 #include "backup/backup_service.h"
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -21,7 +21,7 @@ namespace vectron::backup {
 // provides cancellable waits. One thread runs the job, while others observe it. Thread-safe.
 class Job : public std::enable_shared_from_this<Job> {
  public:
-  explicit Job(JobInfo info) : info_(std::move(info)) {}
+  Job(Runtime* runtime, JobInfo info) : runtime_(*runtime), info_(std::move(info)) {}
 
   JobInfo info() const;
   void Update(const std::function<void(JobInfo&)>& change);
@@ -60,6 +60,7 @@ class Job : public std::enable_shared_from_this<Job> {
   }
 
  private:
+  Runtime& runtime_;
   mutable Mutex mutex_;
   JobInfo info_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> cancelled_{false};

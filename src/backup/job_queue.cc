@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/logging.h"
-#include "base/random.h"
 
 namespace vectron::backup {
 namespace {
@@ -31,16 +30,16 @@ const char* JobKindLabel(JobKind kind) {
 
 }  // namespace
 
-JobQueue::JobQueue(const Clock* clock, MetricsRegistry* metrics)
-    : clock_(*clock),
+JobQueue::JobQueue(Runtime* runtime, MetricsRegistry* metrics)
+    : runtime_(*runtime),
       finished_jobs_counter_(
           prometheus::BuildCounter()
               .Name("vectron_backup_jobs_total")
               .Help("Backup jobs that this node has finished, by kind and result")
               .Register(*metrics)),
-      pool_({.name = "backup",
-             .queue_length_max = kQueuedJobsMax,
-             .priority = ThreadPriority::kBackground}) {
+      pool_(runtime, {.name = "backup",
+                      .queue_length_max = kQueuedJobsMax,
+                      .priority = ThreadPriority::kBackground}) {
   // Create all series at zero, so that alerts on increase() see the first increment.
   for (const JobKind kind :
        {JobKind::kCreate, JobKind::kRestore, JobKind::kVerify, JobKind::kDelete}) {
@@ -53,13 +52,13 @@ JobQueue::JobQueue(const Clock* clock, MetricsRegistry* metrics)
 StatusOr<JobInfo> JobQueue::Submit(JobKind kind, BackupRef backup, std::string_view details,
                                    std::function<Status(Job*)> run, Callback<JobInfo> done) {
   JobInfo info;
-  info.id = fmt::format("{:016x}", RandomSeed());
+  info.id = fmt::format("{:016x}", runtime_.NewSeed());
   info.kind = kind;
   info.backup = std::move(backup);
   info.phase = "queued";
   info.description = fmt::format("job {}: {} backup {} in target {}{}", info.id, JobKindLabel(kind),
                                  info.backup.name, info.backup.target, details);
-  const auto job = std::make_shared<Job>(info);
+  const auto job = std::make_shared<Job>(&runtime_, info);
   auto task = [this, job, run = std::move(run),
                done = std::make_shared<Callback<JobInfo>>(std::move(done))] {
     Run(job.get(), run);
@@ -81,7 +80,7 @@ void JobQueue::Run(Job* job, const std::function<Status(Job*)>& run) {
   job->Update([this](JobInfo& info) {
     info.state = JobState::kRunning;
     info.phase = "starting";
-    info.started_at_ms = clock_.WallTimeMs();
+    info.started_at_ms = runtime_.WallTimeMs();
   });
   Status status = job->CheckCancelled();
   if (status.ok()) status = run(job);
@@ -105,7 +104,7 @@ void JobQueue::Run(Job* job, const std::function<Status(Job*)>& run) {
     info.state = status.ok() ? JobState::kSucceeded : JobState::kFailed;
     info.error = status;
     if (status.ok()) info.phase = "done";
-    info.finished_at_ms = clock_.WallTimeMs();
+    info.finished_at_ms = runtime_.WallTimeMs();
   });
 }
 

@@ -11,9 +11,9 @@
 #include "backup/backup_service.h"
 #include "backup/job.h"
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 
 namespace vectron::backup {
@@ -22,8 +22,8 @@ namespace vectron::backup {
 // Keeps a history of recent jobs. Thread-safe.
 class JobQueue {
  public:
-  // `clock` and `metrics` must outlive the queue.
-  JobQueue(const Clock* clock, MetricsRegistry* metrics);
+  // `runtime` and `metrics` must outlive the queue.
+  JobQueue(Runtime* runtime, MetricsRegistry* metrics);
 
   // Queues a job that calls `run`. `details` ends its JobInfo::description. The return value and
   // `done` are as in BackupService::Create.
@@ -38,7 +38,7 @@ class JobQueue {
  private:
   void Run(Job* job, const std::function<Status(Job*)>& run);
 
-  const Clock& clock_;
+  Runtime& runtime_;
   prometheus::Family<prometheus::Counter>& finished_jobs_counter_;
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;

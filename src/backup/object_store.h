@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -58,7 +59,9 @@ class ObjectStore {
 // Opens the store at `url`, which is "/absolute/path", "file:///absolute/path" or an S3 URL (see
 // OpenS3Store). Does not access the store. Returns INVALID_ARGUMENT for a malformed URL. See
 // DirectoryStoreOptions for `record_path`.
-StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url,
-                                                       const std::string& record_path = "");
+StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(Runtime* runtime, std::string_view url,
+                                                       const std::string& record_path);
+// Returns the error that OpenObjectStore would return.
+Status ValidateObjectStoreUrl(std::string_view url);
 
 }  // namespace vectron::backup

@@ -9,7 +9,6 @@
 
 #include "backup/streams.h"
 #include "base/logging.h"
-#include "base/random.h"
 #include "base/sha256.h"
 
 namespace vectron::backup {
@@ -128,9 +127,9 @@ Status Repository::Writer::Commit(const Manifest& manifest) {
   return OkStatus();
 }
 
-Repository::Repository(std::string target, std::unique_ptr<ObjectStore> store, const Clock* clock,
+Repository::Repository(std::string target, std::unique_ptr<ObjectStore> store, Runtime* runtime,
                        Duration lease)
-    : target_(std::move(target)), store_(std::move(store)), clock_(*clock), lease_(lease) {}
+    : target_(std::move(target)), store_(std::move(store)), runtime_(*runtime), lease_(lease) {}
 
 StatusOr<std::vector<BackupInfo>> Repository::List() {
   VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
@@ -212,12 +211,12 @@ StatusOr<std::map<std::string, uint64_t>> Repository::ListUsableFiles() {
 }
 
 StatusOr<std::unique_ptr<TargetLock>> Repository::LockShared(const CancellationCheck& check) {
-  for (const Deadline deadline = clock_.Now() + kLockWaitMax; clock_.Now() < deadline;) {
-    auto lock = TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &clock_, lease_);
+  for (const Deadline deadline = runtime_.Now() + kLockWaitMax; runtime_.Now() < deadline;) {
+    auto lock = TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &runtime_, lease_);
     if (!lock.ok()) return AnnotateWithTarget(lock.status());
     if (*lock != nullptr) return lock;
     VECTRON_RETURN_IF_ERROR(check());
-    SleepUntil(SystemClock().Now() + kLockRetryDelay);
+    runtime_.SleepFor(kLockRetryDelay);
   }
   return AnnotateWithTarget(
       MakeError(Reason::kUnavailable, "it is locked by a garbage collection"));
@@ -255,7 +254,7 @@ Status Repository::CollectGarbage(const CancellationCheck& check) {
   VECTRON_ASSIGN_OR_RETURN(const auto markers, ListObjects(kLocksPrefix));
   if (markers.empty()) return OkStatus();
   const auto lock =
-      TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &clock_, lease_);
+      TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &runtime_, lease_);
   if (!lock.ok() || *lock == nullptr) return AnnotateWithTarget(lock.status());
   if ((*lock)->stale_keys().empty()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(DeleteUnusedFiles(**lock, check));
@@ -322,7 +321,7 @@ StatusOr<std::map<std::string, uint64_t>> Repository::ListObjects(const std::str
 void Repository::RequestGc() {
   StringSource empty("");
   const Status stored =
-      store_->Put(fmt::format("{}{:016x}", kGcMarkerPrefix, RandomSeed()), 0, &empty);
+      store_->Put(fmt::format("{}{:016x}", kGcMarkerPrefix, runtime_.NewSeed()), 0, &empty);
   if (stored.ok()) return;
   VECTRON_LOG_WARN("backup: {}", AnnotateWithTarget(stored).ToString());
   is_gc_marker_missing_ = true;

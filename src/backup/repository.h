@@ -13,8 +13,8 @@
 #include "backup/manifest.h"
 #include "backup/object_store.h"
 #include "backup/target_lock.h"
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -63,9 +63,9 @@ class Repository {
     bool has_uncommitted_files_ = false;
   };
 
-  // `clock` must outlive the repository. `lease` is how long a lock stays valid without renewal. It
-  // must be the same in all processes that use the target.
-  Repository(std::string target, std::unique_ptr<ObjectStore> store, const Clock* clock,
+  // `runtime` must outlive the repository. `lease` is how long a lock stays valid without renewal.
+  // It must be the same in all processes that use the target.
+  Repository(std::string target, std::unique_ptr<ObjectStore> store, Runtime* runtime,
              Duration lease);
 
   // See the methods of BackupService with these names.
@@ -112,7 +112,7 @@ class Repository {
 
   const std::string target_;
   const std::unique_ptr<ObjectStore> store_;
-  const Clock& clock_;
+  Runtime& runtime_;
   const Duration lease_;
   // Set if RequestGc could not write its marker, for example because the target was full or
   // unreachable. CollectGarbage retries the write.

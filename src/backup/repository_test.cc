@@ -11,6 +11,7 @@
 #include "backup/retention.h"
 #include "backup/streams.h"
 #include "base/testing/file_size_limit.h"
+#include "base/testing/manual_runtime.h"
 #include "base/testing/temp_dir.h"
 
 namespace vectron::backup {
@@ -22,14 +23,6 @@ using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
 constexpr std::chrono::minutes kTestLease{10};
-
-class SkewedClock final : public Clock {
- public:
-  TimePoint Now() const override { return SystemClock().Now() + skew.load(); }
-  int64_t WallTimeMs() const override { return SystemClock().WallTimeMs(); }
-
-  std::atomic<Duration> skew{Duration::zero()};
-};
 
 class RepositoryTest : public ::testing::Test {
  protected:
@@ -69,7 +62,7 @@ class RepositoryTest : public ::testing::Test {
     Retain(name, keep_count);
   }
   void Retain(const std::string& name, uint32_t keep_count) {
-    Job job({});
+    Job job(&runtime_, {});
     ASSERT_EQ(ApplyRetention(name, keep_count, &repository_, &job), OkStatus());
     ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   }
@@ -93,8 +86,8 @@ class RepositoryTest : public ::testing::Test {
   }
 
   testing::TempDir temp_;
-  SkewedClock clock_;
-  Repository repository_{"t", MakeDirectoryStore(temp_.path()), &clock_, kTestLease};
+  vectron::testing::ManualRuntime runtime_;
+  Repository repository_{"t", MakeDirectoryStore(&runtime_, temp_.path()), &runtime_, kTestLease};
   int64_t time_ms_ = 0;
   std::function<void(Manifest*)> adjust_ = [](Manifest*) {};  // Applied to each new manifest.
 };
@@ -158,7 +151,7 @@ TEST_F(RepositoryTest, CommitFailsIfAFileIsMissingOrTheLeaseExpired) {
   const auto writer = repository_.BeginWrite("a", NeverCancel).value();
   ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
   EXPECT_EQ(ReasonOf(writer->Commit(ManifestOf({"x", "missing"}))), Reason::kCorruption);
-  clock_.skew = kTestLease;
+  runtime_.Advance(kTestLease);
   EXPECT_EQ(ReasonOf(writer->Commit(ManifestOf({"x"}))), Reason::kUnavailable);
   EXPECT_THAT(BackupNames(), IsEmpty());
 }
@@ -187,7 +180,7 @@ TEST_F(RepositoryTest, DiskFullLeavesNoBackupAndRetrySucceeds) {
 
 TEST_F(RepositoryTest, AnUnreachableTargetIsUnavailable) {
   Overwrite("file", "");
-  Repository broken("t", MakeDirectoryStore(temp_.Join("file")), &clock_, kTestLease);
+  Repository broken("t", MakeDirectoryStore(&runtime_, temp_.Join("file")), &runtime_, kTestLease);
   EXPECT_EQ(ReasonOf(broken.List().status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(broken.BeginWrite("a", NeverCancel).status()), Reason::kUnavailable);
 }

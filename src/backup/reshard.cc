@@ -89,14 +89,14 @@ class SnapshotLoader {
   // an unknown outcome may still be in flight. It could be applied after the restored collection
   // has become visible to clients, and overwrite a client's write.
   Status Write(const WriteOp& op) {
-    const Deadline retry_until = cluster_.clock->Now() + kOverloadRetryWindow;
+    const Deadline retry_until = cluster_.runtime->Now() + kOverloadRetryWindow;
     while (true) {
       const auto result = job_.Await<gateway::MergedWriteResult>(
           [&](auto done) { cluster_.gateway->Write(name_, op, {}, std::move(done)); });
       const Status status = result.ok() ? result->status : result.status();
       const bool may_retry =
           ReasonOf(status) == Reason::kOverloaded && (!result.ok() || result->unknown.empty());
-      if (!may_retry || cluster_.clock->Now() >= retry_until) return status;
+      if (!may_retry || cluster_.runtime->Now() >= retry_until) return status;
       VECTRON_RETURN_IF_ERROR(job_.Sleep(kOverloadRetryDelay));
     }
   }

@@ -15,7 +15,6 @@
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/sha256.h"
 #include "net/http/http_client.h"
 
@@ -70,20 +69,21 @@ bool ConsistsOfAlnumOr(std::string_view text, std::string_view others) {
 // Signs, sends and retries requests to one bucket. Thread-safe.
 class S3Client {
  public:
-  explicit S3Client(S3Config config) : config_(std::move(config)), http_(config_.http) {}
+  S3Client(Runtime* runtime, S3Config config)
+      : runtime_(runtime), config_(std::move(config)), http_(config_.http) {}
 
   const std::string& prefix() const { return config_.prefix; }
 
   // Returns the final response, even if it reports an error.
   StatusOr<S3Response> Send(const S3Request& request) {
     const net::HttpClient::Request http_request = ToHttp(request);
-    const Deadline deadline = SystemClock().Now() + kS3RetryWindow;
+    const Deadline deadline = runtime_->Now() + kS3RetryWindow;
     for (int attempt = 1;; ++attempt) {
       StatusOr<S3Response> response = SendOnce(request, http_request);
       if (response.ok() && !response->IsRetryable()) return response;
-      const TimePoint retry_at = SystemClock().Now() + kS3FirstRetryDelay * (1 << (attempt - 1));
-      if (attempt == kS3AttemptCountMax || retry_at > deadline) return response;
-      SleepUntil(retry_at);
+      const Duration delay = kS3FirstRetryDelay * (1 << (attempt - 1));
+      if (attempt == kS3AttemptCountMax || runtime_->Now() + delay > deadline) return response;
+      runtime_->SleepFor(delay);
     }
   }
 
@@ -144,6 +144,7 @@ class S3Client {
     return response;
   }
 
+  Runtime* const runtime_;
   const S3Config config_;
   net::HttpClient http_;
 };
@@ -209,7 +210,7 @@ Status ReadS3Part(ByteSource* source, uint64_t size_bytes, std::string* part) {
 
 class S3Store final : public ObjectStore {
  public:
-  explicit S3Store(S3Config config) : client_(std::move(config)) {}
+  S3Store(Runtime* runtime, S3Config config) : client_(runtime, std::move(config)) {}
 
   Status Put(const std::string& key, uint64_t size_bytes, ByteSource* source) override {
     const std::string full_key = client_.prefix() + key;
@@ -411,7 +412,7 @@ StatusOr<S3Config> ParseS3Url(std::string_view url) {
 
 }  // namespace
 
-StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(std::string_view url) {
+StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(Runtime* runtime, std::string_view url) {
   VECTRON_ASSIGN_OR_RETURN(S3Config config, ParseS3Url(url));
   config.http.aws.access_key_id = ReadAwsEnv("AWS_ACCESS_KEY_ID");
   config.http.aws.secret_access_key = ReadAwsEnv("AWS_SECRET_ACCESS_KEY");
@@ -420,7 +421,7 @@ StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(std::string_view url) {
     return InvalidArgument(
         "an S3 target needs the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
   }
-  return std::unique_ptr<ObjectStore>(std::make_unique<S3Store>(std::move(config)));
+  return std::unique_ptr<ObjectStore>(std::make_unique<S3Store>(runtime, std::move(config)));
 }
 
 }  // namespace vectron::backup

@@ -5,6 +5,7 @@
 
 #include "backup/object_store.h"
 #include "base/error.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -26,6 +27,6 @@ namespace vectron::backup {
 //
 // Returns INVALID_ARGUMENT if the URL is malformed or there are no credentials. No error contains
 // credentials.
-StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(std::string_view url);
+StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(Runtime* runtime, std::string_view url);
 
 }  // namespace vectron::backup

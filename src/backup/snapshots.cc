@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "backup/archive.h"
-#include "base/random.h"
 
 namespace vectron::backup {
 namespace {
@@ -20,15 +19,15 @@ bool IsSnapshotOf(const BackupInfo& info, const std::string& collection) {
 
 BackupRef SnapshotRef(std::string name) { return {kDefaultTarget, std::move(name)}; }
 
-BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix) {
+BackupRef NewSnapshotRef(Runtime* runtime, std::string_view suffix) {
   const std::string time = absl::FormatTime(
-      "%Y-%m-%d-%H-%M-%S", absl::FromUnixMillis(clock.WallTimeMs()), absl::UTCTimeZone());
-  return SnapshotRef(fmt::format("{}-{:016x}.{}", time, RandomSeed(), suffix));
+      "%Y-%m-%d-%H-%M-%S", absl::FromUnixMillis(runtime->WallTimeMs()), absl::UTCTimeZone());
+  return SnapshotRef(fmt::format("{}-{:016x}.{}", time, runtime->NewSeed(), suffix));
 }
 
-StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, const Clock& clock,
+StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, Runtime* runtime,
                                  Callback<JobInfo> done) {
-  return backups->Create({.backup = NewSnapshotRef(clock, kSnapshotLabel),
+  return backups->Create({.backup = NewSnapshotRef(runtime, kSnapshotLabel),
                           .collections = {std::move(collection)},
                           .label = kSnapshotLabel,
                           .compute_archive_hash = true},

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "backup/backup_service.h"
-#include "base/clock.h"
+#include "base/runtime.h"
 
 // Qdrant's collection snapshots, for the REST and gRPC front ends. A snapshot is a backup of one
 // collection, not a Raft snapshot. It has the label "snapshot" and is stored in the default backup
@@ -27,10 +27,10 @@ struct SnapshotInfo {
 
 BackupRef SnapshotRef(std::string name);
 // Returns a reference with a unique name of the form "<UTC time>-<random number>.<suffix>".
-BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix);
+BackupRef NewSnapshotRef(Runtime* runtime, std::string_view suffix);
 
 // Queues a job, as BackupService::Create does. `collection` may be an alias.
-StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, const Clock& clock,
+StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, Runtime* runtime,
                                  Callback<JobInfo> done);
 
 // The next three functions do blocking I/O. `collection` must not be an alias.

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/logging.h"
-#include "base/random.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "model/cluster_version.h"
 #include "vectron/v1/vectron.pb.h"
@@ -61,7 +61,7 @@ StatusOr<size_t> CountMissingVoters(const cluster::ClusterStatus& status, const 
 }  // namespace
 
 StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job)
-    : cluster_(*cluster), job_(*job), name_(MakeStagingName(RandomSeed())) {}
+    : cluster_(*cluster), job_(*job), name_(MakeStagingName(cluster->runtime->NewSeed())) {}
 
 StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const ClusterAccess* cluster,
                                                                        Job* job,
@@ -73,10 +73,12 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
     cluster->placement->CreateCollection({std::move(config)}, cluster->CallDeadline(),
                                          std::move(done));
   }));
-  staging->renewal_.emplace("restore-lease", lease / 6, [self = staging.get()] {
-    const Status renewed = self->RenewLease();
-    if (!renewed.ok()) VECTRON_LOG_DEBUG("backup: cannot renew a lease: {}", renewed.ToString());
-  });
+  staging->renewal_.emplace(
+      cluster->runtime, PeriodicTask::Options{"restore-lease", lease / 6}, [self = staging.get()] {
+        const Status renewed = self->RenewLease();
+        if (!renewed.ok())
+          VECTRON_LOG_DEBUG("backup: cannot renew a lease: {}", renewed.ToString());
+      });
   return staging;
 }
 
@@ -119,7 +121,7 @@ Status StagingCollection::ReplicateAndWait(uint32_t replication_factor, size_t v
   request.mutable_set_replication_factor()->set_collection(name_);
   request.mutable_set_replication_factor()->set_replication_factor(replication_factor);
   VECTRON_RETURN_IF_ERROR(ApplyChange(request));
-  TimePoint last_healthy_at = cluster_.clock->Now();
+  TimePoint last_healthy_at = cluster_.runtime->Now();
   TimePoint last_progress_at = last_healthy_at;
   size_t fewest_missing = SIZE_MAX;
   while (true) {
@@ -128,7 +130,7 @@ Status StagingCollection::ReplicateAndWait(uint32_t replication_factor, size_t v
     });
     const StatusOr<size_t> missing =
         status.ok() ? CountMissingVoters(*status, name_, voter_count) : status.status();
-    const TimePoint now = cluster_.clock->Now();
+    const TimePoint now = cluster_.runtime->Now();
     if (missing.ok()) {
       if (*missing == 0) return OkStatus();
       last_healthy_at = now;
@@ -170,7 +172,7 @@ void StagingReaper::Run() {
   if (cached == nullptr) return;
   std::erase_if(observed_,
                 [&](const auto& entry) { return !cached->collections.contains(entry.first); });
-  const TimePoint now = cluster_.clock->Now();
+  const TimePoint now = cluster_.runtime->Now();
   for (const auto& [name, info] : cached->collections) {
     if (!IsStagingName(name)) continue;
     const Observation current{info.attributes.metadata, now};

@@ -8,7 +8,7 @@
 
 #include "backup/cluster_access.h"
 #include "backup/job.h"
-#include "backup/periodic_task.h"
+#include "base/periodic_task.h"
 #include "cluster/placement_api.h"
 
 namespace vectron::backup {

@@ -7,7 +7,6 @@
 
 #include "backup/streams.h"
 #include "base/logging.h"
-#include "base/random.h"
 
 namespace vectron::backup {
 namespace {
@@ -18,25 +17,26 @@ std::string LockPrefix(TargetLock::Mode mode) {
 
 }  // namespace
 
-TargetLock::TargetLock(ObjectStore* store, Mode mode, const Clock* clock, Duration lease)
+TargetLock::TargetLock(ObjectStore* store, Mode mode, Runtime* runtime, Duration lease)
     : store_(*store),
       mode_(mode),
-      clock_(*clock),
+      runtime_(*runtime),
       lease_(lease),
-      key_(fmt::format("{}{:016x}", LockPrefix(mode), RandomSeed())),
-      renewed_at_(clock->Now()) {}
+      key_(fmt::format("{}{:016x}", LockPrefix(mode), runtime->NewSeed())),
+      renewed_at_(runtime->Now()) {}
 
 StatusOr<std::unique_ptr<TargetLock>> TargetLock::TryAcquire(ObjectStore* store, Mode mode,
-                                                             const Clock* clock, Duration lease) {
-  std::unique_ptr<TargetLock> lock(new TargetLock(store, mode, clock, lease));
+                                                             Runtime* runtime, Duration lease) {
+  std::unique_ptr<TargetLock> lock(new TargetLock(store, mode, runtime, lease));
   VECTRON_RETURN_IF_ERROR(lock->Renew());
   lock->is_written_ = true;
   VECTRON_ASSIGN_OR_RETURN(const bool has_conflict, lock->HasConflict());
   if (has_conflict) return nullptr;
-  lock->renewal_.emplace("backup-lock", lease / 6, [self = lock.get()] {
-    const Status renewed = self->Renew();
-    if (!renewed.ok()) VECTRON_LOG_WARN("backup: cannot renew a lock: {}", renewed.ToString());
-  });
+  lock->renewal_.emplace(
+      runtime, PeriodicTask::Options{"backup-lock", lease / 6}, [self = lock.get()] {
+        const Status renewed = self->Renew();
+        if (!renewed.ok()) VECTRON_LOG_WARN("backup: cannot renew a lock: {}", renewed.ToString());
+      });
   return lock;
 }
 
@@ -49,13 +49,13 @@ Status TargetLock::CheckLease() const {
   MutexLock lock(mutex_);
   // Treat the lease as expired after three quarters of its duration. The last quarter is a safety
   // margin in which the caller's next request to the object store can complete.
-  if (clock_.Now() < renewed_at_ + lease_ * 3 / 4) return OkStatus();
+  if (runtime_.Now() < renewed_at_ + lease_ * 3 / 4) return OkStatus();
   return MakeError(Reason::kUnavailable, "the backup target's lock could not be renewed in time");
 }
 
 Status TargetLock::Renew() {
   VECTRON_RETURN_IF_ERROR(CheckLease());
-  const TimePoint begin = clock_.Now();
+  const TimePoint begin = runtime_.Now();
   StringSource empty("");
   VECTRON_RETURN_IF_ERROR(store_.Put(key_, 0, &empty));
   VECTRON_RETURN_IF_ERROR(CheckLease());

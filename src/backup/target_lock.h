@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "backup/object_store.h"
-#include "backup/periodic_task.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/periodic_task.h"
+#include "base/runtime.h"
 
 namespace vectron::backup {
 
@@ -31,10 +31,10 @@ class TargetLock {
  public:
   enum class Mode { kShared, kExclusive };
 
-  // Returns null if another process holds a conflicting lock. `store` and `clock` must outlive the
-  // lock.
+  // Returns null if another process holds a conflicting lock. `store` and `runtime` must outlive
+  // the lock.
   static StatusOr<std::unique_ptr<TargetLock>> TryAcquire(ObjectStore* store, Mode mode,
-                                                          const Clock* clock, Duration lease);
+                                                          Runtime* runtime, Duration lease);
   // Releases the lock. If that fails, the lock is released when its lease expires.
   ~TargetLock();
 
@@ -45,13 +45,13 @@ class TargetLock {
   const std::vector<std::string>& stale_keys() const { return stale_keys_; }
 
  private:
-  TargetLock(ObjectStore* store, Mode mode, const Clock* clock, Duration lease);
+  TargetLock(ObjectStore* store, Mode mode, Runtime* runtime, Duration lease);
   Status Renew();
   StatusOr<bool> HasConflict();
 
   ObjectStore& store_;
   const Mode mode_;
-  const Clock& clock_;
+  Runtime& runtime_;
   const Duration lease_;
   const std::string key_;
   // is_written_ and stale_keys_ are constant once the lock is acquired.

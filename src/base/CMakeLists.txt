@@ -4,7 +4,6 @@ vectron_library(vectron_base
     budget.cc
     cgroup.cc
     check.cc
-    clock.cc
     disk_space.cc
     error.cc
     fair_executor.cc
@@ -14,7 +13,8 @@ vectron_library(vectron_base
     logging.cc
     memory_limit.cc
     metrics.cc
-    random.cc
+    periodic_task.cc
+    runtime.cc
     sha256.cc
     thread.cc
     thread_pool.cc
@@ -37,6 +37,7 @@ vectron_test(base_test
     fair_share_test.cc
     json_object_test.cc
     memory_limit_test.cc
+    periodic_task_test.cc
     retry_window_test.cc
     thread_pool_test.cc
     thread_test.cc

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "base/runtime.h"
+
 namespace vectron {
 namespace {
 
@@ -38,7 +40,7 @@ TEST(BudgetTest, CancellationStopsALoopAndDiscardsItsResult) {
 }
 
 TEST(BudgetTest, ExpiredDeadlinePreventsWork) {
-  Budget budget({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  Budget budget({.clock = &SystemRuntime(), .deadline = SystemRuntime().Now()});
   EXPECT_EQ(ReasonOf(SpendWork(&budget, 1)), Reason::kDeadlineExceeded);
   EXPECT_EQ(budget.work_used(), 0u);
 }

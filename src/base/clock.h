@@ -13,8 +13,7 @@ using Deadline = TimePoint;
 
 inline constexpr Deadline kNoDeadline = Deadline::max();
 
-// A source of time. Code that needs the time takes a Clock, so that tests can inject a virtual one.
-// Thread-safe.
+// A source of time: the part of a Runtime that most components need. Thread-safe.
 class Clock {
  public:
   virtual ~Clock() = default;
@@ -24,12 +23,5 @@ class Clock {
   // read by people or other processes, never for timeouts.
   virtual int64_t WallTimeMs() const = 0;
 };
-
-// Returns the real clock, which is valid for the lifetime of the process.
-const Clock& SystemClock();
-
-// Blocks until SystemClock() reaches `time`. Intended for tools that pace themselves; server code
-// should wait for an event instead.
-void SleepUntil(TimePoint time);
 
 }  // namespace vectron

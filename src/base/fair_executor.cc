@@ -18,7 +18,8 @@ SchedulingKey SchedulingKeyOf(std::string_view collection) {
   return std::hash<std::string_view>()(collection) | 1;
 }
 
-FairExecutor::FairExecutor(Options options) : options_(std::move(options)) {
+FairExecutor::FairExecutor(Runtime* runtime, Options options)
+    : runtime_(*runtime), options_(std::move(options)) {
   MutexLock lock(mutex_);
   for (int i = 0; i < options_.concurrency; ++i) AddThread();
 }
@@ -26,8 +27,8 @@ FairExecutor::FairExecutor(Options options) : options_(std::move(options)) {
 FairExecutor::~FairExecutor() { Stop(); }
 
 void FairExecutor::AddThread() {
-  threads_.push_back(std::make_unique<Thread>(options_.name + "-" + std::to_string(threads_.size()),
-                                              options_.priority, [this] { Run(); }));
+  threads_.push_back(runtime_.StartThread(options_.name + "-" + std::to_string(threads_.size()),
+                                          options_.priority, [this] { Run(); }));
 }
 
 FairExecutor::Slot FairExecutor::TryAcquireSlot() {
@@ -78,36 +79,24 @@ bool FairExecutor::NeedsThread() const {
 
 void FairExecutor::Run() {
   MutexLock lock(mutex_);
-  SchedulingKey key = kSystemSchedulingKey;
-  while (Task task = Take(&key)) {
-    // If all threads are now busy, start a spare one. TrySubmit cannot do this, because the new
-    // thread would inherit the scheduling priority of the submitting thread.
-    if (running_task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
-      try {
-        AddThread();
-      } catch (const std::system_error& error) {
-        VECTRON_LOG_WARN("cannot start another {} thread: {}", options_.name, error.what());
-      }
-    }
-    if (NeedsThread()) wake_.NotifyOne();
-    mutex_.Unlock();
-    task();
-    task = nullptr;
-    mutex_.Lock();
-    --running_task_count_;
-    KeyState& state = keys_.at(key);
-    if (--state.running_count == 0 && state.queue.empty()) keys_.erase(key);
-  }
+  while (const std::optional<SchedulingKey> key = AwaitNextKey()) RunNext(*key);
   wake_.NotifyAll();
 }
 
-FairExecutor::Task FairExecutor::Take(SchedulingKey* key) {
+bool FairExecutor::RunOne() {
+  MutexLock lock(mutex_);
+  if (options_.concurrency > 0 || waiting_keys_.empty()) return false;
+  RunNext(waiting_keys_.front());
+  return true;
+}
+
+std::optional<SchedulingKey> FairExecutor::AwaitNextKey() {
   std::optional<SchedulingKey> next;
   while (!(next = NextKey()).has_value()) {
-    if (waiting_keys_.empty() && stopping_) return nullptr;
+    if (waiting_keys_.empty() && stopping_) break;
     if (waiting_keys_.empty() || has_poller_) {
       wake_.Wait(mutex_);
-    } else if (const TimePoint now = SystemClock().Now(); now >= next_poll_) {
+    } else if (const TimePoint now = runtime_.Now(); now >= next_poll_) {
       next_poll_ = now + kAbandonedPollPeriod;
       RunAbandoned();
     } else {
@@ -116,15 +105,33 @@ FairExecutor::Task FairExecutor::Take(SchedulingKey* key) {
       has_poller_ = false;
     }
   }
-  *key = *next;
-  KeyState& state = keys_.at(*key);
+  return next;
+}
+
+void FairExecutor::RunNext(SchedulingKey key) {
+  KeyState& state = keys_.at(key);  // Stays valid while the key has a running task.
   Task task = std::move(state.queue.front().task);
   state.queue.pop_front();
-  waiting_keys_.erase(std::find(waiting_keys_.begin(), waiting_keys_.end(), *key));
-  if (!state.queue.empty()) waiting_keys_.push_back(*key);
+  waiting_keys_.erase(std::find(waiting_keys_.begin(), waiting_keys_.end(), key));
+  if (!state.queue.empty()) waiting_keys_.push_back(key);
   ++state.running_count;
   ++running_task_count_;
-  return task;
+  // If all threads are now busy, start a spare one. TrySubmit cannot do this, because the new
+  // thread would inherit the scheduling priority of the submitting thread.
+  if (running_task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
+    try {
+      AddThread();
+    } catch (const std::system_error& error) {
+      VECTRON_LOG_WARN("cannot start another {} thread: {}", options_.name, error.what());
+    }
+  }
+  if (NeedsThread()) wake_.NotifyOne();
+  mutex_.Unlock();
+  task();
+  task = nullptr;
+  mutex_.Lock();
+  --running_task_count_;
+  if (--state.running_count == 0 && state.queue.empty()) keys_.erase(key);
 }
 
 void FairExecutor::RunAbandoned() {
@@ -148,14 +155,14 @@ void FairExecutor::RunAbandoned() {
 }
 
 void FairExecutor::Stop() {
-  std::vector<std::unique_ptr<Thread>> threads;
+  std::vector<Thread> threads;
   {
     MutexLock lock(mutex_);
     stopping_ = true;
     threads.swap(threads_);  // Run adds no spare thread once threads_ is empty.
     wake_.NotifyAll();
   }
-  for (const auto& thread : threads) thread->Join();
+  for (Thread& thread : threads) thread.Join();
 }
 
 size_t FairExecutor::running_count() const {

@@ -6,16 +6,14 @@
 #include <deque>
 #include <list>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/runtime.h"
 
 namespace vectron {
 
@@ -39,7 +37,7 @@ class FairExecutor {
  public:
   struct Options {
     std::string name;
-    int concurrency = 1;
+    int concurrency = 1;  // With 0, there are no threads, and tasks run only in RunOne.
     size_t queue_length_max = SIZE_MAX;  // per key
     int extra_thread_count_max = 64;
     ThreadPriority priority = ThreadPriority::kNormal;
@@ -47,7 +45,7 @@ class FairExecutor {
   using Task = absl::AnyInvocable<void()>;
   using IsAbandoned = absl::AnyInvocable<bool()>;
 
-  explicit FairExecutor(Options options);
+  FairExecutor(Runtime* runtime, Options options);
   // Calls Stop.
   ~FairExecutor();
 
@@ -79,6 +77,13 @@ class FairExecutor {
   // waiting for its turn, so it should only report the timeout or cancellation and return.
   [[nodiscard]] bool TrySubmit(SchedulingKey key, Task&& task, IsAbandoned is_abandoned = nullptr);
 
+  // For an executor without a queue limit. The task is dropped if the executor has stopped.
+  void Submit(SchedulingKey key, Task task) { (void)TrySubmit(key, std::move(task)); }
+
+  // Runs the next task on the calling thread, for deterministic tests. Returns false if none is
+  // queued or the executor has threads.
+  bool RunOne();
+
   // Runs the queued tasks, then joins the threads. Idempotent; not to be called from a task.
   void Stop();
 
@@ -98,8 +103,11 @@ class FairExecutor {
 
   void ReleaseSlot();
   void Run();
-  // Blocks until a task may start, and dequeues it. Returns null after Stop, once no task is left.
-  Task Take(SchedulingKey* key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Blocks until a task may start, and returns its key. Returns nullopt after Stop, once no task is
+  // left.
+  std::optional<SchedulingKey> AwaitNextKey() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Runs the first task of `key`. Releases the lock while it runs.
+  void RunNext(SchedulingKey key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The first waiting key that may start a task.
   std::optional<SchedulingKey> NextKey() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Runs the queued tasks whose `is_abandoned` returns true. Releases the lock while they run.
@@ -108,6 +116,7 @@ class FairExecutor {
   bool NeedsThread() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
+  Runtime& runtime_;
   const Options options_;
   mutable Mutex mutex_;
   CondVar wake_;
@@ -120,7 +129,7 @@ class FairExecutor {
   bool has_poller_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint next_poll_ ABSL_GUARDED_BY(mutex_);
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::vector<std::unique_ptr<Thread>> threads_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Thread> threads_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron

@@ -5,11 +5,13 @@
 #include <atomic>
 #include <future>
 
+#include "base/runtime.h"
+
 namespace vectron {
 namespace {
 
 TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
-  FairExecutor executor({"test", 2, 4});
+  FairExecutor executor(&SystemRuntime(), {"test", 2, 4});
   {
     const auto first = executor.TryAcquireSlot();
     const auto second = executor.TryAcquireSlot();
@@ -22,7 +24,7 @@ TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
 }
 
 TEST(FairExecutorTest, QueueIsBoundedAndTasksWaitForSlotRelease) {
-  FairExecutor executor({"test", 1, 2});
+  FairExecutor executor(&SystemRuntime(), {"test", 1, 2});
   std::atomic<int> run_count{0};
   auto slot = std::make_unique<FairExecutor::Slot>(executor.TryAcquireSlot());
   EXPECT_TRUE(executor.TrySubmit(1, [&] { ++run_count; }));
@@ -37,7 +39,7 @@ TEST(FairExecutorTest, QueueIsBoundedAndTasksWaitForSlotRelease) {
 }
 
 TEST(FairExecutorTest, NeverExceedsConcurrency) {
-  FairExecutor executor({"test", 2, 1000});
+  FairExecutor executor(&SystemRuntime(), {"test", 2, 1000});
   std::atomic<int> running{0};
   std::atomic<int> running_max{0};
   std::atomic<int> done{0};
@@ -95,7 +97,8 @@ class SaturatedExecutorTest : public ::testing::Test {
   std::atomic<bool> abandoned_{false};
   std::promise<void> release_;
   const std::shared_future<void> released_ = release_.get_future();
-  FairExecutor executor_{{.name = "test", .queue_length_max = 1, .extra_thread_count_max = 2}};
+  FairExecutor executor_{&SystemRuntime(),
+                         {.name = "test", .queue_length_max = 1, .extra_thread_count_max = 2}};
 };
 
 TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherKeys) {
@@ -124,8 +127,18 @@ TEST_F(SaturatedExecutorTest, AbandonedTaskSkipsTheQueue) {
   EXPECT_TRUE(WaitForStart(task));
 }
 
+TEST(FairExecutorTest, WithoutThreadsRunsTasksOnlyOnRequest) {
+  FairExecutor executor(&SystemRuntime(), {.name = "test", .concurrency = 0});
+  int run_count = 0;
+  executor.Submit(1, [&] { ++run_count; });
+  EXPECT_EQ(run_count, 0);
+  EXPECT_TRUE(executor.RunOne());
+  EXPECT_EQ(run_count, 1);
+  EXPECT_FALSE(executor.RunOne());
+}
+
 TEST(FairExecutorTest, ServesKeysRoundRobin) {
-  FairExecutor executor({.name = "test", .extra_thread_count_max = 0});
+  FairExecutor executor(&SystemRuntime(), {.name = "test", .extra_thread_count_max = 0});
   std::vector<SchedulingKey> order;
   {
     const auto slot = executor.TryAcquireSlot();

@@ -2,9 +2,12 @@
 
 #include <absl/base/thread_annotations.h>
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
+
+#include "base/clock.h"
 
 namespace vectron {
 
@@ -55,6 +58,16 @@ class CondVar {
     const auto result = cond_.wait_for(lock, timeout);
     lock.release();
     return result == std::cv_status::no_timeout;
+  }
+
+  // Waits for a notification, at most until `clock` reaches `deadline`, which may be kNoDeadline.
+  // Returns false, without waiting, if the deadline has already passed.
+  bool WaitUntil(Mutex& mutex, const Clock& clock, Deadline deadline)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
+    const Duration left = deadline - clock.Now();
+    if (left <= Duration::zero()) return false;
+    WaitFor(mutex, std::min<Duration>(left, std::chrono::hours(1)));  // Avoids an overflow.
+    return true;
   }
 
   void NotifyOne() { cond_.notify_one(); }

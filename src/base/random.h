@@ -30,8 +30,4 @@ class Random {
   uint64_t state_;
 };
 
-// Returns 64 random bits from the operating system, for use as a seed or a session id. Call it at
-// startup and pass the result to constructors, so that tests can pass a fixed value instead.
-uint64_t RandomSeed();
-
 }  // namespace vectron

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 
 namespace vectron {
 
@@ -17,7 +17,7 @@ namespace vectron {
 //
 //   StatusOr<T> result = SyncCall<T>([&](Callback<T> done) { api.Do(x, std::move(done)); });
 //
-// Returns DEADLINE_EXCEEDED after `timeout`. A result that arrives after that is discarded.
+// Returns DEADLINE_EXCEEDED after `timeout` of real time. A later result is discarded.
 template <typename T, typename Call>
 StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
   struct Shared {
@@ -31,14 +31,12 @@ StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
     shared->result = std::move(result);
     shared->completed.NotifyAll();
   }));
-  const Deadline deadline = SystemClock().Now() + timeout;
+  const Deadline deadline = SystemRuntime().Now() + timeout;
   MutexLock lock(shared->mutex);
   while (!shared->result.has_value()) {
-    const Duration remaining = deadline - SystemClock().Now();
-    if (remaining <= Duration::zero()) {
+    if (!shared->completed.WaitUntil(shared->mutex, SystemRuntime(), deadline)) {
       return MakeError(Reason::kDeadlineExceeded, "timed out waiting for a response");
     }
-    shared->completed.WaitFor(shared->mutex, remaining);
   }
   return *std::move(shared->result);
 }

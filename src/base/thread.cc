@@ -10,9 +10,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cmath>
-#include <memory>
 #include <system_error>
-#include <vector>
 
 #include "base/cgroup.h"
 #include "base/check.h"
@@ -72,16 +70,6 @@ Thread::~Thread() { VECTRON_CHECK(!thread_.joinable()); }
 
 void Thread::Join() {
   if (thread_.joinable()) thread_.join();
-}
-
-void RunInParallel(const std::string& name, int count, const std::function<void(int)>& body) {
-  std::vector<std::unique_ptr<Thread>> threads;
-  for (int i = 1; i < count; ++i) {
-    threads.push_back(std::make_unique<Thread>(name + "-" + std::to_string(i),
-                                               ThreadPriority::kNormal, [&body, i] { body(i); }));
-  }
-  if (count > 0) body(0);
-  for (const auto& thread : threads) thread->Join();
 }
 
 int UsableCores() {

@@ -20,25 +20,25 @@ enum class ThreadPriority {
 // INVALID_ARGUMENT and changes nothing if the process is not permitted to use that policy.
 Status EnableRealtimePriority();
 
-// A named thread that must be joined before it is destroyed. If `body` throws, the process
-// terminates.
+// A named thread that must be joined or detached before it is destroyed. If `body` throws, the
+// process terminates. Components get their threads from Runtime::StartThread.
 class Thread {
  public:
-  // The system shows only the first 15 characters of `name`.
+  Thread() = default;  // No thread.
   Thread(const std::string& name, ThreadPriority priority, std::function<void()> body);
   ~Thread();
-  Thread(const Thread&) = delete;
-  Thread& operator=(const Thread&) = delete;
+  Thread(Thread&&) = default;
+  Thread& operator=(Thread&&) = default;
 
+  // Does nothing if there is no thread or it was already joined.
   void Join();
+  // Only for a system call that cannot be cancelled and must not delay shutdown. `body` must own
+  // everything that it uses.
+  void Detach() { thread_.detach(); }
 
  private:
   std::thread thread_;
 };
-
-// Runs body(0) on the calling thread and body(1) to body(count - 1) on one new thread each, and
-// waits for all of them. Use it only for work that outweighs the cost of starting threads.
-void RunInParallel(const std::string& name, int count, const std::function<void(int)>& body);
 
 // Returns the number of CPUs in the affinity mask or the cgroup CPU quota (rounded up), whichever
 // is smaller. The result is at least 1.

@@ -4,10 +4,11 @@
 
 namespace vectron {
 
-ThreadPool::ThreadPool(const Options& options) : queue_length_max_(options.queue_length_max) {
+ThreadPool::ThreadPool(Runtime* runtime, const Options& options)
+    : queue_length_max_(options.queue_length_max) {
   for (int i = 0; i < options.thread_count; ++i) {
-    threads_.push_back(std::make_unique<Thread>(options.name + "-" + std::to_string(i),
-                                                options.priority, [this] { Run(); }));
+    threads_.push_back(runtime->StartThread(options.name + "-" + std::to_string(i),
+                                            options.priority, [this] { Run(); }));
   }
 }
 
@@ -29,7 +30,7 @@ void ThreadPool::Stop() {
     stopping_ = true;
   }
   wake_.NotifyAll();
-  for (auto& thread : threads_) thread->Join();
+  for (Thread& thread : threads_) thread.Join();
 }
 
 size_t ThreadPool::QueueLength() const {

@@ -2,12 +2,11 @@
 
 #include <deque>
 #include <functional>
-#include <memory>
 #include <string>
 #include <vector>
 
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/runtime.h"
 
 namespace vectron {
 
@@ -21,7 +20,7 @@ class ThreadPool {
     ThreadPriority priority = ThreadPriority::kNormal;
   };
 
-  explicit ThreadPool(const Options& options);
+  ThreadPool(Runtime* runtime, const Options& options);
   // Calls Stop.
   ~ThreadPool();
 
@@ -42,7 +41,7 @@ class ThreadPool {
   CondVar wake_;
   std::deque<std::function<void()>> queue_ ABSL_GUARDED_BY(mutex_);
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::vector<std::unique_ptr<Thread>> threads_;
+  std::vector<Thread> threads_;
 };
 
 }  // namespace vectron

@@ -4,12 +4,15 @@
 
 #include <atomic>
 
+#include "base/runtime.h"
+
 namespace vectron {
 namespace {
 
 TEST(ThreadPoolTest, RunsEverythingQueuedBeforeStop) {
   std::atomic<int> run_count{0};
-  ThreadPool pool({.name = "pool", .thread_count = 3, .queue_length_max = 10'000});
+  ThreadPool pool(&SystemRuntime(),
+                  {.name = "pool", .thread_count = 3, .queue_length_max = 10'000});
   for (int i = 0; i < 1000; ++i) ASSERT_TRUE(pool.TrySubmit([&] { ++run_count; }));
   pool.Stop();
   EXPECT_EQ(run_count, 1000);
@@ -19,7 +22,7 @@ TEST(ThreadPoolTest, RunsEverythingQueuedBeforeStop) {
 
 TEST(ThreadPoolTest, RejectsTasksWhenQueueIsFull) {
   std::atomic<bool> released{false};
-  ThreadPool pool({.name = "pool", .thread_count = 1, .queue_length_max = 2});
+  ThreadPool pool(&SystemRuntime(), {.name = "pool", .thread_count = 1, .queue_length_max = 2});
   std::atomic<bool> started{false};
   ASSERT_TRUE(pool.TrySubmit([&] {
     started = true;

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 
 namespace vectron {
 namespace {
@@ -15,7 +16,7 @@ namespace {
 TEST(RunInParallel, CallsBodyOncePerIndexAndWaits) {
   constexpr int kCount = 5;
   std::array<std::atomic<int>, kCount> calls{};
-  RunInParallel("test", kCount, [&](int i) { ++calls[static_cast<size_t>(i)]; });
+  SystemRuntime().RunInParallel("test", kCount, [&](int i) { ++calls[static_cast<size_t>(i)]; });
   for (const auto& call : calls) EXPECT_EQ(call, 1);
 }
 
@@ -25,7 +26,7 @@ TEST(RunInParallel, RunsConcurrentlyWithFirstOnCallingThread) {
   Mutex mutex;
   CondVar arrived;
   std::set<std::thread::id> threads;
-  RunInParallel("test", kCount, [&](int i) {
+  SystemRuntime().RunInParallel("test", kCount, [&](int i) {
     EXPECT_EQ(i == 0, std::this_thread::get_id() == caller);
     MutexLock lock(mutex);
     threads.insert(std::this_thread::get_id());
@@ -37,7 +38,7 @@ TEST(RunInParallel, RunsConcurrentlyWithFirstOnCallingThread) {
 }
 
 TEST(RunInParallel, ZeroCountDoesNothing) {
-  RunInParallel("test", 0, [](int) { ADD_FAILURE(); });
+  SystemRuntime().RunInParallel("test", 0, [](int) { ADD_FAILURE(); });
 }
 
 }  // namespace

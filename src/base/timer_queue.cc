@@ -1,12 +1,12 @@
 #include "base/timer_queue.h"
 
-#include <algorithm>
 #include <utility>
 
 namespace vectron {
 
-TimerQueue::TimerQueue(const std::string& name, const Clock& clock)
-    : clock_(clock), thread_(name, ThreadPriority::kNormal, [this] { Run(); }) {}
+TimerQueue::TimerQueue(Runtime* runtime, const std::string& name)
+    : clock_(*runtime),
+      thread_(runtime->StartThread(name, ThreadPriority::kNormal, [this] { Run(); })) {}
 
 TimerQueue::~TimerQueue() { Stop(); }
 
@@ -67,11 +67,9 @@ void TimerQueue::Run() {
       while (!stopping_) {
         if (tasks_.empty()) {
           wake_.Wait(mutex_);
-          continue;
+        } else if (!wake_.WaitUntil(mutex_, clock_, tasks_.begin()->first.when)) {
+          break;
         }
-        const Duration wait = tasks_.begin()->first.when - clock_.Now();
-        if (wait <= Duration::zero()) break;
-        wake_.WaitFor(mutex_, std::min<Duration>(wait, std::chrono::hours(1)));
       }
       if (stopping_) return;
       const auto first = tasks_.begin();

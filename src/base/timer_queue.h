@@ -9,9 +9,8 @@
 #include <utility>
 
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/runtime.h"
 
 namespace vectron {
 
@@ -22,8 +21,7 @@ namespace vectron {
 // The queue is unbounded, so callers must limit the number of pending tasks.
 class TimerQueue {
  public:
-  // `clock` must outlive the queue.
-  TimerQueue(const std::string& name, const Clock& clock);
+  TimerQueue(Runtime* runtime, const std::string& name);
   // Calls Stop.
   ~TimerQueue();
 

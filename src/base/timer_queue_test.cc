@@ -5,6 +5,8 @@
 #include <future>
 #include <vector>
 
+#include "base/runtime.h"
+
 namespace vectron {
 namespace {
 
@@ -36,19 +38,19 @@ class Trace {
 
 TEST(TimerQueueTest, RunsTasksInTimeOrder) {
   Trace trace;
-  TimerQueue timers("test-timers", SystemClock());
-  const TimePoint now = SystemClock().Now();
+  TimerQueue timers(&SystemRuntime(), "test-timers");
+  const TimePoint now = SystemRuntime().Now();
   timers.RunAt(now + milliseconds(30), [&] { trace.Add(3); });
   timers.RunAt(now + milliseconds(10), [&] { trace.Add(1); });
   timers.RunAt(now + milliseconds(10), [&] { trace.Add(2); });
   timers.RunAt(now - milliseconds(10), [&] { trace.Add(0); });
   EXPECT_EQ(trace.WaitFor(4), (std::vector<int>{0, 1, 2, 3}));
-  EXPECT_GE(SystemClock().Now(), now + milliseconds(30));
+  EXPECT_GE(SystemRuntime().Now(), now + milliseconds(30));
 }
 
 TEST(TimerQueueTest, TasksDoNotRunAfterCancelOrStop) {
   Trace trace;
-  TimerQueue timers("test-timers", SystemClock());
+  TimerQueue timers(&SystemRuntime(), "test-timers");
   const auto id = timers.RunAfter(milliseconds(5), [&] { trace.Add(1); });
   EXPECT_TRUE(timers.Cancel(id));
   EXPECT_FALSE(timers.Cancel(id));
@@ -63,7 +65,7 @@ TEST(TimerQueueTest, TasksDoNotRunAfterCancelOrStop) {
 TEST(TimerQueueTest, UrgentTasksOvertakeOthersAndKeepTheirOwnOrder) {
   std::vector<int> order;
   std::promise<void> finished;
-  TimerQueue timers("test-timers", SystemClock());
+  TimerQueue timers(&SystemRuntime(), "test-timers");
   timers.Post([&] {
     timers.Post([&] { order.push_back(3); });
     timers.PostUrgent([&] { order.push_back(1); });
@@ -76,7 +78,7 @@ TEST(TimerQueueTest, UrgentTasksOvertakeOthersAndKeepTheirOwnOrder) {
 
 TEST(TimerQueueTest, TasksMayAddTasks) {
   Trace trace;
-  TimerQueue timers("test-timers", SystemClock());
+  TimerQueue timers(&SystemRuntime(), "test-timers");
   timers.RunAfter(milliseconds(0),
                   [&] { timers.RunAfter(milliseconds(0), [&] { trace.Add(1); }); });
   EXPECT_EQ(trace.WaitFor(1), std::vector<int>{1});

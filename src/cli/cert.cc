@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/atomic_file.h"
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "cli/exit_codes.h"
 #include "net/x509.h"
 
@@ -63,7 +63,7 @@ std::vector<std::string> CertificateNames(const std::string& host, const CertOpt
 }
 
 Status RunCert(const CertOptions& options) {
-  const int64_t now = SystemClock().WallTimeMs() / 1000;
+  const int64_t now = SystemRuntime().WallTimeMs() / 1000;
   const auto valid_for = [now](int64_t days) {
     return net::Validity{now - kClockSkewSeconds, now + days * 86'400};
   };

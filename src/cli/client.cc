@@ -8,7 +8,7 @@
 
 #include "base/atomic_file.h"
 #include "base/check.h"
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "net/grpc/client/unary_client_call.h"
 #include "net/grpc/status.h"
 #include "net/tls_context.h"
@@ -78,20 +78,20 @@ Client::~Client() {
 Status Client::CreateChannel() {
   net::ClientChannelOptions options{.connection = ProcessConnectionOptions()};
   options.connection.address = server_;
-  VECTRON_ASSIGN_OR_RETURN(loop_, net::EventLoop::Start({.name = "client"}));
+  VECTRON_ASSIGN_OR_RETURN(loop_, net::EventLoop::Start(&SystemRuntime(), {.name = "client"}));
   VECTRON_ASSIGN_OR_RETURN(channel_, net::ClientChannel::Make(options, loop_.get()));
   return OkStatus();
 }
 
 Status Client::WaitConnected(std::chrono::milliseconds timeout) {
   if (channel_ == nullptr) VECTRON_RETURN_IF_ERROR(CreateChannel());
-  const TimePoint deadline = SystemClock().Now() + timeout;
+  const TimePoint deadline = SystemRuntime().Now() + timeout;
   StatusOr<bool> is_connected = false;
   for (;;) {
     loop_->RunAndWait([&] { is_connected = channel_->PollConnected(); });
     if (is_connected.value_or(false)) return OkStatus();
-    if (SystemClock().Now() >= deadline) break;
-    SleepUntil(SystemClock().Now() + kConnectPollPeriod);
+    if (SystemRuntime().Now() >= deadline) break;
+    SystemRuntime().SleepFor(kConnectPollPeriod);
   }
   std::string message = fmt::format("cannot connect to a vectron server at {} (gRPC)", server_);
   if (ProcessConnectionOptions().tls != nullptr) {
@@ -111,7 +111,7 @@ Status Client::CallPath(std::string_view path, const google::protobuf::MessageLi
   std::future<StatusOr<std::string>> future = promise.get_future();
   channel_->Start(std::make_shared<net::UnaryClientCall>(
       net::ClientCall::Options{
-          .method = path, .deadline = SystemClock().Now() + timeout, .timeout = timeout},
+          .method = path, .deadline = SystemRuntime().Now() + timeout, .timeout = timeout},
       request.SerializeAsString(),
       [promise = std::move(promise)](const net::CallOutcome& outcome, std::string bytes) mutable {
         if (!outcome.status.ok()) return promise.set_value(net::FromGrpcStatus(outcome.status));

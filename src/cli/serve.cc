@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "base/logging.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "cli/exit_codes.h"
 #include "cli/json_output.h"
@@ -161,7 +162,7 @@ StatusOr<bool> WaitLogOpened(server::Node* node, StopSignals* signals) {
 StatusOr<bool> WaitStarted(server::Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
   constexpr std::chrono::seconds kStartupLogPeriod{5};
-  TimePoint next_log = SystemClock().Now() + kStartupLogPeriod;
+  TimePoint next_log = SystemRuntime().Now() + kStartupLogPeriod;
   for (;;) {
     node->ReloadCertificates();
     VECTRON_RETURN_IF_ERROR(node->LogStatus());
@@ -172,7 +173,7 @@ StatusOr<bool> WaitStarted(server::Node* node, StopSignals* signals) {
     // The placement driver has permanently rejected this node, for example because the node's data
     // directory mixes files from two nodes.
     if (reason == Reason::kInvalidArgument) return RejectedByCluster(status);
-    if (SystemClock().Now() >= next_log) {
+    if (SystemRuntime().Now() >= next_log) {
       VECTRON_LOG_INFO("still starting: {}", std::string(status.message()));
       next_log += kStartupLogPeriod;
     }
@@ -195,9 +196,9 @@ StatusOr<int> RunUntilSignal(server::Node* node, const server::DataDir* dir, Sto
     if (!status.ok()) return RejectedByCluster(status);
     const Status ready = node->UpdateReadiness();
     if (ready.ok() && !std::exchange(is_banner_printed, true)) PrintReadyBanner(*node, dir);
-    if (!ready.ok() && SystemClock().Now() >= next_log) {
+    if (!ready.ok() && SystemRuntime().Now() >= next_log) {
       VECTRON_LOG_INFO("not ready: {}", std::string(ready.message()));
-      next_log = SystemClock().Now() + kLogPeriod;
+      next_log = SystemRuntime().Now() + kLogPeriod;
     }
     const int signal = signals->Wait(ready.ok() ? kReadyPollPeriod : kUnreadyPollPeriod);
     if (signal != 0) return signal;
@@ -223,7 +224,7 @@ struct StartedNode {
 StatusOr<StartedNode> StartNode(const server::ServeConfig& config, server::DataDir* dir,
                                 StopSignals* signals) {
   for (;;) {
-    VECTRON_ASSIGN_OR_RETURN(auto node, server::Node::Listen(config, dir));
+    VECTRON_ASSIGN_OR_RETURN(auto node, server::Node::Listen(&SystemRuntime(), config, dir));
     const auto write_ports = [&] {
       return dir == nullptr ? OkStatus() : dir->WritePortsFile(PortsJson(*node));
     };
@@ -277,7 +278,7 @@ StatusOr<bool> RunNode(const server::ServeConfig& config, server::DataDir* dir,
   signals->ExitOnNextSignal();
   if (!started.is_interrupted) {
     node->AnnounceShutdown();
-    SleepUntil(SystemClock().Now() + std::chrono::seconds(config.shutdown_delay_seconds));
+    SystemRuntime().SleepFor(std::chrono::seconds(config.shutdown_delay_seconds));
   }
   node->Stop(std::chrono::seconds(config.drain_seconds));
   fmt::print("Stopped.\n");

@@ -42,13 +42,13 @@ std::string EncodeSession(const WriteSession& session) {
 // The executor shares its threads fairly among scheduling keys, usually one per collection.
 void Applier::Push(const std::shared_ptr<Replica>& replica, ApplyTask task) {
   if (replica->Push(std::move(task))) {
-    executor_->SubmitFor(replica->scheduling_key(), [this, replica] { Run(replica); });
+    executor_->Submit(replica->scheduling_key(), [this, replica] { Run(replica); });
   }
 }
 
 void Applier::Resume(const std::shared_ptr<Replica>& replica) {
   if (replica->Resume()) {
-    executor_->SubmitFor(replica->scheduling_key(), [this, replica] { Run(replica); });
+    executor_->Submit(replica->scheduling_key(), [this, replica] { Run(replica); });
   }
 }
 
@@ -76,7 +76,7 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
     report_({replica, replica->applied(), {}, is_restore, status});
   }
   // Resubmit instead of looping, so that other replicas get a turn.
-  executor_->SubmitFor(replica->scheduling_key(), [this, replica] { Run(replica); });
+  executor_->Submit(replica->scheduling_key(), [this, replica] { Run(replica); });
 }
 
 Status Applier::Restore(const std::shared_ptr<Replica>& replica, const ApplyTask& task) {

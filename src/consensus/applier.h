@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "consensus/executor.h"
+#include "base/fair_executor.h"
 #include "consensus/log/log_store.h"
 #include "consensus/replica.h"
 
@@ -41,7 +41,7 @@ class Applier {
   using Report = std::function<void(ApplyProgress)>;
 
   // `report` is called from the executor's threads.
-  Applier(Executor* executor, const LogStore* log, Report report)
+  Applier(FairExecutor* executor, const LogStore* log, Report report)
       : executor_(executor), log_(log), report_(std::move(report)) {}
 
   void Push(const std::shared_ptr<Replica>& replica, ApplyTask task);
@@ -58,7 +58,7 @@ class Applier {
                      const std::vector<AppendedProposal>& proposals);
   Status Restore(const std::shared_ptr<Replica>& replica, const ApplyTask& task);
 
-  Executor* const executor_;
+  FairExecutor* const executor_;
   const LogStore* const log_;
   const Report report_;
 };

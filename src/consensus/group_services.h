@@ -7,8 +7,8 @@
 #include <memory>
 
 #include "base/clock.h"
+#include "base/fair_executor.h"
 #include "consensus/applier.h"
-#include "consensus/executor.h"
 #include "consensus/failure_detector.h"
 #include "consensus/host.h"
 #include "consensus/log/log_store.h"
@@ -28,8 +28,8 @@ struct GroupServices {
   Transport* transport = nullptr;
   LogStore* log = nullptr;
   Applier* applier = nullptr;
-  Executor* reads = nullptr;      // Reads the log for lagging followers.
-  Executor* snapshots = nullptr;  // Saves snapshots, which can take a long time.
+  FairExecutor* reads = nullptr;      // Reads the log for lagging followers.
+  FairExecutor* snapshots = nullptr;  // Saves snapshots, which can take a long time.
   SnapshotDirectories* snapshot_dirs = nullptr;
   const FailureDetector* failure_detector = nullptr;
   // Runs `action` on the thread that drives the given replica's Raft group. Does nothing if the

@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/disk_space.h"
 #include "base/error.h"
 #include "base/fair_executor.h"
 #include "base/ids.h"
 #include "base/memory_limit.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "consensus/state_machine.h"
 #include "consensus/transport.h"
 
@@ -150,7 +150,7 @@ struct HostOptions {
 // Injected dependencies, which let the same host run in production and in simulation. They are not
 // owned and must outlive the host.
 struct HostEnvironment {
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   Transport* transport = nullptr;  // May be null if every group has one voter.
   MetricsRegistry* metrics = nullptr;
   LogFileSystem* file_system = nullptr;  // For the log. Null selects the real file system.

@@ -8,6 +8,7 @@
 #include <memory>
 #include <thread>
 
+#include "base/runtime.h"
 #include "base/testing/temp_dir.h"
 #include "consensus/testing/test_machine.h"
 
@@ -31,7 +32,7 @@ class HostTest : public ::testing::Test {
 
   void Open() {
     HostEnvironment environment;
-    environment.clock = &SystemClock();
+    environment.runtime = &SystemRuntime();
     environment.metrics = &metrics_;
     options_.self = kNode;
     options_.dir = dir_.Join("log");
@@ -83,7 +84,7 @@ class HostTest : public ::testing::Test {
     return promise.get_future().get();
   }
 
-  Deadline DeadlineAfter(Duration duration) { return SystemClock().Now() + duration; }
+  Deadline DeadlineAfter(Duration duration) { return SystemRuntime().Now() + duration; }
 
   testing::TempDir dir_;
   HostOptions options_;

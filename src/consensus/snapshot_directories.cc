@@ -20,7 +20,7 @@ void RemoveNow(const std::string& path) {
 
 SnapshotDirectories::Directory::~Directory() {
   // The directory counts toward the limit on outgoing snapshots until it has been deleted.
-  owner_->executor_->Submit([owner = owner_, path = path_] {
+  owner_->executor_->Submit(kSystemSchedulingKey, [owner = owner_, path = path_] {
     RemoveNow(path);
     owner->outgoing_count_.fetch_sub(1, std::memory_order_relaxed);
   });
@@ -57,7 +57,7 @@ bool SnapshotDirectories::HasAny(GroupId group) const {
 }
 
 void SnapshotDirectories::Remove(std::string path) {
-  executor_->Submit([path = std::move(path)] { RemoveNow(path); });
+  executor_->Submit(kSystemSchedulingKey, [path = std::move(path)] { RemoveNow(path); });
 }
 
 }  // namespace vectron::consensus

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "base/error.h"
+#include "base/fair_executor.h"
 #include "base/ids.h"
-#include "consensus/executor.h"
 
 namespace vectron::consensus {
 
@@ -38,7 +38,7 @@ class SnapshotDirectories {
   using DirectoryPtr = std::shared_ptr<const Directory>;
 
   // `root` must exist.
-  SnapshotDirectories(std::string root, int count_max, Executor* executor)
+  SnapshotDirectories(std::string root, int count_max, FairExecutor* executor)
       : root_(std::move(root)), count_max_(count_max), executor_(executor) {}
 
   // Reserves a unique path for an outgoing snapshot, without creating the directory. Returns null
@@ -56,7 +56,7 @@ class SnapshotDirectories {
  private:
   const std::string root_;
   const int count_max_;
-  Executor* const executor_;
+  FairExecutor* const executor_;
   std::atomic<int> outgoing_count_{0};
   std::atomic<uint64_t> next_id_{1};
 };

@@ -10,11 +10,11 @@
 
 namespace vectron::embedding {
 
-HttpEmbedder::HttpEmbedder(const std::vector<ModelConfig>& models, const Clock* clock,
+HttpEmbedder::HttpEmbedder(const std::vector<ModelConfig>& models, Runtime* runtime,
                            MetricsRegistry* metrics) {
   for (const ModelConfig& model : models) {
     names_.push_back(model.name);
-    queues_.push_back(std::make_unique<ModelQueue>(model, clock, metrics));
+    queues_.push_back(std::make_unique<ModelQueue>(model, runtime, metrics));
   }
 }
 

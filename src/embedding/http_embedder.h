@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "embedding/model_config.h"
 #include "gateway/embedder.h"
 
@@ -17,9 +17,8 @@ class ModelQueue;
 // behalf of a request, so providers need not be running when the node starts. Thread-safe.
 class HttpEmbedder final : public gateway::Embedder {
  public:
-  // `clock` and `metrics` must outlive the embedder.
-  HttpEmbedder(const std::vector<ModelConfig>& models, const Clock* clock,
-               MetricsRegistry* metrics);
+  // `runtime` and `metrics` must outlive the embedder.
+  HttpEmbedder(const std::vector<ModelConfig>& models, Runtime* runtime, MetricsRegistry* metrics);
   ~HttpEmbedder() override;
 
   void Embed(gateway::EmbeddingRequest request, Callback<gateway::Embeddings> done) override;

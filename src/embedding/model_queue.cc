@@ -40,11 +40,11 @@ struct ModelQueue::Job {
   Status status;
 };
 
-ModelQueue::ModelQueue(const ModelConfig& config, const Clock* clock, MetricsRegistry* metrics)
+ModelQueue::ModelQueue(const ModelConfig& config, Runtime* runtime, MetricsRegistry* metrics)
     : batch_size_(config.batch_size),
       concurrency_(config.concurrency),
-      clock_(*clock),
-      client_(config, clock, metrics),
+      runtime_(*runtime),
+      client_(config, runtime, metrics),
       pending_gauge_(prometheus::BuildGauge()
                          .Name("vectron_embedding_pending_requests")
                          .Help("Requests that are waiting for an embedding provider")
@@ -52,11 +52,11 @@ ModelQueue::ModelQueue(const ModelConfig& config, const Clock* clock, MetricsReg
                          .Add({{"model", config.name}})),
       job_count_(kJobCountMax),
       job_bytes_(kJobBytesMax, kSmallJobBytesMax),
-      timers_("embed-timer", *clock) {
+      timers_(runtime, "embed-timer") {
   const uint32_t spare_count = config.name == kAnyModel ? kSpareThreadCount : 0;
   for (uint32_t i = 0; i < config.concurrency + spare_count; ++i) {
-    threads_.push_back(std::make_unique<Thread>(fmt::format("embed-{}", i), ThreadPriority::kNormal,
-                                                [this] { RunBatches(); }));
+    threads_.push_back(runtime->StartThread(fmt::format("embed-{}", i), ThreadPriority::kNormal,
+                                            [this] { RunBatches(); }));
   }
 }
 
@@ -68,7 +68,7 @@ void ModelQueue::Stop() {
     is_stopping_ = true;
   }
   wake_.NotifyAll();
-  for (const auto& thread : threads_) thread->Join();
+  for (Thread& thread : threads_) thread.Join();
   timers_.Stop();
 }
 
@@ -171,7 +171,7 @@ void ModelQueue::FinishBatch(const Batch& batch, StatusOr<gateway::Embeddings> v
 
 Status ModelQueue::CheckJob(const Job& job) const {
   if (is_stopping_) return ShuttingDownError();
-  if (clock_.Now() >= job.request.deadline) {
+  if (runtime_.Now() >= job.request.deadline) {
     return MakeError(Reason::kDeadlineExceeded,
                      "the request timed out while it waited for the provider");
   }

@@ -9,6 +9,7 @@
 
 #include "base/fair_share.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "base/timer_queue.h"
 #include "embedding/provider_client.h"
@@ -26,8 +27,8 @@ namespace vectron::embedding {
 // if others use all of `concurrency`. Thread-safe.
 class ModelQueue {
  public:
-  // `clock` and `metrics` must outlive the queue.
-  ModelQueue(const ModelConfig& config, const Clock* clock, MetricsRegistry* metrics);
+  // `runtime` and `metrics` must outlive the queue.
+  ModelQueue(const ModelConfig& config, Runtime* runtime, MetricsRegistry* metrics);
   // Calls Stop.
   ~ModelQueue();
 
@@ -65,7 +66,7 @@ class ModelQueue {
 
   const size_t batch_size_;
   const size_t concurrency_;
-  const Clock& clock_;
+  Runtime& runtime_;
   ProviderClient client_;
   prometheus::Gauge& pending_gauge_;
   std::atomic<bool> is_stopping_{false};
@@ -81,7 +82,7 @@ class ModelQueue {
   bool is_sweep_scheduled_ ABSL_GUARDED_BY(mutex_) = false;
 
   TimerQueue timers_;
-  std::vector<std::unique_ptr<Thread>> threads_;
+  std::vector<Thread> threads_;
 };
 
 }  // namespace vectron::embedding

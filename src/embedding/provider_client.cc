@@ -46,9 +46,9 @@ bool IsTransientHttpStatus(int status) { return status == 429 || (status >= 502 
 
 }  // namespace
 
-ProviderClient::ProviderClient(ModelConfig config, const Clock* clock, MetricsRegistry* metrics)
+ProviderClient::ProviderClient(ModelConfig config, Runtime* runtime, MetricsRegistry* metrics)
     : config_(std::move(config)),
-      clock_(*clock),
+      runtime_(*runtime),
       http_(HttpOptionsOf(config_)),
       batches_(prometheus::BuildCounter()
                    .Name("vectron_embedding_batches_total")
@@ -92,14 +92,14 @@ StatusOr<gateway::Embeddings> ProviderClient::Embed(const gateway::EmbeddingRequ
                                                                : "X-Vectron-Input-Type: passage");
   }
 
-  const TimePoint start = clock_.Now();
+  const TimePoint start = runtime_.Now();
   auto vectors = [&]() -> StatusOr<gateway::Embeddings> {
     VECTRON_ASSIGN_OR_RETURN(const Response response,
                              SendWithRetries(std::move(http), request.deadline, check));
     if (response.status != 200) return ErrorOf(response);
     return DecodeResponse(response.body, batch.size());
   }();
-  batch_seconds_.Observe(std::chrono::duration<double>(clock_.Now() - start).count());
+  batch_seconds_.Observe(std::chrono::duration<double>(runtime_.Now() - start).count());
   RecordOutcome(vectors.status());
   if (!vectors.ok()) return vectors;
   texts_.Increment(static_cast<double>(batch.size()));
@@ -112,15 +112,16 @@ StatusOr<gateway::Embeddings> ProviderClient::Embed(const gateway::EmbeddingRequ
 StatusOr<ProviderClient::Response> ProviderClient::SendWithRetries(net::HttpClient::Request http,
                                                                    Deadline request_deadline,
                                                                    const AbortCheck& check) {
-  const Deadline deadline = std::min(request_deadline, clock_.Now() + config_.timeout);
+  const Deadline deadline = std::min(request_deadline, runtime_.Now() + config_.timeout);
   for (size_t attempt = 0;; ++attempt) {
     // libcurl rounds times to milliseconds. The extra ones keep it from timing out early.
-    http.timeout = std::chrono::ceil<milliseconds>(std::max(deadline - clock_.Now(), Duration(0))) +
-                   milliseconds(2);
+    http.timeout =
+        std::chrono::ceil<milliseconds>(std::max(deadline - runtime_.Now(), Duration(0))) +
+        milliseconds(2);
     StatusOr<Response> response = http_.Send(http);
     if (response.ok() && !IsTransientHttpStatus(response->status)) return response;
     VECTRON_RETURN_IF_ERROR(check());
-    if (!response.ok() && clock_.Now() >= deadline) {
+    if (!response.ok() && runtime_.Now() >= deadline) {
       return MakeError(
           Reason::kDeadlineExceeded,
           fmt::format("the provider did not respond within {} s", config_.timeout.count()));
@@ -129,10 +130,10 @@ StatusOr<ProviderClient::Response> ProviderClient::SendWithRetries(net::HttpClie
     if (attempt == std::size(kRetryDelays)) return response;
     milliseconds delay = kRetryDelays[attempt];
     if (response.ok()) delay = std::max(delay, RetryAfterOf(*response).value_or(delay));
-    const TimePoint retry_at = clock_.Now() + delay;
+    const TimePoint retry_at = runtime_.Now() + delay;
     if (delay > kRetryDelayMax || retry_at >= deadline) return response;
-    while (clock_.Now() < retry_at) {
-      SleepUntil(std::min(retry_at, clock_.Now() + kAbortCheckPeriod));
+    while (runtime_.Now() < retry_at) {
+      runtime_.SleepFor(std::min<Duration>(retry_at - runtime_.Now(), kAbortCheckPeriod));
       VECTRON_RETURN_IF_ERROR(check());
     }
     retries_.Increment();

@@ -4,8 +4,8 @@
 #include <functional>
 #include <span>
 
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "embedding/model_config.h"
 #include "gateway/embedder.h"
 #include "net/http/http_client.h"
@@ -18,8 +18,8 @@ class ProviderClient {
   // Returns an error once the result is no longer needed.
   using AbortCheck = std::function<Status()>;
 
-  // `clock` and `metrics` must outlive the client.
-  ProviderClient(ModelConfig config, const Clock* clock, MetricsRegistry* metrics);
+  // `runtime` and `metrics` must outlive the client.
+  ProviderClient(ModelConfig config, Runtime* runtime, MetricsRegistry* metrics);
 
   // Embeds `batch`, which is a part of `request.texts`. Retries failures that are likely to be
   // brief. Calls `check` at least once per second, and returns its error. For the other errors, see
@@ -36,7 +36,7 @@ class ProviderClient {
   void RecordOutcome(const Status& status);
 
   const ModelConfig config_;
-  const Clock& clock_;
+  Runtime& runtime_;
   net::HttpClient http_;
   prometheus::Family<prometheus::Counter>& batches_;
   prometheus::Counter& texts_;

@@ -3,18 +3,20 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/runtime.h"
+
 namespace vectron::gateway {
 
 Core::Core(GatewayOptions options)
     : options_(std::move(options)),
-      metrics_(options_.metrics, options_.clock),
-      sessions_(options_.seed),
-      replica_selector_(options_.node, options_.seed + 2),
-      random_(options_.seed + 1),
-      timers_("gateway-timer", *options_.clock),
+      metrics_(options_.metrics, options_.runtime),
+      sessions_(options_.runtime->NewSeed()),
+      replica_selector_(options_.node, options_.runtime->NewSeed()),
+      random_(options_.runtime->NewSeed()),
+      timers_(options_.runtime, "gateway-timer"),
       routing_(std::make_shared<RoutingTable>(
           RoutingTable::Options{.placement = options_.placement,
-                                .clock = options_.clock,
+                                .clock = options_.runtime,
                                 .timers = &timers_,
                                 .poll_peers_for_map = options_.poll_peers_for_map,
                                 .key_staleness_max = options_.key_staleness_max})) {
@@ -33,7 +35,7 @@ const std::shared_ptr<Budget>& Core::BudgetOf(RequestOptions* request) const {
         Budget::Options{.work_max = limits().read_work_max,
                         .memory_bytes_max = limits().request_memory_bytes_max,
                         .pool = options_.request_memory,
-                        .clock = options_.clock,
+                        .clock = options_.runtime,
                         .deadline = request->deadline,
                         .cancelled = request->cancelled,
                         .client = request->client});

@@ -49,7 +49,7 @@ class Core {
 
   const GatewayOptions& options() const { return options_; }
   const Limits& limits() const { return options_.limits; }
-  const Clock& clock() const { return *options_.clock; }
+  const Clock& clock() const { return *options_.runtime; }
   cluster::PlacementApi& placement() { return *options_.placement; }
   RequestMetrics& metrics() { return metrics_; }
   RoutingTable& routing() { return *routing_; }
@@ -80,7 +80,7 @@ class Core {
   Random random_ ABSL_GUARDED_BY(mutex_);
   TimerQueue timers_;
   const std::shared_ptr<RoutingTable> routing_;
-  FairExecutor compute_{{.name = "query", .concurrency = UsableCores()}};
+  FairExecutor compute_{options_.runtime, {.name = "query", .concurrency = UsableCores()}};
 };
 
 }  // namespace vectron::gateway

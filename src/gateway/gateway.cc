@@ -145,8 +145,8 @@ class GatewayImpl final : public Gateway {
         std::any_of(queries.begin(), queries.end(), std::mem_fn(&QueryTree::may_fail_alone));
     if (!isolates_errors && std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
       DataGateway* const stages = GatewayForStages(options);
-      return RunQueries(stages, core_.limits(), std::move(collection), std::move(queries),
-                        std::move(select), std::move(options),
+      return RunQueries(stages, core_.options().runtime, core_.limits(), std::move(collection),
+                        std::move(queries), std::move(select), std::move(options),
                         WithMetrics(Operation::kQuery, std::move(done)));
     }
     auto reply = WithMetrics(Operation::kQuery, WithBudget(collection, &options, std::move(done)));
@@ -157,11 +157,12 @@ class GatewayImpl final : public Gateway {
           SchedulingKeyOf(collection), stage.budget,
           [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
             if (isolates_errors) {
-              return RunQueriesIsolatingErrors(GatewayForStages(stage), core_.limits(), collection,
-                                               std::move(trees), select, stage, std::move(finish));
+              return RunQueriesIsolatingErrors(GatewayForStages(stage), core_.options().runtime,
+                                               core_.limits(), collection, std::move(trees), select,
+                                               stage, std::move(finish));
             }
-            RunQueries(GatewayForStages(stage), core_.limits(), collection, std::move(trees),
-                       select, stage, std::move(finish));
+            RunQueries(GatewayForStages(stage), core_.options().runtime, core_.limits(), collection,
+                       std::move(trees), select, stage, std::move(finish));
           });
     };
     if (options.origin == RequestOptions::Origin::kInternalRead) {

@@ -10,8 +10,8 @@
 
 #include "base/budget.h"
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "gateway/data_gateway.h"
@@ -108,7 +108,7 @@ class Gateway : public DataGateway {
 struct GatewayOptions {
   // Not owned. Must outlive the gateway.
   cluster::PlacementApi* placement = nullptr;
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   MetricsRegistry* metrics = nullptr;
   Embedder* embedder = nullptr;  // Null if there are no embedding models.
   NodeId node;                   // This node's id.
@@ -122,7 +122,6 @@ struct GatewayOptions {
   // nodes have sent, or null if there is none. Also asks them for a newer map, without waiting for
   // the response. May be unset.
   std::function<cluster::ClusterMapPtr()> poll_peers_for_map = nullptr;
-  uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
   // If set, ClusterStatus reports this id instead of the one in the cluster metadata. The two

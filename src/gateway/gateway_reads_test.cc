@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "base/runtime.h"
 #include "gateway/testing/gateway_fixture.h"
 
 namespace vectron::gateway {
@@ -107,7 +108,7 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardWithIncompatibleFormat) {
 }
 
 TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
-  GatewayOptions options = cluster_.OptionsFor(SystemClock());
+  GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
   Create(Config(3));
@@ -257,7 +258,7 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
   });
   RequestOptions options;
   options.allow_partial = true;
-  options.deadline = SystemClock().Now() + milliseconds(500);
+  options.deadline = SystemRuntime().Now() + milliseconds(500);
   const auto found = Search({{.vector = {0, 1}, .k = 90}}, {.vectors = true}, options);
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_THAT(found->missing_shards, ElementsAre(failed_shard));
@@ -300,7 +301,7 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardOverloadedDuringFetch) {
 }
 
 TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
-  GatewayOptions options = cluster_.OptionsFor(SystemClock());
+  GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
   const cluster::CollectionInfo info = Create(Config(3));
@@ -331,7 +332,7 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
 class GatewayReplicasTest : public GatewayFixture {
  protected:
   void SetUp() override {
-    GatewayOptions options = cluster_.OptionsFor(SystemClock());
+    GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
     options.node = NodeId(4);
     gateway_ = MakeGateway(std::move(options));
     CollectionConfig config = Config(2);
@@ -436,7 +437,7 @@ TEST_F(GatewayReplicasTest, ReportsLeaderErrorInsteadOfRedirect) {
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "the disk is stalled")});
   cluster_.Inject(shard, {redirect}, 10'000);
   RequestOptions options;
-  options.deadline = SystemClock().Now() + std::chrono::milliseconds(200);
+  options.deadline = SystemRuntime().Now() + std::chrono::milliseconds(200);
   const auto result = Write(DeletePoints{Ids(0, 1)}, options);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_THAT(std::string(result->status.message()), ::testing::HasSubstr("the disk is stalled"));

@@ -6,6 +6,7 @@
 #include <set>
 #include <thread>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "cluster/testing/admin_request.h"
 #include "gateway/testing/gateway_fixture.h"
@@ -244,7 +245,7 @@ TEST_F(GatewayTest, ShardErrorsIncludeShardId) {
 // the placement driver has no quorum, the gateway reports what this node knows locally.
 TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   std::string error;
-  GatewayOptions options = cluster_.OptionsFor(SystemClock());
+  GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
   options.local_status = [&] {
     cluster::ClusterStatus local;
     local.set_cluster_id("local view");
@@ -451,7 +452,7 @@ TEST_F(GatewayTest, WritesGoToLeaderAndReadsAreSpread) {
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));  // One NOT_LEADER with a hint, then the retry.
   ASSERT_TRUE(Write(PointsOnLine(1, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // The leader is now cached.
-  GatewayOptions options = cluster_.OptionsFor(SystemClock());
+  GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
   options.node = NodeId(4);  // This node has no replica.
   gateway_ = MakeGateway(std::move(options));
   std::set<NodeId> readers;

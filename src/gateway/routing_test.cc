@@ -5,6 +5,7 @@
 #include <chrono>
 #include <memory>
 
+#include "base/testing/manual_runtime.h"
 #include "gateway/testing/fake_cluster.h"
 
 namespace vectron::gateway {
@@ -13,13 +14,6 @@ namespace {
 // ClusterMapForAuth returns the cached cluster map only if it is recent enough to verify API keys.
 class ClusterMapForAuthTest : public ::testing::Test {
  protected:
-  struct ManualClock final : Clock {
-    TimePoint Now() const override { return now; }
-    int64_t WallTimeMs() const override { return 0; }
-
-    TimePoint now;
-  };
-
   static constexpr std::chrono::seconds kStalenessMax{60};
 
   // Fetches the cluster map. The tests never start the routing table's background updates, so this
@@ -28,7 +22,7 @@ class ClusterMapForAuthTest : public ::testing::Test {
     table_->Refresh(kNoDeadline, [](const StatusOr<cluster::ClusterMapPtr>&) {});
   }
 
-  ManualClock clock_;
+  vectron::testing::ManualRuntime clock_;
   FakeCluster cluster_{1};
   const std::shared_ptr<RoutingTable> table_ = std::make_shared<RoutingTable>(RoutingTable::Options{
       .placement = &cluster_, .clock = &clock_, .key_staleness_max = kStalenessMax});
@@ -37,11 +31,11 @@ class ClusterMapForAuthTest : public ::testing::Test {
 TEST_F(ClusterMapForAuthTest, FailsOnceLastSuccessfulRefreshIsTooOld) {
   EXPECT_EQ(ReasonOf(table_->ClusterMapForAuth().status()), Reason::kUnavailable);
   Refresh();
-  clock_.now += kStalenessMax;
+  clock_.Advance(kStalenessMax);
   cluster_.FailGetMap(MakeError(Reason::kUnavailable, "no quorum"));
   Refresh();
   EXPECT_TRUE(table_->ClusterMapForAuth().ok());
-  clock_.now += std::chrono::seconds(1);
+  clock_.Advance(std::chrono::seconds(1));
   EXPECT_EQ(ReasonOf(table_->ClusterMapForAuth().status()), Reason::kUnavailable);
   cluster_.FailGetMap(OkStatus());
   Refresh();

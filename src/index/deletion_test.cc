@@ -6,6 +6,7 @@
 
 #include <vector>
 
+#include "base/runtime.h"
 #include "index/free_slots.h"
 #include "index/hnsw_index.h"
 #include "index/testing/fixtures.h"
@@ -101,7 +102,7 @@ TEST(Deletion, ReleasesMemoryAfterPeak) {
 }
 
 TEST(Deletion, FreesMemoryAndReusesSlots) {
-  const IndexOptions options = {.dimension = 2048};
+  const IndexOptions options = {.runtime = &SystemRuntime(), .dimension = 2048};
   HnswIndex index(options);
   const Vectors vectors = ClusteredVectors(256, options.dimension, 1);
   for (int round = 0; round < 2; ++round) {

@@ -13,6 +13,7 @@
 
 #include "base/budget.h"
 #include "base/random.h"
+#include "base/runtime.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
 #include "texmex.h"
@@ -36,7 +37,7 @@ constexpr float kNan = std::numeric_limits<float>::quiet_NaN();
 
 IndexOptions OptionsOf(uint32_t dimension, Metric metric = Metric::kL2,
                        Quantization quantization = Quantization::kSq8) {
-  IndexOptions options;
+  IndexOptions options{.runtime = &SystemRuntime()};
   options.dimension = dimension;
   options.metric = metric;
   options.quantization = quantization;
@@ -491,7 +492,7 @@ TEST(Index, ExpiredDeadlineAbortsSearch) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(500, 8, 1));
   IndexAll(*index);
-  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  Budget expired({.clock = &SystemRuntime(), .deadline = SystemRuntime().Now()});
   const BudgetScope scope(&expired);
   ASSERT_FALSE(CheckBudget().ok());
   for (const bool exact : {false, true}) {

@@ -7,6 +7,7 @@
 #include <cstring>
 #include <functional>
 
+#include "base/runtime.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/hnsw_index.h"
 #include "index/search_trace.h"
@@ -18,7 +19,7 @@ namespace {
 constexpr uint32_t kLowBitDimension = 100;
 
 IndexOptions LowBitOptions(Quantization quantization, Metric metric) {
-  IndexOptions options;
+  IndexOptions options{.runtime = &SystemRuntime()};
   options.dimension = kLowBitDimension;
   options.metric = metric;
   options.quantization = quantization;

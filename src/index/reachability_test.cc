@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "index/testing/fixtures.h"
 #include "index/testing/synthetic_datasets.h"
@@ -326,7 +327,7 @@ TEST(Reachability, StaysConnectedUnderConcurrentReplacement) {
   std::vector<Slot> slots(2000);
   for (size_t i = 0; i < slots.size(); ++i) slots[i] = *index->Put(vectors[i], i);
   std::atomic<bool> done = false;
-  RunInParallel("churn", 4, [&](int thread) {
+  SystemRuntime().RunInParallel("churn", 4, [&](int thread) {
     if (thread > 0) {
       while (!done || index->Stats().unindexed_vector_count > 0) {
         index->IndexPending(16);

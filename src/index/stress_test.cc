@@ -6,9 +6,9 @@
 #include <set>
 #include <thread>
 
-#include "base/clock.h"
 #include "base/mutex.h"
 #include "base/random.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "index/free_slots.h"
 #include "index/testing/fixtures.h"
@@ -216,8 +216,8 @@ TEST(Stress, SnapshotPinsLiveSlots) {
   ThreadGroup threads;
   for (int i = 0; i < 4; ++i) threads.Add("consolidate", [&] { index->Consolidate(); });
   Random random(3);
-  const TimePoint end = SystemClock().Now() + std::chrono::seconds(5);
-  for (int round = 0; round < 100 * kScale && SystemClock().Now() < end; ++round) {
+  const TimePoint end = SystemRuntime().Now() + std::chrono::seconds(5);
+  for (int round = 0; round < 100 * kScale && SystemRuntime().Now() < end; ++round) {
     const auto snapshot = index->TakeSnapshot();
     const std::set<Slot> used_slots(slots.begin(), slots.end());
     for (size_t i = 0; i < kReplaced; ++i) {

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/memory_limit.h"
+#include "base/runtime.h"
 #include "index/vector_source.h"
 #include "model/collection.h"
 
@@ -32,6 +32,7 @@ inline constexpr uint64_t kSlotsMax = (uint64_t{1} << 31) - 1;
 inline constexpr uint64_t kFullScanThresholdComponents = uint64_t{10} << 20;
 
 struct IndexOptions {
+  Runtime* runtime = nullptr;  // Required.
   uint32_t dimension = 0;
   Metric metric = Metric::kL2;
   Quantization quantization = Quantization::kSq8;
@@ -39,8 +40,6 @@ struct IndexOptions {
   uint32_t ef_construction = 200;
   uint64_t seed = 1;               // Seeds the assignment of node levels.
   uint64_t slots_max = kSlotsMax;  // Put fails beyond this many slots.
-  // Used to rate-limit checkpoint writes. Must outlive the index.
-  const Clock* clock = &SystemClock();
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
   MemoryLimit* memory = nullptr;

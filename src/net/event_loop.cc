@@ -22,19 +22,20 @@ thread_local const EventLoop* this_loop = nullptr;
 
 }  // namespace
 
-StatusOr<std::unique_ptr<EventLoop>> EventLoop::Start(const Options& options) {
+StatusOr<std::unique_ptr<EventLoop>> EventLoop::Start(Runtime* runtime, const Options& options) {
   try {
-    return std::unique_ptr<EventLoop>(new EventLoop(options));
+    return std::unique_ptr<EventLoop>(new EventLoop(runtime, options));
   } catch (const std::exception& error) {
     return Internal(fmt::format("cannot start event loop {}: {}", options.name, error.what()));
   }
 }
 
-EventLoop::EventLoop(const Options& options)
-    : options_(options),
+EventLoop::EventLoop(Runtime* runtime, const Options& options)
+    : runtime_(*runtime),
+      options_(options),
       io_(std::make_unique<boost::asio::io_context>(/*concurrency_hint=*/1)),
       timer_(std::in_place, this, [this](TimePoint) { RunDelayed(); }),
-      thread_(options.name, options.priority, [this] { Run(); }) {}
+      thread_(runtime->StartThread(options.name, options.priority, [this] { Run(); })) {}
 
 EventLoop::~EventLoop() { Stop(); }
 
@@ -52,7 +53,7 @@ bool EventLoop::Post(Task task) {
 }
 
 bool EventLoop::PostAfter(Duration delay, Task task) {
-  return Post([this, when = SystemClock().Now() + delay, task = std::move(task)]() mutable {
+  return Post([this, when = Now() + delay, task = std::move(task)]() mutable {
     if (!timer_.has_value()) return;
     delayed_tasks_.emplace(when, std::move(task));
     timer_->Set(delayed_tasks_.begin()->first);
@@ -86,8 +87,8 @@ void EventLoop::ForEachConnection(absl::FunctionRef<void(Connection&)> visit) {
 
 void EventLoop::WaitForConnectionsToClose(TimePoint deadline) {
   MutexLock lock(mutex_);
-  while (!connections_.empty() && SystemClock().Now() < deadline) {
-    state_changed_.WaitFor(mutex_, deadline - SystemClock().Now());
+  while (!connections_.empty()) {
+    if (!state_changed_.WaitUntil(mutex_, runtime_, deadline)) return;
   }
 }
 
@@ -155,7 +156,7 @@ void EventLoop::RunTasks() {
 }
 
 void EventLoop::RunDelayed() {
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = Now();
   while (!delayed_tasks_.empty() && delayed_tasks_.begin()->first <= now) {
     Post(std::move(delayed_tasks_.extract(delayed_tasks_.begin()).mapped()));
   }

@@ -10,10 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/runtime.h"
 #include "net/timer.h"
 
 namespace boost::asio {
@@ -54,8 +53,9 @@ class EventLoop {
     bool catches_exceptions = false;
   };
 
+  // The clock of `runtime` must be the real one, because Asio's timers use that.
   // Returns INTERNAL if the loop's file descriptors cannot be created.
-  static StatusOr<std::unique_ptr<EventLoop>> Start(const Options& options);
+  static StatusOr<std::unique_ptr<EventLoop>> Start(Runtime* runtime, const Options& options);
   // Stops the loop if it is still running.
   ~EventLoop();
   EventLoop(const EventLoop&) = delete;
@@ -84,10 +84,12 @@ class EventLoop {
   void Add(std::shared_ptr<Connection> connection);
   void Remove(const std::shared_ptr<Connection>& connection);
 
+  Runtime& runtime() const { return runtime_; }
+  TimePoint Now() const { return runtime_.Now(); }
   boost::asio::io_context& io() { return *io_; }
 
  private:
-  explicit EventLoop(const Options& options);
+  EventLoop(Runtime* runtime, const Options& options);
 
   void Run();
   void RunCatchingExceptions(absl::FunctionRef<void()> work) const;
@@ -95,6 +97,7 @@ class EventLoop {
   void RunDelayed();
   std::vector<std::shared_ptr<Connection>> Connections();
 
+  Runtime& runtime_;
   const Options options_;
   const std::unique_ptr<boost::asio::io_context> io_;
 

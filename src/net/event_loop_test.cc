@@ -9,6 +9,8 @@
 #include <stdexcept>
 #include <vector>
 
+#include "base/runtime.h"
+
 namespace vectron::net {
 namespace {
 
@@ -16,7 +18,7 @@ using std::chrono::hours;
 using std::chrono::milliseconds;
 
 TEST(EventLoopTest, StopRunsPostedTasksInOrderAndDropsDelayedTasks) {
-  const auto loop = *EventLoop::Start({.name = "test"});
+  const auto loop = *EventLoop::Start(&SystemRuntime(), {.name = "test"});
   const auto captured = std::make_shared<int>();
   loop->PostAfter(hours(1), [captured] { FAIL() << "ran early"; });
   std::vector<int> order;
@@ -32,7 +34,7 @@ TEST(EventLoopTest, StopRunsPostedTasksInOrderAndDropsDelayedTasks) {
 }
 
 TEST(EventLoopTest, TaskThatRepostsItselfDoesNotStarveTimers) {
-  const auto loop = *EventLoop::Start({.name = "test"});
+  const auto loop = *EventLoop::Start(&SystemRuntime(), {.name = "test"});
   bool fired = false;
   std::promise<void> ended;
   std::function<void()> spin = [&] { fired ? ended.set_value() : void(loop->Post(spin)); };
@@ -43,7 +45,8 @@ TEST(EventLoopTest, TaskThatRepostsItselfDoesNotStarveTimers) {
 }
 
 TEST(EventLoopTest, CanContinueAfterException) {
-  const auto loop = *EventLoop::Start({.name = "test", .catches_exceptions = true});
+  const auto loop =
+      *EventLoop::Start(&SystemRuntime(), {.name = "test", .catches_exceptions = true});
   loop->Post([] { throw std::runtime_error("expected"); });
   bool ran = false;
   loop->RunAndWait([&] { ran = true; });
@@ -51,18 +54,18 @@ TEST(EventLoopTest, CanContinueAfterException) {
 }
 
 TEST(TimerTest, SetReplacesThePreviousDeadline) {
-  const auto loop = *EventLoop::Start({.name = "test"});
+  const auto loop = *EventLoop::Start(&SystemRuntime(), {.name = "test"});
   for (const Duration first : {Duration(milliseconds(1)), Duration(hours(1))}) {
     std::optional<Timer> timer;
     std::promise<TimePoint> fired;
-    const TimePoint begin = SystemClock().Now();
+    const TimePoint begin = SystemRuntime().Now();
     loop->RunAndWait([&] {
       timer.emplace(loop.get(), [&](TimePoint deadline) { fired.set_value(deadline); });
       timer->Set(begin + first);
       timer->Set(begin + milliseconds(20));
     });
     EXPECT_EQ(fired.get_future().get(), begin + milliseconds(20));
-    EXPECT_GE(SystemClock().Now(), begin + milliseconds(20));
+    EXPECT_GE(SystemRuntime().Now(), begin + milliseconds(20));
     loop->RunAndWait([&] { timer.reset(); });
   }
 }

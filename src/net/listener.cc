@@ -98,7 +98,7 @@ class Listener::State : public std::enable_shared_from_this<State> {
 
   void OnError(size_t i, const ErrorCode& error) {
     loop_.PostAfter(kAcceptRetryDelay, [self = shared_from_this(), i] { self->Accept(i); });
-    const TimePoint now = SystemClock().Now();
+    const TimePoint now = loop_.Now();
     if (now < warn_again_at_) return;
     warn_again_at_ = now + kWarnPeriod;
     VECTRON_LOG_WARN("cannot accept a connection on {}: {}", options_.listen, error.message());

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <ctime>
 
+#include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "net/testing/raw_connection.h"
 
@@ -50,7 +51,7 @@ class ListenerTest : public ::testing::Test {
     return recv(clients_[index].get(), &byte, 1, 0) == 0;
   }
 
-  const std::unique_ptr<EventLoop> loop_ = *EventLoop::Start({.name = "test"});
+  const std::unique_ptr<EventLoop> loop_ = *EventLoop::Start(&SystemRuntime(), {.name = "test"});
   std::vector<std::unique_ptr<Stream>> streams_;
   std::atomic<int> admitted_ = 0;
   std::vector<OwnedFd> clients_;
@@ -129,7 +130,7 @@ TEST_F(ListenerTest, BacksOffWhenOutOfFileDescriptors) {
   to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   ASSERT_EQ(connect(waiting.get(), reinterpret_cast<sockaddr*>(&to), sizeof(to)), 0);
   const std::clock_t cpu_before = std::clock();
-  SleepUntil(SystemClock().Now() + milliseconds(400));
+  SystemRuntime().SleepFor(milliseconds(400));
   const double cpu_seconds = static_cast<double>(std::clock() - cpu_before) / CLOCKS_PER_SEC;
   ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &original_limit), 0);
   EXPECT_LT(cpu_seconds, 0.1);

@@ -45,8 +45,11 @@ CatalogMachine::CatalogMachine(Options options)
     : options_(std::move(options)),
       path_(options_.dir + std::string(kFileName)),
       catalog_(std::make_shared<Catalog>()),
-      map_(std::make_shared<cluster::ClusterMap>()),
-      flush_pool_({.name = "catalog-flush", .thread_count = 1, .queue_length_max = 1}) {}
+      map_(std::make_shared<cluster::ClusterMap>()) {
+  if (options_.runtime == nullptr) return;
+  flush_pool_.emplace(options_.runtime,
+                      ThreadPool::Options{.name = "catalog-flush", .queue_length_max = 1});
+}
 
 CatalogMachine::~CatalogMachine() = default;
 
@@ -119,8 +122,8 @@ consensus::ApplyResult CatalogMachine::ApplyEntry(const consensus::CommittedEntr
 }
 
 void CatalogMachine::RequestFlush() {
-  if (flush_queued_.exchange(true)) return;
-  const bool queued = flush_pool_.TrySubmit([this] {
+  if (!flush_pool_.has_value() || flush_queued_.exchange(true)) return;
+  const bool queued = flush_pool_->TrySubmit([this] {
     flush_queued_ = false;
     const Status status = WriteCheckpoint();
     // A failure loses nothing, because the Raft log keeps all entries since the last checkpoint.

@@ -3,11 +3,13 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "consensus/session_table.h"
 #include "consensus/state_machine.h"
@@ -31,6 +33,8 @@ class CatalogMachine : public consensus::StateMachine {
  public:
   struct Options {
     std::string dir;
+    // Writes checkpoints in the background. If null, only WriteCheckpoint writes them.
+    Runtime* runtime = nullptr;
     // A checkpoint is written automatically after this many applied log entries.
     uint64_t checkpoint_entries = 512;
     // Called on the apply thread after the cluster map changes, with no locks held.
@@ -79,7 +83,7 @@ class CatalogMachine : public consensus::StateMachine {
   Mutex file_mutex_;  // serializes checkpoint writes; acquired before mutex_
   std::atomic<uint64_t> durable_index_{0};
   std::atomic<bool> flush_queued_{false};
-  ThreadPool flush_pool_;  // declared last because its task uses the other members
+  std::optional<ThreadPool> flush_pool_;  // declared last because its task uses the other members
 };
 
 }  // namespace vectron::placement

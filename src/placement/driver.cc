@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "base/logging.h"
-#include "base/random.h"
+#include "base/runtime.h"
 #include "consensus/membership_plan.h"
 #include "placement/admin_commands.h"
 #include "placement/cluster_status.h"
@@ -50,8 +50,8 @@ constexpr std::chrono::seconds kFenceWaitMax{10};
 // How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kVerifyAddressTimeout{2};
 
-std::string MakeClusterId(Random* random) {
-  return fmt::format("{:016x}{:016x}", random->Next(), random->Next());
+std::string MakeClusterId(Runtime* runtime) {
+  return fmt::format("{:016x}{:016x}", runtime->NewSeed(), runtime->NewSeed());
 }
 
 std::vector<consensus::Member> InitialRaftMembers(const PlacementOptions& options) {
@@ -115,15 +115,16 @@ Driver::Driver(const PlacementOptions& options, const PlacementEnvironment& envi
     : options_(options),
       environment_(environment),
       scheduler_options_{.replicas_per_worker_max = options.replicas_per_worker_max},
-      executor_(std::make_shared<TimerQueue>("placement", *environment.clock)),
+      executor_(std::make_shared<TimerQueue>(environment.runtime, "placement")),
       watchers_(executor_.get(), options.watcher_count_max),
       metrics_(environment.metrics),
       liveness_(options.worker_alive_timeout) {}
 
 Status Driver::Start() {
-  Random random(options_.seed);
-  cluster_id_ = options_.cluster_id.empty() ? MakeClusterId(&random) : options_.cluster_id;
+  cluster_id_ =
+      options_.cluster_id.empty() ? MakeClusterId(environment_.runtime) : options_.cluster_id;
   CatalogMachine::Options machine_options;
+  machine_options.runtime = environment_.runtime;
   machine_options.dir = options_.dir;
   machine_options.on_cluster_map_change = [this, executor = executor_](const auto&) {
     executor->PostUrgent([this] { OnMapChanged(); });
@@ -136,10 +137,8 @@ Status Driver::Start() {
         "{} is missing, but the raft log has entries for the catalog stored there", options_.dir));
   }
   VECTRON_ASSIGN_OR_RETURN(machine_, CatalogMachine::Open(std::move(machine_options)));
-  client_ =
-      std::make_unique<GroupClient>(GroupClient::Environment{environment_.clock, environment_.host,
-                                                             executor_, machine_, options_.node},
-                                    random.Next() | 1);
+  client_ = std::make_unique<GroupClient>(GroupClient::Environment{
+      environment_.runtime, environment_.host, executor_, machine_, options_.node});
   // A missing checkpoint is detected here, as a gap between the applied index and the log.
   VECTRON_RETURN_IF_ERROR(
       Annotate(environment_.host->StartGroup(
@@ -515,7 +514,7 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, 
                           std::move(enforced));
     CompletePendingBy(until);
   };
-  std::make_shared<FencedChange>(FencedChange::Environment{environment_.clock, client_.get(),
+  std::make_shared<FencedChange>(FencedChange::Environment{environment_.runtime, client_.get(),
                                                            executor_, std::move(await_fences)},
                                  WithTimestamp(std::move(body)), deadline, std::move(done))
       ->Start(catalog);

@@ -84,9 +84,9 @@ class Driver final : public Placement {
     TimePoint next_change_time;  // earliest time for the next membership change
   };
 
-  TimePoint Now() const { return environment_.clock->Now(); }
+  TimePoint Now() const { return environment_.runtime->Now(); }
   Command WithTimestamp(decltype(Command::body) body) const {
-    return {environment_.clock->WallTimeMs(), std::move(body)};
+    return {environment_.runtime->WallTimeMs(), std::move(body)};
   }
 
   // A linearizable read whose callback runs on the executor. Thread-safe.

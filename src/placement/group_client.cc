@@ -42,7 +42,7 @@ bool ShouldRetry(const GroupClient::Environment& environment, const Status& stat
   const bool is_transient = reason == Reason::kUnavailable || reason == Reason::kOutcomeUnknown ||
                             (reason == Reason::kNotLeader &&
                              LeaderHint(status).value_or(environment.self) == environment.self);
-  const TimePoint next = environment.clock->Now() + kCallRetryDelay;
+  const TimePoint next = environment.runtime->Now() + kCallRetryDelay;
   if (!is_transient || next >= deadline) return false;
   return next < start + kLeaderWait || environment.host->UnreachablePeers().empty();
 }
@@ -74,16 +74,16 @@ void TryRead(const std::shared_ptr<CatalogRead>& call) {
 
 }  // namespace
 
-GroupClient::GroupClient(const Environment& environment, uint64_t session)
-    : environment_(environment), session_(session) {}
+GroupClient::GroupClient(const Environment& environment)
+    : environment_(environment), session_(environment.runtime->NewSeed() | 1) {}
 
 void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) const {
   if (environment_.host->TryReadIndex(kPlacementGroup).has_value()) {
     CatalogPtr catalog = environment_.machine->Current();
     if (!catalog->cluster_id.empty()) return done(std::move(catalog));
   }
-  TryRead(std::make_shared<CatalogRead>(
-      CatalogRead{environment_, environment_.clock->Now(), deadline, Responder(std::move(done))}));
+  TryRead(std::make_shared<CatalogRead>(CatalogRead{environment_, environment_.runtime->Now(),
+                                                    deadline, Responder(std::move(done))}));
 }
 
 void GroupClient::Propose(const Command& command, Deadline deadline, Callback<CommandResult> done) {
@@ -93,7 +93,7 @@ void GroupClient::Propose(const Command& command, Deadline deadline, Callback<Co
   if (!decodable.ok()) return done(InvalidArgument(std::string(decodable.message())));
   const uint64_t sequence = next_sequence_++;
   proposals_.emplace(sequence, ProposeCall{std::move(encoded), SpaceUseOf(command),
-                                           environment_.clock->Now(), deadline, std::move(done)});
+                                           environment_.runtime->Now(), deadline, std::move(done)});
   TryPropose(sequence);
 }
 

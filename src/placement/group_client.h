@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/callback.h"
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "base/timer_queue.h"
 #include "consensus/host.h"
 #include "placement/catalog.h"
@@ -24,15 +24,14 @@ namespace vectron::placement {
 class GroupClient {
  public:
   struct Environment {
-    const Clock* clock = nullptr;
+    Runtime* runtime = nullptr;
     consensus::Host* host = nullptr;
     std::shared_ptr<TimerQueue> executor;
     std::shared_ptr<CatalogMachine> machine;
     NodeId self;
   };
 
-  // `session` is a random id, unique to this run of the process.
-  GroupClient(const Environment& environment, uint64_t session);
+  explicit GroupClient(const Environment& environment);
 
   // Linearizable read of the catalog; waits until the cluster is initialized. Fails with
   // UNAVAILABLE at the deadline. `done` runs on any thread.
@@ -64,7 +63,7 @@ class GroupClient {
   void Finish(uint64_t sequence, StatusOr<CommandResult> result);
 
   const Environment environment_;
-  const uint64_t session_;
+  const uint64_t session_;  // random, so that no proposal looks like a retry from an earlier run
   uint64_t next_sequence_ = 1;
   std::map<uint64_t, ProposeCall> proposals_;  // in flight, by sequence number
 };

@@ -12,7 +12,7 @@ namespace vectron::placement {
 
 StatusOr<std::unique_ptr<Placement>> Placement::Start(const PlacementOptions& options,
                                                       const PlacementEnvironment& environment) {
-  VECTRON_CHECK(environment.clock != nullptr && environment.host != nullptr &&
+  VECTRON_CHECK(environment.runtime != nullptr && environment.host != nullptr &&
                 environment.metrics != nullptr);
   auto driver = std::make_unique<Driver>(options, environment);
   VECTRON_RETURN_IF_ERROR(Annotate(driver->Start(), "placement"));

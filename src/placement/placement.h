@@ -8,10 +8,10 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/ids.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "consensus/host.h"
 
@@ -38,10 +38,6 @@ struct PlacementOptions {
   std::vector<cluster::NodeInfo> initial_members;
   // The id for a new cluster; must be identical on all initial members. Empty means random.
   std::string cluster_id;
-  // The random seed for two ids: the cluster id, and the session id that is used to deduplicate
-  // retried Raft proposals. Must differ in every run of the process (use RandomSeed()), or new
-  // proposals would be mistaken for retries from an earlier run.
-  uint64_t seed = 0;
 
   // A node without a heartbeat for this long gets no new replicas.
   std::chrono::milliseconds worker_alive_timeout{5000};
@@ -61,7 +57,7 @@ struct PlacementOptions {
 
 // The pointers are not owned, and their targets must outlive the Placement object.
 struct PlacementEnvironment {
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   consensus::Host* host = nullptr;
   MetricsRegistry* metrics = nullptr;
   // Fetches the store id (the id of the data directory) of the node at an internal address. If

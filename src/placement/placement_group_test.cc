@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
@@ -26,7 +27,7 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::InitialMembers;
 
-Deadline DeadlineIn(Duration delay) { return SystemClock().Now() + delay; }
+Deadline DeadlineIn(Duration delay) { return SystemRuntime().Now() + delay; }
 
 class PlacementGroupTest : public ::testing::Test {
  protected:
@@ -37,7 +38,8 @@ class PlacementGroupTest : public ::testing::Test {
   };
 
   PlacementGroupTest()
-      : network_({}, &SystemClock()), delivery_thread_("network", ThreadPriority::kNormal, [this] {
+      : network_({}, &SystemRuntime()),
+        delivery_thread_("network", ThreadPriority::kNormal, [this] {
           while (!stop_) {
             if (!network_.DeliverDuePackets()) Pause(milliseconds(1));
           }
@@ -66,7 +68,7 @@ class PlacementGroupTest : public ::testing::Test {
     options.disk_reserve_bytes = 0;
     options.seed = node.value();
     Process& process = processes_[node];
-    auto host = consensus::Host::Open(options, {.clock = &SystemClock(),
+    auto host = consensus::Host::Open(options, {.runtime = &SystemRuntime(),
                                                 .transport = network_.TransportOf(node),
                                                 .metrics = &process.metrics});
     ASSERT_TRUE(host.ok()) << host.status();
@@ -76,7 +78,6 @@ class PlacementGroupTest : public ::testing::Test {
     PlacementOptions options = options_;
     options.node = node;
     options.dir = temp_.Join(std::to_string(node.value()) + "/placement");
-    options.seed = ++seed_;
     options.self = self;
     if (self == ReplicaId()) {
       options.self = ReplicaId(node.value());  // an initial member's replica id
@@ -85,7 +86,7 @@ class PlacementGroupTest : public ::testing::Test {
     }
     Process& process = processes_.at(node);
     auto placement =
-        Placement::Start(options, {&SystemClock(), process.host.get(), &process.metrics});
+        Placement::Start(options, {&SystemRuntime(), process.host.get(), &process.metrics});
     ASSERT_TRUE(placement.ok()) << placement.status();
     process.placement = *std::move(placement);
   }
@@ -252,7 +253,6 @@ class PlacementGroupTest : public ::testing::Test {
 
   vectron::testing::TempDir temp_;
   PlacementOptions options_;
-  uint64_t seed_ = 0;
   std::map<NodeId, Process> processes_;
   vectron::testing::MemoryNetwork network_;
   std::atomic<bool> stop_{false};

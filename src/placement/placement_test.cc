@@ -6,6 +6,7 @@
 #include <future>
 
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "cluster/testing/admin_request.h"
 #include "placement/catalog_machine.h"
 #include "placement/testing/placement_fixture.h"
@@ -265,7 +266,7 @@ TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
   StartProcess();
   const Deadline deadline = DeadlineAfter(seconds(30));
   while (Map()->collections.at("a").pending_change_scope != FenceScope::kNone) {
-    ASSERT_LT(SystemClock().Now(), deadline);
+    ASSERT_LT(SystemRuntime().Now(), deadline);
     std::this_thread::yield();
   }
   EXPECT_GT(Map()->collections.at("a").fence_version(), 0u);
@@ -546,7 +547,8 @@ TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
   content->back() ^= 1;
   ASSERT_TRUE(WriteFileAtomically(dir_ + "/catalog", *content).ok());
   host_ = MakeHost();
-  const auto placement = Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get()});
+  const auto placement =
+      Placement::Start(options_, {&SystemRuntime(), host_.get(), metrics_.get()});
   EXPECT_EQ(ReasonOf(placement.status()), Reason::kCorruption);
   EXPECT_NE(placement.status().message().find(dir_), absl::string_view::npos);
 }
@@ -578,7 +580,7 @@ TEST_F(PlacementTest, CheckpointOfAnotherFormatIsRejected) {
   ASSERT_TRUE(payload.ok()) << payload.status();
   ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, 2, *payload)).ok());
   host_ = std::make_unique<SlowHost>(NodeId(1), disk_);
-  const auto newer = Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get()});
+  const auto newer = Placement::Start(options_, {&SystemRuntime(), host_.get(), metrics_.get()});
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);
 }
 
@@ -656,6 +658,7 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
 TEST_F(PlacementTest, StateMachineCheckpointsAutomatically) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
+  options.runtime = &SystemRuntime();
   options.checkpoint_entries = 8;
   auto machine = *CatalogMachine::Open(options);
   for (uint64_t i = 1; i <= 100; ++i) {

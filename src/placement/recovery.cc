@@ -8,6 +8,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
@@ -58,10 +59,11 @@ Status CheckLostNodes(const RecoveryInput& input) {
       "then remove the lost nodes with `vectron admin remove-worker`");
 }
 
-StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string& dir) {
+StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string& dir,
+                                                              Runtime* runtime) {
   std::error_code error;
   if (!std::filesystem::exists(dir, error)) return Corruption(fmt::format("{} is missing", dir));
-  return CatalogMachine::Open({.dir = dir});
+  return CatalogMachine::Open({.dir = dir, .runtime = runtime});
 }
 
 // Proposes `command`, with retries, because the surviving replica must first elect itself leader
@@ -150,23 +152,23 @@ std::string DescribeRecovery(const RecoveryInput& input) {
 }
 
 StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir) {
-  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine, OpenExistingCatalog(dir));
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
+                           OpenExistingCatalog(dir, /*runtime=*/nullptr));
   return machine->Map();
 }
 
 Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment) {
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
-                           OpenExistingCatalog(options.dir));
+                           OpenExistingCatalog(options.dir, environment.runtime));
   // Start only the Raft group, without the rest of the placement driver, so that no cluster map is
   // published and no replica is moved on the basis of the old catalog.
   VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
       {.group = kPlacementGroup, .self = command.member.replica, .recovered_from = options.self},
       machine));
-  const auto executor = std::make_shared<TimerQueue>("recovery", *environment.clock);
-  GroupClient client({environment.clock, environment.host, executor, machine, options.node},
-                     options.seed | 1);
-  Status status = ProposeRecovery(command, *environment.clock, executor.get(), &client);
+  const auto executor = std::make_shared<TimerQueue>(environment.runtime, "recovery");
+  GroupClient client({environment.runtime, environment.host, executor, machine, options.node});
+  Status status = ProposeRecovery(command, *environment.runtime, executor.get(), &client);
   executor->Stop();
   client.Stop();
   status.Update(environment.host->StopGroup(kPlacementGroup));

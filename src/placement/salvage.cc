@@ -49,7 +49,7 @@ cluster::ClusterMapPtr LoadIntactMap(const std::string& dir, const consensus::Lo
                                      ReplicaId self) {
   std::error_code error;
   if (!std::filesystem::exists(dir, error)) return nullptr;
-  const auto machine = CatalogMachine::Open({.dir = dir, .checkpoint_entries = UINT64_MAX});
+  const auto machine = CatalogMachine::Open({.dir = dir});
   const bool is_intact =
       machine.ok() &&
       consensus::CanResumeFrom(log, kPlacementGroup, self, (*machine)->AppliedIndex()) &&
@@ -60,9 +60,8 @@ cluster::ClusterMapPtr LoadIntactMap(const std::string& dir, const consensus::Lo
 StatusOr<cluster::ClusterMapPtr> FindNewestMap(const std::string& dir, const std::string& new_dir,
                                                const consensus::LogStore* log,
                                                const cluster::ClusterMapPtr& cached_map) {
-  VECTRON_ASSIGN_OR_RETURN(
-      const std::shared_ptr<CatalogMachine> machine,
-      CatalogMachine::Open({.dir = new_dir, .checkpoint_entries = UINT64_MAX}));
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
+                           CatalogMachine::Open({.dir = new_dir}));
   return LoadRemains(dir, log, cached_map, machine.get());
 }
 
@@ -70,9 +69,8 @@ StatusOr<SalvagedCatalog> SalvageCatalog(const std::string& dir, const std::stri
                                          const consensus::LogStore* log,
                                          const cluster::ClusterMapPtr& cached_map, NodeId node,
                                          bool remove_other_nodes) {
-  VECTRON_ASSIGN_OR_RETURN(
-      const std::shared_ptr<CatalogMachine> machine,
-      CatalogMachine::Open({.dir = new_dir, .checkpoint_entries = UINT64_MAX}));
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
+                           CatalogMachine::Open({.dir = new_dir}));
   SalvagedCatalog salvaged;
   VECTRON_ASSIGN_OR_RETURN(salvaged.map, LoadRemains(dir, log, cached_map, machine.get()));
   RecoverPlacement command;

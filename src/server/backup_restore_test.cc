@@ -10,6 +10,7 @@
 
 #include "backup/backup_engine.h"
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
@@ -32,12 +33,12 @@ using ::testing::SizeIs;
 class BackupCluster {
  public:
   BackupCluster(uint64_t node_count, const std::string& target_dir)
-      : network_({}, &SystemClock()),
+      : network_({}, &SystemRuntime()),
         pump_("network", ThreadPriority::kNormal,
               [this] {
                 while (!stop_) {
                   if (!network_.DeliverDuePackets())
-                    SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+                    SystemRuntime().SleepFor(std::chrono::milliseconds(1));
                 }
               }),
         processes_(node_count) {
@@ -47,25 +48,24 @@ class BackupCluster {
           {.node = NodeId(node), .store = StoreId(node), .roles = {.placement = node == 1}});
       StartHost(node);
     }
-    placement_ =
-        placement::Placement::Start(options, {&SystemClock(), processes_[0].host.get(), &metrics_})
-            .value();
+    placement_ = placement::Placement::Start(
+                     options, {&SystemRuntime(), processes_[0].host.get(), &metrics_})
+                     .value();
     for (uint64_t node = 1; node <= node_count; ++node) StartWorker(node);
     VECTRON_CHECK(Eventually([this] { return Map()->cluster_version == kClusterVersionMax; }));
     const auto find_worker = [this](NodeId node) -> cluster::WorkerApi* {
       return processes_[node.value() - 1].worker.get();
     };
     gateway = gateway::MakeGateway({.placement = placement_.get(),
-                                    .clock = &SystemClock(),
+                                    .runtime = &SystemRuntime(),
                                     .metrics = &metrics_,
                                     .node = NodeId(1),
-                                    .find_worker = find_worker,
-                                    .seed = 1});
+                                    .find_worker = find_worker});
     engine =
         backup::BackupEngine::Open({.default_dir = target_dir, .lease = std::chrono::seconds(5)},
-                                   &SystemClock(), &metrics_)
+                                   &SystemRuntime(), &metrics_)
             .value();
-    engine->Start({.clock = &SystemClock(),
+    engine->Start({.runtime = &SystemRuntime(),
                    .placement = placement_.get(),
                    .find_worker = find_worker,
                    .cached_map = [this] { return Map(); },
@@ -74,7 +74,7 @@ class BackupCluster {
   }
   ~BackupCluster() {
     engine.reset();
-    for (Process& process : processes_) process.worker->Stop(SystemClock().Now());
+    for (Process& process : processes_) process.worker->Stop(SystemRuntime().Now());
     placement_->Stop();
     for (Process& process : processes_) process.host->Stop();
     stop_ = true;
@@ -82,7 +82,7 @@ class BackupCluster {
   }
 
   static Deadline SecondsFromNow(int seconds) {
-    return SystemClock().Now() + std::chrono::seconds(seconds);
+    return SystemRuntime().Now() + std::chrono::seconds(seconds);
   }
 
   cluster::ClusterMapPtr Map() {
@@ -149,7 +149,7 @@ class BackupCluster {
     options.disk_reserve_bytes = 0;
     options.seed = node;
     VECTRON_CHECK_OK(MakeDirectories(temp_.Join(std::to_string(node))));
-    process.host = consensus::Host::Open(options, {.clock = &SystemClock(),
+    process.host = consensus::Host::Open(options, {.runtime = &SystemRuntime(),
                                                    .transport = network_.TransportOf(NodeId(node)),
                                                    .metrics = &process.metrics})
                        .value();
@@ -164,7 +164,7 @@ class BackupCluster {
     options.disk_reserve_bytes = 0;
     options.index_thread_count = 1;
     options.heartbeat_interval = std::chrono::milliseconds(100);
-    process.worker = worker::Worker::Start(options, {&SystemClock(), process.host.get(),
+    process.worker = worker::Worker::Start(options, {&SystemRuntime(), process.host.get(),
                                                      placement_.get(), &process.metrics})
                          .value();
   }

@@ -233,7 +233,7 @@ Status ParseBackupTarget(std::string_view value, ServeConfig* config) {
       return InvalidArgument("must be NAME=URL, with a name of letters, digits, '.', '_' or '-'");
     }
     const std::string url = target.substr(equals + 1);
-    VECTRON_RETURN_IF_ERROR(Annotate(backup::OpenObjectStore(url).status(), name));
+    VECTRON_RETURN_IF_ERROR(Annotate(backup::ValidateObjectStoreUrl(url), name));
     if (!config->backup_targets.emplace(name, url).second) {
       return InvalidArgument(fmt::format("target '{}' is defined twice", name));
     }

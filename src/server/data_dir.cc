@@ -142,8 +142,7 @@ Status CheckOrWriteFormat(const std::string& dir) {
   if (!is_new.value_or(false)) {
     Status status = is_new.ok() ? CheckFormat(dir) : is_new.status();
     // An identity that this version can read shows that the directory is in this version's format.
-    if (ReasonOf(status) != Reason::kCorruption || !HasIdentity(dir) ||
-        !LoadOrCreateIdentity(dir).ok()) {
+    if (ReasonOf(status) != Reason::kCorruption || !LoadIdentity(dir).ok()) {
       return status;
     }
     VECTRON_LOG_WARN("{}; writing it again", std::string(status.message()));

@@ -11,13 +11,14 @@
 #include <string>
 
 #include "base/logging.h"
+#include "base/thread.h"
 
 namespace vectron::server {
 namespace {
 
 constexpr std::chrono::seconds kInterval{1};
-// Counting open files and free heap blocks is too slow to do in every iteration of Run.
-constexpr uint64_t kIterationsPerMetricsUpdate = 5;
+// Counting open files and free heap blocks is too slow to do in every run.
+constexpr uint64_t kRunsPerMetricsUpdate = 5;
 // TrimHeap returns free heap memory to the kernel with malloc_trim. For fewer free bytes than this,
 // the system calls are not worthwhile.
 constexpr size_t kTrimBytesMin = 64 << 20;
@@ -58,9 +59,9 @@ double CpuSeconds() {
 
 }  // namespace
 
-Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics)
-    : start_(clock->Now()),
-      clock_(clock),
+Housekeeper::Housekeeper(Runtime* runtime, const MemoryLimit* memory, MetricsRegistry* metrics)
+    : start_(runtime->Now()),
+      clock_(runtime),
       memory_(*memory),
       used_bytes_(
           AddGauge(metrics, "vectron_memory_used_bytes", "Memory that counts against the limit")),
@@ -76,7 +77,12 @@ Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsR
       open_files_(AddGauge(metrics, "vectron_process_open_files", "Open file descriptors")),
       uptime_seconds_(
           AddGauge(metrics, "vectron_process_uptime_seconds", "Time since the process started")),
-      thread_("housekeeper", ThreadPriority::kBackground, [this] { Run(); }) {
+      task_(runtime,
+            {.name = "housekeeper",
+             .period = kInterval,
+             .runs_at_start = true,
+             .priority = ThreadPriority::kBackground},
+            [this] { Run(); }) {
   AddGauge(metrics, "vectron_memory_limit_bytes", "The memory limit of the process")
       .Set(static_cast<double>(memory->limit_bytes()));
   AddGauge(metrics, "vectron_memory_full_bytes",
@@ -84,26 +90,11 @@ Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsR
       .Set(static_cast<double>(memory->high_watermark_bytes()));
 }
 
-Housekeeper::~Housekeeper() {
-  {
-    MutexLock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.NotifyAll();
-  thread_.Join();
-}
-
 void Housekeeper::Run() {
-  for (uint64_t iteration = 0;; ++iteration) {
-    CheckMemoryPressure();
-    if (iteration % kIterationsPerMetricsUpdate == 0) {
-      UpdateMetrics();
-      TrimHeap();
-    }
-    MutexLock lock(mutex_);
-    if (!stopping_) wake_.WaitFor(mutex_, kInterval);
-    if (stopping_) return;
-  }
+  CheckMemoryPressure();
+  if (run_count_++ % kRunsPerMetricsUpdate != 0) return;
+  UpdateMetrics();
+  TrimHeap();
 }
 
 void Housekeeper::CheckMemoryPressure() {

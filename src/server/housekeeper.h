@@ -1,13 +1,12 @@
 #pragma once
 
-#include <atomic>
-#include <memory>
+#include <cstddef>
+#include <cstdint>
 
-#include "base/clock.h"
 #include "base/memory_limit.h"
 #include "base/metrics.h"
-#include "base/mutex.h"
-#include "base/thread.h"
+#include "base/periodic_task.h"
+#include "base/runtime.h"
 
 namespace vectron::server {
 
@@ -17,10 +16,7 @@ namespace vectron::server {
 class Housekeeper {
  public:
   // The arguments are not owned and must outlive this object.
-  Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics);
-  ~Housekeeper();
-  Housekeeper(const Housekeeper&) = delete;
-  Housekeeper& operator=(const Housekeeper&) = delete;
+  Housekeeper(Runtime* runtime, const MemoryLimit* memory, MetricsRegistry* metrics);
 
  private:
   void Run();
@@ -41,10 +37,8 @@ class Housekeeper {
   // TrimHeap trims again only when one of them has grown well above its baseline.
   size_t baseline_free_bytes_ = 0;
   double baseline_resident_bytes_ = 0;
-  Mutex mutex_;
-  CondVar wake_;
-  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  Thread thread_;  // declared last because it uses the other members
+  uint64_t run_count_ = 0;
+  PeriodicTask task_;  // declared last because it uses the other members
 };
 
 // Applies process-wide settings: raises the open file limit to the maximum, ignores SIGPIPE, limits

@@ -13,7 +13,6 @@
 #include "backup/backup_engine.h"
 #include "base/cgroup.h"
 #include "base/logging.h"
-#include "base/random.h"
 #include "base/sync_call.h"
 #include "base/thread.h"
 #include "cluster/peer/hello.h"
@@ -78,7 +77,7 @@ ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
 }
 
 consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& dir, NodeId self,
-                                     const MemoryLimit& memory) {
+                                     const MemoryLimit& memory, uint64_t seed) {
   consensus::HostOptions options;
   options.self = self;
   options.dir = dir.raft_path();
@@ -88,7 +87,7 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   memory.ClampToFraction(&options.inflight_bytes_max, kQueueDivisor);
   memory.ClampToFraction(&options.backlog_bytes_max, kQueueDivisor);
   memory.ClampToFraction(&options.log_cache_bytes, kQueueDivisor);
-  options.seed = RandomSeed();
+  options.seed = seed;
   return options;
 }
 
@@ -101,7 +100,6 @@ PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDi
   options.placement.replicas_per_worker_max = files.shard_count_max;
   options.placement.default_replication_factor =
       static_cast<uint32_t>(config.default_replication_factor);
-  options.placement.seed = RandomSeed();
   return options;
 }
 
@@ -124,10 +122,10 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
 
 // Returns a random path in the system's temporary directory. A stateless gateway has no data
 // directory, so it keeps the temporary files of a restore there.
-std::string TemporaryScratchPath() {
+std::string TemporaryScratchPath(uint64_t seed) {
   std::error_code error;
   const std::filesystem::path dir = std::filesystem::temp_directory_path(error);
-  return fmt::format("{}/vectron-restore-{:016x}", error ? "/tmp" : dir.string(), RandomSeed());
+  return fmt::format("{}/vectron-restore-{:016x}", error ? "/tmp" : dir.string(), seed);
 }
 
 // Whether a later retry may succeed.
@@ -145,12 +143,6 @@ std::string ClientAddress(const std::string& bound, const ServeConfig& config) {
   return address->ToString();
 }
 
-StatusOr<cluster::ClusterMapPtr> FetchMap(cluster::PlacementApi* placement) {
-  return SyncCall<cluster::ClusterMapPtr>([placement](auto done) {
-    placement->GetMap(SystemClock().Now() + kPlacementTimeout, std::move(done));
-  });
-}
-
 }  // namespace
 
 bool IsStatelessGateway(const ServeConfig& config) {
@@ -160,14 +152,15 @@ bool IsStatelessGateway(const ServeConfig& config) {
          !HasIdentity(config.data_dir);
 }
 
-Node::Node(const ServeConfig& config, const DataDir* dir)
-    : memory_(MemoryLimitOf(config)),
+Node::Node(Runtime* runtime, const ServeConfig& config, const DataDir* dir)
+    : runtime_(runtime),
+      memory_(MemoryLimitOf(config)),
       config_(FitLimitsToMemory(config, memory_)),
       dir_(dir),
       is_stateless_(IsStatelessGateway(config)),
       file_budget_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
-      housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), &memory_, metrics_.get())),
+      housekeeper_(std::make_unique<Housekeeper>(runtime_, &memory_, metrics_.get())),
       ready_gauge_(prometheus::BuildGauge()
                        .Name("vectron_ready")
                        .Help("1 while /readyz reports ready")
@@ -205,15 +198,15 @@ Node::~Node() {
     network_->server()->worker().Attach(nullptr);
 }
 
-StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const DataDir* dir) {
-  std::unique_ptr<Node> node(new Node(config, dir));
+StatusOr<std::unique_ptr<Node>> Node::Listen(Runtime* runtime, const ServeConfig& config,
+                                             const DataDir* dir) {
+  std::unique_ptr<Node> node(new Node(runtime, config, dir));
   MetricsRegistry* const metrics = node->metrics_.get();
   VECTRON_ASSIGN_OR_RETURN(node->client_tls_,
-                           TlsReloader::Open(config.client_tls, &SystemClock(), metrics));
-  VECTRON_ASSIGN_OR_RETURN(node->node_tls_,
-                           TlsReloader::Open(config.node_tls, &SystemClock(), metrics));
+                           TlsReloader::Open(config.client_tls, runtime, metrics));
+  VECTRON_ASSIGN_OR_RETURN(node->node_tls_, TlsReloader::Open(config.node_tls, runtime, metrics));
   if (!node->is_stateless_) {
-    VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadOrCreateIdentity(dir->path()));
+    VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadOrCreateIdentity(dir->path(), runtime));
     const Status supported = CheckClusterVersionSupported("this node", config.versions(),
                                                           node->identity_.cluster_version);
     if (!supported.ok()) return Annotate(supported, dir->path());
@@ -221,8 +214,8 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
   }
   VECTRON_RETURN_IF_ERROR(node->OpenBackups());
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
-  VECTRON_ASSIGN_OR_RETURN(node->network_,
-                           PeerNetwork::Start(config, node->identity_, node->node_tls_->context()));
+  VECTRON_ASSIGN_OR_RETURN(node->network_, PeerNetwork::Start(runtime, config, node->identity_,
+                                                              node->node_tls_->context()));
   return node;
 }
 
@@ -232,8 +225,7 @@ Status Node::OpenBackups() {
   if (!is_stateless_) options.default_dir = dir_->backups_path();
   // A backup to the data disk must fail well before the node would reject writes.
   options.default_dir_reserve_bytes = 2 * config_.disk_reserve_bytes;
-  VECTRON_ASSIGN_OR_RETURN(backups_,
-                           backup::BackupEngine::Open(options, &SystemClock(), metrics_.get()));
+  VECTRON_ASSIGN_OR_RETURN(backups_, backup::BackupEngine::Open(options, runtime_, metrics_.get()));
   return OkStatus();
 }
 
@@ -253,8 +245,14 @@ cluster::NodeInfo Node::Self() const {
   return self;
 }
 
+StatusOr<cluster::ClusterMapPtr> Node::FetchMap() {
+  return SyncCall<cluster::ClusterMapPtr>([this](auto done) {
+    network_->placement()->GetMap(runtime_->Now() + kPlacementTimeout, std::move(done));
+  });
+}
+
 void Node::DiscoverPeers() {
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = runtime_->Now();
   // Wait for the previous Hello RPCs, so that their TLS handshakes cannot pile up on a slow peer.
   if (now < next_discovery_ || *hellos_in_flight_ > 0) return;
   next_discovery_ = now + kDiscoveryPeriod;
@@ -272,7 +270,7 @@ Status Node::PollJoin() {
     joiner_ = std::make_unique<ClusterJoiner>(
         ClusterJoiner::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join,
                                Self(), config_.copy_name},
-        ClusterJoiner::Environment{&SystemClock(), network_->channels(), network_->placement(),
+        ClusterJoiner::Environment{runtime_, network_->channels(), network_->placement(),
                                    server == nullptr ? nullptr : &server->hello()});
   }
   Status status = joiner_->Poll(&identity_);
@@ -302,11 +300,12 @@ Status Node::CheckLogExists() const {
 
 Status Node::OpenHost() {
   VECTRON_ASSIGN_OR_RETURN(
-      host_, consensus::Host::Open(HostOptionsOf(config_, *dir_, identity_.node, memory_),
-                                   {.clock = &SystemClock(),
-                                    .transport = network_->transport(),
-                                    .metrics = metrics_.get(),
-                                    .memory = &memory_}));
+      host_, consensus::Host::Open(
+                 HostOptionsOf(config_, *dir_, identity_.node, memory_, runtime_->NewSeed()),
+                 {.runtime = runtime_,
+                  .transport = network_->transport(),
+                  .metrics = metrics_.get(),
+                  .memory = &memory_}));
   return OkStatus();
 }
 
@@ -318,8 +317,8 @@ Status Node::PollOpenLog() {
   // A fault that all nodes share, such as an outage of network storage, may be temporary. So give
   // up the log only once the placement driver has shown that it has a quorum without this node.
   DiscoverPeers();
-  const bool can_be_replaced = !log_damage_.ok() && FetchMap(network_->placement()).ok();
-  if (can_be_replaced || SystemClock().Now() >= next_log_open_) {
+  const bool can_be_replaced = !log_damage_.ok() && FetchMap().ok();
+  if (can_be_replaced || runtime_->Now() >= next_log_open_) {
     log_damage_ = CheckLogExists();
     if (log_damage_.ok()) log_damage_ = OpenHost();
     // Without a log, only a replica's directory shows that the replica has voted.
@@ -328,7 +327,7 @@ Status Node::PollOpenLog() {
         !std::filesystem::exists(dir_->shards_path(), error)) {
       return log_damage_;
     }
-    next_log_open_ = SystemClock().Now() + kDamagedLogRetryPeriod;
+    next_log_open_ = runtime_->Now() + kDamagedLogRetryPeriod;
   }
   if (can_be_replaced) {
     VECTRON_RETURN_IF_ERROR(
@@ -348,22 +347,21 @@ Status Node::PollOpenLog() {
 Status Node::LogStatus() const { return host_ == nullptr ? OkStatus() : host_->LogStatus(); }
 
 Status Node::Open() {
-  const Clock* clock = &SystemClock();
-  opened_at_ = clock->Now();
+  opened_at_ = runtime_->Now();
   if (is_stateless_) {
-    local_status_ = std::make_unique<LocalStatus>(NodeId(), clock, nullptr);
+    local_status_ = std::make_unique<LocalStatus>(NodeId(), runtime_, nullptr);
     return OkStatus();
   }
-  VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), clock));
+  VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), runtime_));
   cached_map_ = LoadCachedMap(dir_->path());
-  local_status_ = std::make_unique<LocalStatus>(identity_.node, clock, host_.get());
+  local_status_ = std::make_unique<LocalStatus>(identity_.node, runtime_, host_.get());
   VECTRON_RETURN_IF_ERROR(
       MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_, file_budget_).placement,
-                            {clock, host_.get(), metrics_.get()}, network_.get(), &identity_));
+                            {runtime_, host_.get(), metrics_.get()}, network_.get(), &identity_));
   placement_ = std::make_unique<PlacementMember>(
       MemberOptionsOf(config_, *dir_, file_budget_),
       PlacementMember::Environment{
-          {clock, host_.get(), metrics_.get(),
+          {runtime_, host_.get(), metrics_.get(),
            [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {
              cluster::FetchHello(
                  channels, address, deadline,
@@ -393,7 +391,7 @@ Status Node::Open() {
       worker_,
       worker::Worker::Start(
           options,
-          {.clock = clock,
+          {.runtime = runtime_,
            .host = host_.get(),
            .placement = network_->placement(),
            .metrics = metrics_.get(),
@@ -414,7 +412,7 @@ void Node::MaybeResumeFromCachedMap() {
       local_status_->Map() != nullptr || worker_->MembershipStatus().ok();
   if (has_reached_placement_driver || cached_map_ == nullptr ||
       cached_map_->cluster_id != OriginalClusterId(identity_.cluster_id) ||
-      SystemClock().Now() < opened_at_ + kCachedMapFallbackDelay) {
+      runtime_->Now() < opened_at_ + kCachedMapFallbackDelay) {
     return;
   }
   VECTRON_LOG_WARN(
@@ -430,7 +428,7 @@ Status Node::FetchFirstMap() {
   // Ask the other nodes for their maps first, so that their responses arrive while FetchMap waits
   // for the placement driver.
   network_->map_exchange()->Poll();
-  Status fetched = FetchMap(network_->placement()).status();
+  Status fetched = FetchMap().status();
   const cluster::ClusterMapPtr map = network_->placement()->Map();
   if (fetched.ok() || map == nullptr) return fetched;
   VECTRON_LOG_WARN(
@@ -514,7 +512,7 @@ Status Node::PollStartup() {
 
 bool Node::IsDecommissioned() {
   if (is_stateless_ || !host_->LocalReplicas().empty()) return false;
-  const StatusOr<cluster::ClusterMapPtr> map = FetchMap(network_->placement());
+  const StatusOr<cluster::ClusterMapPtr> map = FetchMap();
   return map.ok() &&
          std::any_of((*map)->nodes.begin(), (*map)->nodes.end(), [this](const auto& node) {
            return node.store == identity_.store && node.state == cluster::NodeState::kRemoved;
@@ -523,12 +521,12 @@ bool Node::IsDecommissioned() {
 
 void Node::Serve() {
   if (!config_.embedding_models.empty()) {
-    embedder_ = std::make_unique<embedding::HttpEmbedder>(config_.embedding_models, &SystemClock(),
+    embedder_ = std::make_unique<embedding::HttpEmbedder>(config_.embedding_models, runtime_,
                                                           metrics_.get());
   }
   gateway_ = gateway::MakeGateway({
       .placement = network_->placement(),
-      .clock = &SystemClock(),
+      .runtime = runtime_,
       .metrics = metrics_.get(),
       .embedder = embedder_.get(),
       .node = identity_.node,
@@ -539,7 +537,6 @@ void Node::Serve() {
                                                          : worker_->Replicas());
           },
       .poll_peers_for_map = [this] { return network_->map_exchange()->Poll(); },
-      .seed = RandomSeed(),
       .limits = config_.limits,
       .request_memory = request_memory_,
       .cluster_id = identity_.cluster_id,
@@ -548,30 +545,31 @@ void Node::Serve() {
   RequireAuthIfKeysExist();
   access_->Open(gateway_.get());
   backups_->Start({
-      .clock = &SystemClock(),
+      .runtime = runtime_,
       .cluster_id = identity_.cluster_id,
       .placement = network_->placement(),
       .find_worker = std::bind_front(&Node::FindWorker, this),
       .cached_map = [this] { return local_status_->Map(); },
       .gateway = gateway_.get(),
       .limits = config_.limits,
-      .scratch_dir = is_stateless_ ? TemporaryScratchPath() : dir_->restore_scratch_path(),
+      .scratch_dir =
+          is_stateless_ ? TemporaryScratchPath(runtime_->NewSeed()) : dir_->restore_scratch_path(),
       .disk_reserve_bytes = is_stateless_ ? 0 : config_.disk_reserve_bytes,
   });
   const auto placement_status = [this] {
     return SyncCall<cluster::ClusterStatus>([this](auto done) {
-      network_->placement()->GetStatus(SystemClock().Now() + kPlacementTimeout, std::move(done));
+      network_->placement()->GetStatus(runtime_->Now() + kPlacementTimeout, std::move(done));
     });
   };
   readiness_checker_ = std::make_unique<ReadinessChecker>(
       identity_.node, config_.roles,
-      ReadinessChecker::Environment{&SystemClock(), [this] { return local_status_->Describe({}); },
+      ReadinessChecker::Environment{runtime_, [this] { return local_status_->Describe({}); },
                                     placement_status,
                                     [this](const auto& probes) { return ProbeReplicas(probes); }});
 }
 
 std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes) {
-  const Deadline deadline = SystemClock().Now() + kProbeTimeout;
+  const Deadline deadline = runtime_->Now() + kProbeTimeout;
   const auto promises = std::make_shared<std::vector<std::promise<Status>>>(probes.size());
   std::vector<std::future<Status>> pending;
   for (const ReadinessChecker::Probe& probe : probes) {
@@ -598,8 +596,7 @@ std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Prob
   }
   std::vector<Status> results;
   for (std::future<Status>& result : pending) {
-    const bool is_done =
-        result.wait_for(deadline - SystemClock().Now()) == std::future_status::ready;
+    const bool is_done = result.wait_for(deadline - runtime_->Now()) == std::future_status::ready;
     results.push_back(is_done ? result.get() : MakeError(Reason::kDeadlineExceeded, "timed out"));
   }
   return results;
@@ -652,12 +649,12 @@ Status Node::ListenAll() {
   }
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
                                       .pool = request_memory_,
-                                      .clock = &SystemClock()};
+                                      .clock = runtime_};
   if (config_.has_api_key() || !config_.audit_log.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(audit_log_, auth::AuditLog::Open(config_.audit_log, &SystemClock()));
+    VECTRON_ASSIGN_OR_RETURN(audit_log_, auth::AuditLog::Open(config_.audit_log, runtime_));
   }
   access_ = std::make_unique<auth::AccessControl>(
-      auth::AccessControlOptions{.clock = &SystemClock(),
+      auth::AccessControlOptions{.clock = runtime_,
                                  .metrics = metrics_.get(),
                                  .audit = audit_log_.get(),
                                  .api_key = config_.api_key,
@@ -671,7 +668,7 @@ Status Node::ListenAll() {
         rest_options.default_timeout, model.timeout + kTimeAfterEmbedding);
   }
   const api::GrpcServiceOptions service_options{.access = access_.get(),
-                                                .clock = &SystemClock(),
+                                                .runtime = runtime_,
                                                 .limits = config_.limits,
                                                 .decode_budget = decode_budget};
   grpc_services_ = api::qdrant_grpc::MakeServices({.grpc = service_options,
@@ -695,7 +692,7 @@ Status Node::ListenAll() {
           .Add({});
   grpc_options.serving = false;
   grpc_options.on_connection_refused = [&refused] { refused.Increment(); };
-  VECTRON_ASSIGN_OR_RETURN(grpc_server_, net::GrpcServer::Start(grpc_options, services));
+  VECTRON_ASSIGN_OR_RETURN(grpc_server_, net::GrpcServer::Start(runtime_, grpc_options, services));
   rest_options.http.listen = config_.http_listen.ToString();
   rest_options.http.tls = client_tls_->context();
   rest_options.http.cors = api::rest::CorsPolicy(config_.cors_origins);
@@ -712,7 +709,7 @@ Status Node::ListenAll() {
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = file_budget_.connections_max;
   rest_server_ = std::make_unique<api::rest::RestServer>(rest_options, access_.get(),
-                                                         metrics_.get(), &SystemClock());
+                                                         metrics_.get(), runtime_);
   return rest_server_->Start();
 }
 
@@ -731,12 +728,12 @@ std::string Node::internal_address() const { return network_->internal_address()
 void Node::Stop(std::chrono::milliseconds grace) {
   if (stopped_) return;
   stopped_ = true;
-  const Deadline deadline = SystemClock().Now() + grace;
+  const Deadline deadline = runtime_->Now() + grace;
   // Stop backups before the servers, so that requests waiting for a backup job get a response.
   backups_->Stop();
   {
     // Stop both servers concurrently; in sequence they could take twice the grace period.
-    Thread grpc_stop("grpc-stop", ThreadPriority::kNormal, [this, grace] {
+    Thread grpc_stop = runtime_->StartThread("grpc-stop", ThreadPriority::kNormal, [this, grace] {
       if (grpc_server_ != nullptr) grpc_server_->Shutdown(grace);
     });
     if (rest_server_ != nullptr) rest_server_->Stop();

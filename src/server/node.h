@@ -8,11 +8,11 @@
 
 #include "auth/access_control.h"
 #include "base/budget.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/memory_limit.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "server/config.h"
@@ -78,7 +78,8 @@ class Node {
   //   `dir` has an unsupported cluster version.
   // - INVALID_ARGUMENT: `dir` belongs to a node at another address (membership/address_change.h),
   //   or a certificate is unusable.
-  static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
+  static StatusOr<std::unique_ptr<Node>> Listen(Runtime* runtime, const ServeConfig& config,
+                                                const DataDir* dir);
 
   // Destroying a node without calling Stop is equivalent to a crash: nothing is flushed.
   ~Node();
@@ -147,12 +148,13 @@ class Node {
   void Stop(std::chrono::milliseconds grace);
 
  private:
-  Node(const ServeConfig& config, const DataDir* dir);
+  Node(Runtime* runtime, const ServeConfig& config, const DataDir* dir);
 
   Status ListenAll();
   Status OpenBackups();
   Status CheckLogExists() const;
   Status OpenHost();
+  StatusOr<cluster::ClusterMapPtr> FetchMap();
   // Saves the cluster map to the data directory if it has changed.
   void SaveMap();
   cluster::WorkerApi* FindWorker(NodeId node);
@@ -179,6 +181,7 @@ class Node {
   // Returns warnings, one per line, if the node is ready, and an error otherwise. Thread-safe.
   StatusOr<std::string> Readiness() const;
 
+  Runtime* const runtime_;
   MemoryLimit memory_;
   const ServeConfig config_;  // its request limits are adjusted to fit within memory_
   const DataDir* const dir_;

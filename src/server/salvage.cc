@@ -122,8 +122,7 @@ class Salvager {
   }
 
   Status LoadOrRebuildIdentity() {
-    const StatusOr<Identity> stored =
-        HasIdentity(dir_.path()) ? LoadOrCreateIdentity(dir_.path()) : Corruption("it is missing");
+    const StatusOr<Identity> stored = LoadIdentity(dir_.path());
     if (stored.ok()) identity_ = *stored;
     if (ReasonOf(stored.status()) != Reason::kCorruption) return stored.status();
     VECTRON_ASSIGN_OR_RETURN(

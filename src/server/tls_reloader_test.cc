@@ -5,18 +5,16 @@
 
 #include <fstream>
 
+#include "base/testing/manual_runtime.h"
 #include "base/testing/temp_dir.h"
 #include "net/x509.h"
 
 namespace vectron::server {
 namespace {
 
-class TlsReloaderTest : public ::testing::Test, public Clock {
+class TlsReloaderTest : public ::testing::Test {
  protected:
   static constexpr int64_t kStart = 1'000'000;
-
-  TimePoint Now() const override { return TimePoint(std::chrono::seconds(seconds_)); }
-  int64_t WallTimeMs() const override { return seconds_ * 1000; }
 
   net::CertificateAndKey Issue(int64_t not_after, int64_t not_before = 0,
                                const std::string& name = net::kNodeCertificateName) const {
@@ -28,12 +26,12 @@ class TlsReloaderTest : public ::testing::Test, public Clock {
     std::ofstream(files_.ca_certificate) << bundle;
   }
   Status Open() {
-    VECTRON_ASSIGN_OR_RETURN(reloader_, TlsReloader::Open(files_, this, &metrics_));
+    VECTRON_ASSIGN_OR_RETURN(reloader_, TlsReloader::Open(files_, &clock_, &metrics_));
     return OkStatus();
   }
   // Returns the expiry of the certificate in use, and whether the reload failed.
   std::pair<double, bool> PollAfter(int64_t seconds) {
-    seconds_ += seconds;
+    clock_.Advance(std::chrono::seconds(seconds));
     reloader_->Poll();
     return {NodeGauge("vectron_tls_certificate_expiry_timestamp_seconds"),
             NodeGauge("vectron_tls_reload_failed") == 1};
@@ -44,7 +42,7 @@ class TlsReloaderTest : public ::testing::Test, public Clock {
     return std::stod(text.substr(text.find(series) + series.size()));
   }
 
-  int64_t seconds_ = kStart;
+  vectron::testing::ManualRuntime clock_{std::chrono::seconds(kStart)};
   const vectron::testing::TempDir temp_;
   const TlsFiles files_{temp_.Join("node.crt"), temp_.Join("node.key"), temp_.Join("ca.crt")};
   const net::CertificateAndKey authority_ = *net::CreateCertificateAuthority({0, 9 * kStart});

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "base/runtime.h"
+
 namespace vectron::shard {
 namespace {
 
@@ -40,7 +42,7 @@ class CheckpointPolicyTest : public ::testing::Test {
   void IndexVectors(uint64_t count) { index_.unindexed_vector_count -= count; }
   void WriteCheckpoint() { policy_.SetCheckpoint(index_, now_); }
 
-  TimePoint now_ = SystemClock().Now();
+  TimePoint now_ = SystemRuntime().Now();
   CheckpointPolicy policy_{kOptions, now_};
   IndexCounts index_;
 };

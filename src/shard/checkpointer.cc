@@ -55,7 +55,7 @@ Checkpointer::Checkpointer(const ShardOptions& options, const ShardEnvironment& 
                            const StateHolder* states, BackgroundRunner* background)
     : shard_id_(options.shard),
       bytes_per_second_max_(options.checkpoint_bytes_per_second_max),
-      clock_(*environment.clock),
+      clock_(*environment.runtime),
       pool_(environment.background),
       states_(*states),
       background_(*background) {}

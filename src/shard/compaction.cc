@@ -22,7 +22,8 @@ Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
 
 Compaction::Compaction(const Shard::CompactionDependencies& dependencies,
                        std::atomic<bool>* cancelled)
-    : states_(*dependencies.states),
+    : runtime_(*dependencies.runtime),
+      states_(*dependencies.states),
       checkpointer_(*dependencies.checkpointer),
       memory_(dependencies.memory),
       state_(states_.CurrentShared()),
@@ -82,7 +83,7 @@ Status Compaction::PurgeIndex() {
   }
   while (!state_->index->PurgeDeleted(*index_snapshot)) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    if (!DoIndexWork(kRelocationBatchSize)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
+    if (!DoIndexWork(kRelocationBatchSize)) runtime_.SleepFor(kCompactionPollPeriod);
   }
   return OkStatus();
 }
@@ -200,7 +201,7 @@ Status Compaction::WaitUntil(const std::function<StatusOr<bool>()>& condition) {
     VECTRON_ASSIGN_OR_RETURN(const bool is_satisfied, condition());
     if (is_satisfied) return OkStatus();
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
+    runtime_.SleepFor(kCompactionPollPeriod);
   }
 }
 

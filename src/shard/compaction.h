@@ -5,6 +5,7 @@
 #include <memory>
 #include <span>
 
+#include "base/runtime.h"
 #include "shard/shard.h"
 
 namespace vectron::shard {
@@ -51,6 +52,7 @@ class Compaction {
   Status CheckActive() const;
   Status WaitUntil(const std::function<StatusOr<bool>()>& condition);
 
+  Runtime& runtime_;
   const StateHolder& states_;
   Checkpointer& checkpointer_;
   const MemoryLimit* const memory_;  // Null means unlimited.

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/logging.h"
+#include "base/runtime.h"
 #include "index/components.h"
 #include "index/vector_index.h"
 #include "shard/record.h"
@@ -99,10 +100,10 @@ uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& desired
 }
 
 void IndexRebuilder::Run(const std::vector<VectorConfig>& desired) {
-  const Deadline deadline = SystemClock().Now() + kRebuildSlice;
+  const Deadline deadline = environment_.runtime->Now() + kRebuildSlice;
   StatusOr<Step> step = Advance(desired);
-  while (step.ok() && *step == Step::kMadeProgress && SystemClock().Now() < deadline) {
-    SleepUntil(SystemClock().Now() + kRebuildPause);
+  while (step.ok() && *step == Step::kMadeProgress && environment_.runtime->Now() < deadline) {
+    environment_.runtime->SleepFor(kRebuildPause);
     step = Advance(desired);
   }
   Status status = step.status();
@@ -166,8 +167,8 @@ Status IndexRebuilder::Begin(ShardState& state, size_t field_number,
         state.index->Stats(field_number).live_count * bytes_per_vector));
   }
   state.rebuild_cursor = VectorKey(field_number, "");
-  return state.index->BeginRebuild(field_number, config,
-                                   {&state.store->database(), environment_.memory});
+  return state.index->BeginRebuild(
+      field_number, config, {environment_.runtime, &state.store->database(), environment_.memory});
 }
 
 }  // namespace vectron::shard

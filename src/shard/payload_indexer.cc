@@ -27,7 +27,7 @@ constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 PayloadIndexer::PayloadIndexer(ShardId shard_id, const ShardEnvironment& environment,
                                const StateHolder* states, BackgroundRunner* background)
     : shard_id_(shard_id),
-      clock_(environment.clock),
+      clock_(environment.runtime),
       memory_(environment.memory),
       pool_(environment.foreground != nullptr ? environment.foreground : environment.background),
       states_(*states),

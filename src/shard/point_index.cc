@@ -130,23 +130,23 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema,
   }
   for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
     if (!has_file(IndexFileName(field_number, schema))) continue;
-    VECTRON_RETURN_IF_ERROR(loaded->FinishLoad(field_number, *resources.database));
+    VECTRON_RETURN_IF_ERROR(loaded->FinishLoad(field_number, resources));
   }
   return loaded;
 }
 
-Status PointIndex::FinishLoad(size_t field_number, const storage::Database& database) {
+Status PointIndex::FinishLoad(size_t field_number, const IndexResources& resources) {
   VectorField& field = fields_[field_number];
   const VectorConfig& config = schema_.vector(field_number);
   const bool is_in_memory = !config.is_sparse() && !config.on_disk;
   if (is_in_memory) {
-    VECTRON_RETURN_IF_ERROR(
-        ScanStoredVectors(database, field_number, config, ScanSplits(field_number),
-                          [&](const PointId& id, const NamedVector& vector) {
-                            const Slot slot = FindSlot(field, id, IdTable::HashOf(id));
-                            if (slot != kNoSlot) field.index->RestoreVector(slot, vector.values);
-                            return OkStatus();
-                          }));
+    VECTRON_RETURN_IF_ERROR(ScanStoredVectors(
+        resources.runtime, *resources.database, field_number, config, ScanSplits(field_number),
+        [&](const PointId& id, const NamedVector& vector) {
+          const Slot slot = FindSlot(field, id, IdTable::HashOf(id));
+          if (slot != kNoSlot) field.index->RestoreVector(slot, vector.values);
+          return OkStatus();
+        }));
   }
   for (const Slot slot : field.index->FinishLoad()) {
     const uint64_t label = field.index->Label(slot);
@@ -194,7 +194,8 @@ StatusOr<PointIndex::VectorField> PointIndex::MakeField(size_t field_number,
   if (config.on_disk) {
     field.stored = std::make_shared<StoredVectors>(resources.database, field_number, id_pool_);
   }
-  const VectorFieldIndex::Resources index_resources{resources.memory, field.stored};
+  const VectorFieldIndex::Resources index_resources{resources.runtime, resources.memory,
+                                                    field.stored};
   VECTRON_ASSIGN_OR_RETURN(field.index,
                            path.empty() ? VectorFieldIndex::Create(config, index_resources)
                                         : VectorFieldIndex::Load(config, index_resources, path));

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "index/memory/epoch.h"
 #include "index/vector_index.h"
 #include "model/data_ops.h"
@@ -25,8 +25,9 @@
 
 namespace vectron::shard {
 
-// Dependencies of a shard's vector indexes. Both must outlive the indexes.
+// Dependencies of a shard's vector indexes. They must outlive the indexes.
 struct IndexResources {
+  Runtime* runtime = nullptr;
   const storage::Database* database = nullptr;  // Stores the vectors.
   MemoryLimit* memory = nullptr;                // Null means unlimited.
 };
@@ -213,7 +214,7 @@ class PointIndex {
   // Loads the id pool from `path`, and inserts the points with pooled ids into the id tables.
   Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled_slots);
   // Reads the vectors of a loaded field from the store, if it keeps them in memory.
-  Status FinishLoad(size_t field_number, const storage::Database& database);
+  Status FinishLoad(size_t field_number, const IndexResources& resources);
   // Returns point keys that divide the field into ranges of similar size, one per loading thread.
   std::vector<std::string> ScanSplits(size_t field_number) const;
   index::Slot FindSlot(const VectorField& field, const PointId& id, uint32_t hash) const;

@@ -110,12 +110,12 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
       checkpointer_(options_, environment_, &states_, &background_),
       payload_indexer_(options_.shard, environment_, &states_, &background_),
       rebuilder_(&options_, &environment_, &states_, &background_, &checkpointer_),
-      reader_(environment_.clock, &states_, &payload_indexer_),
+      reader_(environment_.runtime, &states_, &payload_indexer_),
       directory_(std::move(directory)) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
                                              const ShardEnvironment& environment) {
-  VECTRON_CHECK(environment.clock != nullptr && environment.resources != nullptr &&
+  VECTRON_CHECK(environment.runtime != nullptr && environment.resources != nullptr &&
                 environment.background != nullptr);
   VECTRON_ASSIGN_OR_RETURN(StateDirectory directory,
                            StateDirectory::Open(options.dir, options.must_exist));
@@ -224,18 +224,18 @@ bool Shard::ReclaimMemoryBeforeApply() {
     }
     return false;
   };
-  const Deadline deadline = SystemClock().Now() + kReclaimTimeout;
+  const Deadline deadline = environment_.runtime->Now() + kReclaimTimeout;
   bool made_progress = false;
   while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog()) {
     // After the timeout:
     // - A shard that has finished its log replay continues to apply entries. That is safe, because
     //   leaders accept only deletes under critical memory pressure.
     // - A shard that is still replaying stays paused, unless this call could not free anything.
-    if (SystemClock().Now() >= deadline) return state->serveable() || !made_progress;
+    if (environment_.runtime->Now() >= deadline) return state->serveable() || !made_progress;
     if (DoIndexWork(kRecordsPerRead)) {
       made_progress = true;
     } else {
-      SleepUntil(SystemClock().Now() + kPollPeriod);
+      environment_.runtime->SleepFor(kPollPeriod);
     }
   }
   return true;
@@ -297,7 +297,7 @@ void Shard::LogReady(const ShardState& state) const {
   const auto ms = [](Duration duration) {
     return std::chrono::duration_cast<std::chrono::milliseconds>(duration).count();
   };
-  const TimePoint now = environment_.clock->Now();
+  const TimePoint now = environment_.runtime->Now();
   const ShardState::OpenTimes& times = state.open_times;
   VECTRON_LOG_INFO(
       "shard {} with {} points is ready after {} ms: store {} ms, index {} ms, replay from log "
@@ -656,10 +656,11 @@ Status Shard::UnloadIndex() {
     MutexLock lock(states_.apply_mutex());
     const std::shared_ptr<ShardState> old = states_.CurrentShared();
     auto empty = std::make_shared<ShardState>(old->path, old->store, options_, environment_.memory,
-                                              environment_.clock->Now());
-    VECTRON_ASSIGN_OR_RETURN(empty->index,
-                             PointIndex::Create(old->store->schema(), states_.epochs(),
-                                                {&old->store->database(), environment_.memory}));
+                                              environment_.runtime->Now());
+    VECTRON_ASSIGN_OR_RETURN(
+        empty->index,
+        PointIndex::Create(old->store->schema(), states_.epochs(),
+                           {environment_.runtime, &old->store->database(), environment_.memory}));
     empty->Publish(old->store_state);
     empty->index_applied = old->index_applied.load();
     // Makes reads, writes and checkpoints fail instead of using the empty index.
@@ -668,9 +669,9 @@ Status Shard::UnloadIndex() {
         MakeError(Reason::kUnavailable, "the index was unloaded to restore a snapshot");
     loaded = states_.Swap(std::move(empty));
   }
-  const Deadline deadline = SystemClock().Now() + kUnloadTimeout;
-  while (!loaded.expired() && SystemClock().Now() < deadline) {
-    SleepUntil(SystemClock().Now() + kPollPeriod);
+  const Deadline deadline = environment_.runtime->Now() + kUnloadTimeout;
+  while (!loaded.expired() && environment_.runtime->Now() < deadline) {
+    environment_.runtime->SleepFor(kPollPeriod);
   }
   ReleaseFreeHeap();
   return OkStatus();
@@ -826,12 +827,12 @@ bool Shard::IsWaitingForBatch() {
   const auto guard = states_.Enter();
   return batch_wait_policy_.ShouldWait(
       states_.Current().point_count.load(std::memory_order_relaxed), UnindexedVectorCount(),
-      environment_.clock->Now());
+      environment_.runtime->Now());
 }
 
 void Shard::Tick() {
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
-  const TimePoint now = environment_.clock->Now();
+  const TimePoint now = environment_.runtime->Now();
   if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
   if (ReasonOf(store_error) == Reason::kCorruption || storage::IsDiskFault(store_error)) {

@@ -11,11 +11,11 @@
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/ids.h"
 #include "base/memory_limit.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "consensus/state_machine.h"
 #include "model/collection.h"
@@ -183,12 +183,13 @@ class Shard : public consensus::StateMachine {
   GarbageStats garbage() const;
   // The parts that a Compaction works with. They are valid for the lifetime of the shard.
   struct CompactionDependencies {
+    Runtime* runtime = nullptr;
     const StateHolder* states = nullptr;
     Checkpointer* checkpointer = nullptr;
     const MemoryLimit* memory = nullptr;  // Null means unlimited.
   };
   CompactionDependencies compaction_dependencies() {
-    return {&states_, &checkpointer_, environment_.memory};
+    return {environment_.runtime, &states_, &checkpointer_, environment_.memory};
   }
   // Builds the payload indexes for the fields in `filter` in the background, and drops the indexes
   // that were needed only for the filter of the previous call. An empty filter needs no indexes.
@@ -296,7 +297,7 @@ class Shard : public consensus::StateMachine {
   const ShardOptions options_;
   const ShardEnvironment environment_;
 
-  StateHolder states_;
+  StateHolder states_{environment_.runtime};
   BackgroundRunner background_;
   Checkpointer checkpointer_;
   PayloadIndexer payload_indexer_;

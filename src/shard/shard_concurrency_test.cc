@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <tuple>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "base/thread_pool.h"
 #include "model/testing/json_filter.h"
@@ -201,7 +201,7 @@ TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());
   MakeDurable();
   Kill();
-  ThreadPool foreground({.name = "foreground"});
+  ThreadPool foreground(&SystemRuntime(), {.name = "foreground"});
   ShardEnvironment environment = Environment();
   environment.foreground = &foreground;
   auto opened = Shard::Open(options_, environment);
@@ -209,7 +209,7 @@ TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   shard_ = *std::move(opened);
   Replay();
 
-  const auto pause = [] { SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1)); };
+  const auto pause = [] { SystemRuntime().SleepFor(std::chrono::milliseconds(1)); };
   std::atomic<bool> is_busy{true};
   ASSERT_TRUE(background_.TrySubmit([&] {
     while (is_busy) pause();

@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "base/budget.h"
+#include "base/runtime.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -50,8 +51,8 @@ TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
   IndexAllVectors();
   const uint64_t peak_bytes = shard_->Stats().index_bytes;
   ASSERT_TRUE(Write(DeletePoints{ids}).ok());
-  const Deadline deadline = SystemClock().Now() + std::chrono::seconds(30);
-  const auto has_timed_out = [&] { return SystemClock().Now() > deadline; };
+  const Deadline deadline = SystemRuntime().Now() + std::chrono::seconds(30);
+  const auto has_timed_out = [&] { return SystemRuntime().Now() > deadline; };
   while (shard_->Stats().index_bytes + (1 << 20) > peak_bytes) {
     ASSERT_FALSE(has_timed_out());
     shard_->DoIndexWork(64);
@@ -61,7 +62,7 @@ TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
   while (!memory_.CheckGrowth(1).ok()) {
     ASSERT_FALSE(has_timed_out());
     shard_->Tick();
-    SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+    SystemRuntime().SleepFor(std::chrono::milliseconds(1));
   }
 }
 

@@ -7,9 +7,9 @@
 #include <memory>
 #include <string>
 
-#include "base/clock.h"
 #include "base/ids.h"
 #include "base/memory_limit.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "shard/shard_descriptor.h"
 #include "storage/shared_resources.h"
@@ -67,7 +67,7 @@ struct ReadLimits {
 
 // Dependencies of a shard. The objects behind the raw pointers must outlive the shard.
 struct ShardEnvironment {
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   std::shared_ptr<storage::SharedResources> resources;
   // Runs flushes and checkpoints at background priority.
   ThreadPool* background = nullptr;

@@ -33,7 +33,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   store_options.applied = initial.applied;
   store_options.write_buffer_bytes = options.write_buffer_bytes;
   OpenTimes times;
-  times.start = environment.clock->Now();
+  times.start = environment.runtime->Now();
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(store_options, environment.resources));
   auto state = std::make_shared<ShardState>(path, std::move(store), options, environment.memory,
@@ -43,9 +43,9 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   VECTRON_ASSIGN_OR_RETURN(state->sessions, state->store->ReadSessions());
   state->serveable_from = stored.applied();
   state->Publish(stored);
-  const TimePoint store_opened = environment.clock->Now();
-  const Status index_opened =
-      state->OpenIndex(epochs, {&state->store->database(), environment.memory}, store_opened);
+  const TimePoint store_opened = environment.runtime->Now();
+  const Status index_opened = state->OpenIndex(
+      epochs, {environment.runtime, &state->store->database(), environment.memory}, store_opened);
   // RocksDB's error for a corrupt vector does not name the file, but the verification's does.
   if (ReasonOf(index_opened) == Reason::kCorruption) {
     VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(state->store->database()));
@@ -53,7 +53,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   VECTRON_RETURN_IF_ERROR(index_opened);
   state->recovery_memory_reservation.SetIndexBytes(state->index->MemoryBytes());
   times.store = store_opened - times.start;
-  times.end = environment.clock->Now();
+  times.end = environment.runtime->Now();
   times.index = times.end - store_opened;
   state->open_times = times;
   state->replay_from = LogIndex(state->index_applied.load());
@@ -188,7 +188,7 @@ Status ShardState::BuildIndex(index::EpochManager* epochs, const IndexResources&
   }
   VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, resources));
   for (size_t field_number = 0; field_number < store->schema().size(); ++field_number) {
-    VECTRON_RETURN_IF_ERROR(ScanStoredVectors(store->database(), field_number,
+    VECTRON_RETURN_IF_ERROR(ScanStoredVectors(resources.runtime, store->database(), field_number,
                                               store->schema().vector(field_number), {},
                                               [&](const PointId& id, const NamedVector& vector) {
                                                 return index->Put(field_number, id, vector);

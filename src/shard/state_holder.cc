@@ -5,7 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "shard/shard_state.h"
 
 namespace vectron::shard {
@@ -30,7 +29,7 @@ std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) 
   std::shared_ptr<ShardState> old = CurrentShared();
   Set(std::move(next));
   const uint64_t epoch = epochs_.Advance();
-  while (!epochs_.CanReclaim(epoch)) SleepUntil(SystemClock().Now() + kEpochPollPeriod);
+  while (!epochs_.CanReclaim(epoch)) runtime_.SleepFor(kEpochPollPeriod);
   storage::Database& database = old->store->database();
   if (&database != &Current().store->database()) database.DisableManualCompactions();
   return old;
@@ -44,10 +43,11 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
   storage::WriteBatch batch(database);
   const auto next = std::make_shared<ShardState>(
       old->path, old->store->WithDescriptor(std::move(descriptor), &batch), options,
-      environment.memory, environment.clock->Now());
+      environment.memory, environment.runtime->Now());
   const Schema& schema = next->store->schema();
-  VECTRON_ASSIGN_OR_RETURN(next->index,
-                           old->index->WithSchema(schema, {&database, environment.memory}));
+  VECTRON_ASSIGN_OR_RETURN(
+      next->index,
+      old->index->WithSchema(schema, {environment.runtime, &database, environment.memory}));
   StoreState stored = old->store_state;
   for (size_t field_number = 0; field_number < old->store->schema().size(); ++field_number) {
     if (old->store->schema().HasSameFieldAt(schema, field_number)) continue;

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "index/memory/epoch.h"
 #include "shard/shard_options.h"
 
@@ -25,6 +26,8 @@ struct ShardState;
 // holds that mutex while it waits for the guards to be released.
 class StateHolder {
  public:
+  explicit StateHolder(Runtime* runtime) : runtime_(*runtime) {}
+
   index::EpochManager::Guard Enter() const { return epochs_.Enter(); }
   // The result is valid while the caller holds a guard from Enter.
   const ShardState& Current() const { return *current_.load(std::memory_order_acquire); }
@@ -53,8 +56,9 @@ class StateHolder {
   index::EpochManager* epochs() { return &epochs_; }
 
  private:
+  Runtime& runtime_;
   // Keeps the state in current_, and the point ids that the vector indexes refer to, alive while a
-  // reader uses them. Declared first so that it outlives state_.
+  // reader uses them. Declared before state_, which it must outlive.
   index::EpochManager epochs_;
   std::atomic<ShardState*> current_{nullptr};
   mutable Mutex state_mutex_;

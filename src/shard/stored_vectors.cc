@@ -6,7 +6,7 @@
 
 namespace vectron::shard {
 
-Status ScanStoredVectors(const storage::Database& database, size_t field_number,
+Status ScanStoredVectors(Runtime* runtime, const storage::Database& database, size_t field_number,
                          const VectorConfig& config, std::span<const std::string> splits,
                          const std::function<Status(const PointId&, const NamedVector&)>& visit) {
   const auto scan = [&](size_t range) -> Status {
@@ -29,7 +29,7 @@ Status ScanStoredVectors(const storage::Database& database, size_t field_number,
     return it->status();
   };
   std::vector<Status> results(splits.size() + 1);
-  RunInParallel("vector-load", static_cast<int>(results.size()), [&](int range) {
+  runtime->RunInParallel("vector-load", static_cast<int>(results.size()), [&](int range) {
     results[static_cast<size_t>(range)] = scan(static_cast<size_t>(range));
   });
   for (const Status& result : results) VECTRON_RETURN_IF_ERROR(result);

@@ -15,6 +15,7 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "index/memory/epoch.h"
 #include "index/vector_source.h"
 #include "model/collection.h"
@@ -31,7 +32,7 @@ namespace vectron::shard {
 // Calls `visit` for each stored vector of a field, and stops at the first error. `splits` are
 // sorted point keys that divide the scan into ranges. Each range is read in order, on its own
 // thread.
-Status ScanStoredVectors(const storage::Database& database, size_t field_number,
+Status ScanStoredVectors(Runtime* runtime, const storage::Database& database, size_t field_number,
                          const VectorConfig& config, std::span<const std::string> splits,
                          const std::function<Status(const PointId&, const NamedVector&)>& visit);
 

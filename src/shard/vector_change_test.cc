@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/runtime.h"
 #include "model/map_version.h"
 #include "model/testing/json_filter.h"
 #include "shard/command.h"
@@ -251,9 +252,9 @@ TEST_F(VectorChangeTest, IndexRebuildKeepsConcurrentWrites) {
   desired_[0].quantization = Quantization::kNone;
   desired_[0].on_disk = true;
   EXPECT_EQ(shard_->CountVectorsToRebuild(desired_), 500u);
-  const Deadline deadline = SystemClock().Now() + std::chrono::seconds(60);
+  const Deadline deadline = SystemRuntime().Now() + std::chrono::seconds(60);
   for (int i = 0; shard_->CountVectorsToRebuild(desired_) > 0; i = (i + 1) % 500) {
-    ASSERT_TRUE(SystemClock().Now() < deadline);
+    ASSERT_TRUE(SystemRuntime().Now() < deadline);
     shard_->SyncVectorIndexes(desired_);
     ASSERT_TRUE(Append(EncodeCommand(DeletePoints{{IdOf(i)}})).ok());
     ASSERT_EQ(HitCount("a"), 499);

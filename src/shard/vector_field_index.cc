@@ -23,6 +23,7 @@ bool SameBits(std::span<const float> a, std::span<const float> b) {
 index::IndexOptions IndexOptionsOf(const VectorConfig& config,
                                    const VectorFieldIndex::Resources& resources) {
   index::IndexOptions options;
+  options.runtime = resources.runtime;
   options.vector_source = resources.vector_source;
   options.memory = resources.memory;
   options.dimension = config.dimension;
@@ -220,7 +221,8 @@ class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultiIndex> {
 
 index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config,
                                         const VectorFieldIndex::Resources& resources) {
-  return {.dimension = config.dimension,
+  return {.runtime = resources.runtime,
+          .dimension = config.dimension,
           .metric = config.metric,
           .datatype = config.datatype,
           .vector_source = resources.vector_source};
@@ -232,7 +234,7 @@ StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Create(const Vecto
                                                                      const Resources& resources) {
   if (config.is_sparse()) {
     return std::make_unique<SparseFieldIndex>(
-        std::make_unique<SparseIndex>(index::SparseIndexOptions{}));
+        std::make_unique<SparseIndex>(index::SparseIndexOptions{resources.runtime}));
   }
   if (config.is_multi()) {
     return std::make_unique<MultiVectorFieldIndex>(
@@ -246,7 +248,7 @@ StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Load(const VectorC
                                                                    const Resources& resources,
                                                                    const std::string& path) {
   if (config.is_sparse()) {
-    VECTRON_ASSIGN_OR_RETURN(auto index, SparseIndex::Load({}, path));
+    VECTRON_ASSIGN_OR_RETURN(auto index, SparseIndex::Load({resources.runtime}, path));
     return std::make_unique<SparseFieldIndex>(std::move(index));
   }
   if (config.is_multi()) {

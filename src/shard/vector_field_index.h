@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/runtime.h"
 #include "index/search/example_search.h"
 #include "index/sparse/sparse_index.h"
 #include "index/vector_index.h"
@@ -38,6 +39,7 @@ class VectorFieldIndex {
  public:
   using Snapshot = index::VectorIndex::Snapshot;
   struct Resources {
+    Runtime* runtime = nullptr;
     MemoryLimit* memory = nullptr;  // Must outlive the index. Null means unlimited.
     // Provides the full-precision values of an `on_disk` field. See index::IndexOptions.
     std::shared_ptr<const index::VectorSource> vector_source;

@@ -5,6 +5,8 @@
 #include <filesystem>
 #include <set>
 
+#include "base/runtime.h"
+
 namespace vectron::shard {
 namespace {
 
@@ -26,13 +28,13 @@ class VectorFieldIndexTest : public ::testing::TestWithParam<VectorKind> {
 TEST_P(VectorFieldIndexTest, CheckpointRoundTrips) {
   const std::string path =
       std::filesystem::path(::testing::TempDir()) / "vector_field_index_checkpoint";
-  const auto created = VectorFieldIndex::Create(Config(), {});
+  const auto created = VectorFieldIndex::Create(Config(), {.runtime = &SystemRuntime()});
   ASSERT_TRUE(created.ok()) << created.status();
   for (uint64_t label = 0; label < 5; ++label) {
     ASSERT_TRUE((*created)->Put(MakeVector(static_cast<float>(label)), label).ok());
   }
   ASSERT_TRUE((*created)->WriteCheckpoint(*(*created)->TakeSnapshot(), path, 0).ok());
-  const auto loaded = VectorFieldIndex::Load(Config(), {}, path);
+  const auto loaded = VectorFieldIndex::Load(Config(), {.runtime = &SystemRuntime()}, path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   (*loaded)->ForEachLive([&](index::Slot slot, uint64_t label) {
     (*loaded)->RestoreVector(slot, MakeVector(static_cast<float>(label)).values);

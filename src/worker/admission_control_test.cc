@@ -5,8 +5,8 @@
 #include <atomic>
 #include <future>
 
-#include "base/clock.h"
-#include "consensus/testing/manual_clock.h"
+#include "base/runtime.h"
+#include "base/testing/manual_runtime.h"
 
 // Unit tests for a worker's admission control.
 
@@ -18,14 +18,14 @@ using std::chrono::seconds;
 
 class AdmissionControlTest : public ::testing::Test {
  protected:
-  TimerQueue timers_{"test-timers", SystemClock()};
+  TimerQueue timers_{&SystemRuntime(), "test-timers"};
 };
 
 // The first argument of ComputeWriteDelay is the indexing backlog: the number of unindexed vectors
 // as a fraction of the limit.
 TEST_F(AdmissionControlTest, GrowingBacklogFirstDelaysAndThenRejectsWrites) {
   AdmissionControl admission({.dir = ::testing::TempDir(), .delay_max = milliseconds(200)},
-                             &timers_, &SystemClock());
+                             &timers_, &SystemRuntime());
   EXPECT_EQ(*admission.ComputeWriteDelay(0, kNoDeadline), Duration::zero());
   EXPECT_EQ(*admission.ComputeWriteDelay(0.49, kNoDeadline), Duration::zero());
   EXPECT_NEAR(static_cast<double>(admission.ComputeWriteDelay(0.75, kNoDeadline)->count()), 100e6,
@@ -33,13 +33,13 @@ TEST_F(AdmissionControlTest, GrowingBacklogFirstDelaysAndThenRejectsWrites) {
   EXPECT_EQ(ReasonOf(admission.ComputeWriteDelay(1, kNoDeadline).status()), Reason::kOverloaded);
   EXPECT_EQ(ReasonOf(admission.ComputeWriteDelay(7, kNoDeadline).status()), Reason::kOverloaded);
   // The delay would exceed the deadline.
-  const Deadline short_deadline = SystemClock().Now() + milliseconds(50);
+  const Deadline short_deadline = SystemRuntime().Now() + milliseconds(50);
   EXPECT_EQ(ReasonOf(admission.ComputeWriteDelay(0.9, short_deadline).status()),
             Reason::kOverloaded);
 }
 
 TEST_F(AdmissionControlTest, InsertsWaitForIndexingInProportionToTheirSize) {
-  testing::ManualClock clock;
+  testing::ManualRuntime clock;
   const AdmissionControl admission({.dir = ::testing::TempDir(), .unindexed_count_target = 100},
                                    &timers_, &clock);
   const auto total_wait = [&](uint64_t unindexed_count, size_t point_count, Deadline deadline) {
@@ -60,7 +60,7 @@ TEST_F(AdmissionControlTest, InsertsWaitForIndexingInProportionToTheirSize) {
 TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {
   AdmissionControl admission(
       {.dir = ::testing::TempDir(), .delayed_count_max = 2, .delayed_bytes_max = 100}, &timers_,
-      &SystemClock());
+      &SystemRuntime());
   std::promise<void> ran;
   EXPECT_TRUE(admission.RunLater(seconds(100), 40, [] {}).ok());
   EXPECT_EQ(ReasonOf(admission.RunLater(seconds(100), 70, [] {})), Reason::kOverloaded);
@@ -76,13 +76,13 @@ TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {
 
 TEST_F(AdmissionControlTest, RejectsWhileDiskIsNearlyFull) {
   AdmissionControl full({.dir = ::testing::TempDir(), .disk_reserve_bytes = uint64_t{1} << 62},
-                        &timers_, &SystemClock());
+                        &timers_, &SystemRuntime());
   // Writes are accepted until the free space has been measured for the first time.
   EXPECT_TRUE(full.CheckDiskSpace(DiskSpaceUse::kAddData).ok());
   full.RefreshDiskSpace();
   EXPECT_EQ(ReasonOf(full.CheckDiskSpace(DiskSpaceUse::kAddData)), Reason::kDiskFull);
   AdmissionControl has_space({.dir = ::testing::TempDir(), .disk_reserve_bytes = 1}, &timers_,
-                             &SystemClock());
+                             &SystemRuntime());
   has_space.RefreshDiskSpace();
   EXPECT_TRUE(has_space.CheckDiskSpace(DiskSpaceUse::kAddData).ok());
   EXPECT_GT(has_space.disk_free_bytes(), 1u);

@@ -64,8 +64,8 @@ Compactor::Compactor(const Environment& environment, Duration delay_max)
                                .Help("Shard replicas that still hold deleted or overwritten data")
                                .Register(*environment.metrics)
                                .Add({})),
-      log_clean_at_(environment.clock->Now()),
-      thread_({.name = "compactor", .queue_length_max = 64}) {}
+      log_clean_at_(environment.runtime->Now()),
+      thread_(environment.runtime, {.name = "compactor", .queue_length_max = 64}) {}
 
 Compactor::~Compactor() { Stop(); }
 
@@ -81,7 +81,7 @@ void Compactor::Stop() {
 bool Compactor::ShouldRun(const Job& job) const {
   const HostedShardPtr current = environment_.table->Find(job.shard);
   return !stopping_ && current != nullptr && current->shard == job.hosted->shard &&
-         environment_.clock->Now() < job.read.deadline &&
+         environment_.runtime->Now() < job.read.deadline &&
          (job.read.cancelled == nullptr || !*job.read.cancelled);
 }
 
@@ -95,14 +95,13 @@ bool Compactor::IsMemoryFull() const {
 // unprivileged thread that has lowered its priority cannot raise it again.
 bool Compactor::TrySubmit(std::function<void()> task) {
   return thread_.TrySubmit([this, task = std::move(task)] {
-    Thread("compaction", IsMemoryFull() ? ThreadPriority::kNormal : ThreadPriority::kBackground,
-           task)
-        .Join();
+    const auto priority = IsMemoryFull() ? ThreadPriority::kNormal : ThreadPriority::kBackground;
+    environment_.runtime->StartThread("compaction", priority, task).Join();
   });
 }
 
 void Compactor::Tick() {
-  const TimePoint now = environment_.clock->Now();
+  const TimePoint now = environment_.runtime->Now();
   const bool is_memory_full = IsMemoryFull();
   MutexLock lock(mutex_);
   for (Job* job : jobs_) {
@@ -148,15 +147,15 @@ std::optional<ShardId> Compactor::PopDueShard() {
 }
 
 void Compactor::RunDueCompactions() {
-  const TimePoint begin = environment_.clock->Now();
+  const TimePoint begin = environment_.runtime->Now();
   std::vector<std::unique_ptr<Job>> jobs;
-  while (!stopping_ && environment_.clock->Now() - begin < kAutomaticRunTimeMax) {
+  while (!stopping_ && environment_.runtime->Now() - begin < kAutomaticRunTimeMax) {
     const std::optional<ShardId> shard = PopDueShard();
     if (!shard) break;
     jobs.push_back(Begin(*shard, {}, kAutomaticTruncationTimeout));
   }
   Finish(jobs);
-  const TimePoint end = environment_.clock->Now();
+  const TimePoint end = environment_.runtime->Now();
   MutexLock lock(mutex_);
   log_clean_at_ = end;  // Set even if the purge failed, so that it is not retried immediately.
   next_run_ = end + std::min(end - begin, kPauseMax);
@@ -198,14 +197,14 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
     job->compaction.reset();
     return job;
   }
-  const Deadline deadline = environment_.clock->Now() + log_timeout;
+  const Deadline deadline = environment_.runtime->Now() + log_timeout;
   while (true) {
     job->status = environment_.host->RequestLogTruncation(GroupOf(shard), job->compaction->index());
     if (ReasonOf(job->status) != Reason::kUnavailable || job->cancelled ||
-        environment_.clock->Now() >= deadline) {
+        environment_.runtime->Now() >= deadline) {
       return job;
     }
-    SleepUntil(SystemClock().Now() + kPollPeriod);
+    environment_.runtime->SleepFor(kPollPeriod);
   }
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/memory_limit.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
@@ -27,7 +28,7 @@ class Compactor {
  public:
   // The pointers are not owned. Only `memory` may be null.
   struct Environment {
-    const Clock* clock = nullptr;
+    Runtime* runtime = nullptr;
     const ShardTable* table = nullptr;
     consensus::Host* host = nullptr;
     const storage::SharedResources* resources = nullptr;

@@ -53,10 +53,10 @@ struct FileTransfers::Call {
 FileTransfers::FileTransfers(Options options, Environment environment)
     : options_(std::move(options)),
       environment_(std::move(environment)),
-      pool_({.name = "transfer",
-             .thread_count = 2,
-             .queue_length_max = kTransferCountMax,
-             .priority = ThreadPriority::kBackground}) {}
+      pool_(environment_.runtime, {.name = "transfer",
+                                   .thread_count = 2,
+                                   .queue_length_max = kTransferCountMax,
+                                   .priority = ThreadPriority::kBackground}) {}
 
 Status FileTransfers::Start() { return storage::RemoveTree(options_.dir); }
 
@@ -75,7 +75,7 @@ void FileTransfers::Serve(cluster::FileTransferRequest request,
   const StatusOr<HostedShardPtr> hosted = FindShard(call->request.route.shard);
   if (!hosted.ok()) return call->respond(hosted.status());
   environment_.host->ReadIndex((*hosted)->group(),
-                               environment_.clock->Now() + kExportReadIndexTimeout,
+                               environment_.runtime->Now() + kExportReadIndexTimeout,
                                [this, call](const StatusOr<LogIndex>& index) {
                                  if (!index.ok()) return call->respond(index.status());
                                  call->request.read.min_index = *index;
@@ -116,7 +116,7 @@ Status FileTransfers::Run(const cluster::FileTransferRequest& request,
     MutexLock lock(mutex_);
     Transfer& transfer = transfers_.at(request.transfer_id);
     --transfer.running_count;
-    transfer.last_used = environment_.clock->Now();
+    transfer.last_used = environment_.runtime->Now();
     transfer.is_ended |=
         !status.ok() || request.step == TransferStep::kImport || request.step == TransferStep::kEnd;
   }
@@ -250,7 +250,7 @@ void FileTransfers::RemoveFinished() {
   std::vector<uint64_t> finished;
   {
     MutexLock lock(mutex_);
-    const TimePoint idle_cutoff = environment_.clock->Now() - options_.idle_timeout;
+    const TimePoint idle_cutoff = environment_.runtime->Now() - options_.idle_timeout;
     for (const auto& [id, transfer] : transfers_) {
       const bool is_finished = transfer.is_ended || transfer.last_used < idle_cutoff;
       if (is_finished && transfer.running_count == 0) finished.push_back(id);
@@ -264,7 +264,7 @@ void FileTransfers::RemoveFinished() {
 }
 
 Status FileTransfers::CheckActive(const cluster::FileTransferRequest& request) const {
-  return stopping_ ? ShuttingDown() : CheckReadActive(request.read, environment_.clock->Now());
+  return stopping_ ? ShuttingDown() : CheckReadActive(request.read, environment_.runtime->Now());
 }
 
 StatusOr<HostedShardPtr> FileTransfers::FindShard(ShardId shard) const {

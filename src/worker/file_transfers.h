@@ -8,8 +8,8 @@
 #include <string>
 
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
@@ -34,7 +34,7 @@ class FileTransfers {
   };
   // Raw pointers are not owned.
   struct Environment {
-    const Clock* clock = nullptr;
+    Runtime* runtime = nullptr;
     consensus::Host* host = nullptr;
     const ShardTable* table = nullptr;
     ShardLifecycle* lifecycle = nullptr;

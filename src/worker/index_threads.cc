@@ -14,12 +14,12 @@ constexpr std::chrono::milliseconds kSleepMax{500};
 
 }  // namespace
 
-IndexThreads::IndexThreads(const ShardTable* table, int thread_count)
+IndexThreads::IndexThreads(Runtime* runtime, const ShardTable* table, int thread_count)
     : table_(table), thread_count_(thread_count) {
   for (int i = 0; i < thread_count; ++i) {
-    threads_.push_back(std::make_unique<Thread>("index-" + std::to_string(i),
-                                                ThreadPriority::kBackground,
-                                                [this, i] { Run(static_cast<size_t>(i)); }));
+    threads_.push_back(runtime->StartThread("index-" + std::to_string(i),
+                                            ThreadPriority::kBackground,
+                                            [this, i] { Run(static_cast<size_t>(i)); }));
   }
 }
 
@@ -35,13 +35,12 @@ void IndexThreads::Notify() {
 }
 
 void IndexThreads::Stop() {
-  stop_ = true;
   {
     MutexLock lock(mutex_);
-    stopping_ = true;
+    stop_ = true;
   }
   wake_.NotifyAll();
-  for (auto& thread : threads_) thread->Join();
+  for (Thread& thread : threads_) thread.Join();
 }
 
 void IndexThreads::Run(size_t thread_index) {
@@ -69,7 +68,7 @@ void IndexThreads::Run(size_t thread_index) {
     MutexLock lock(mutex_);
     const uint64_t before = notify_count_;
     ++sleeping_count_;
-    if (!stopping_) wake_.WaitFor(mutex_, sleep);
+    if (!stop_) wake_.WaitFor(mutex_, sleep);
     --sleeping_count_;
     sleep = is_waiting || notify_count_ != before ? kSleepMin : std::min(2 * sleep, sleep_max);
   }

@@ -1,11 +1,10 @@
 #pragma once
 
 #include <atomic>
-#include <memory>
 #include <vector>
 
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/runtime.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {
@@ -17,7 +16,7 @@ namespace vectron::worker {
 class IndexThreads {
  public:
   // `table` must outlive this object.
-  IndexThreads(const ShardTable* table, int thread_count);
+  IndexThreads(Runtime* runtime, const ShardTable* table, int thread_count);
   // Calls Stop.
   ~IndexThreads();
 
@@ -36,9 +35,8 @@ class IndexThreads {
   Mutex mutex_;
   CondVar wake_;
   uint64_t notify_count_ ABSL_GUARDED_BY(mutex_) = 0;
-  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::atomic<bool> stop_{false};  // A copy of stopping_ that can be read without the mutex.
-  std::vector<std::unique_ptr<Thread>> threads_;
+  std::atomic<bool> stop_{false};  // Set under the mutex, so that no wakeup is lost.
+  std::vector<Thread> threads_;
 };
 
 }  // namespace vectron::worker

@@ -56,9 +56,7 @@ class RequestTracker : public std::enable_shared_from_this<RequestTracker> {
     MutexLock lock(mutex_);
     closed_ = true;
     while (count_ > 0) {
-      const TimePoint now = clock.Now();
-      if (now >= deadline) return false;
-      drained_.WaitFor(mutex_, std::min<Duration>(deadline - now, std::chrono::seconds(1)));
+      if (!drained_.WaitUntil(mutex_, clock, deadline)) return false;
     }
     return true;
   }

@@ -59,9 +59,9 @@ ShardLifecycle::ShardLifecycle(Options options, const Environment& environment)
     : options_(std::move(options)),
       environment_(environment),
       directories_(options_.dir),
-      pool_({.name = "shard-open",
-             .thread_count = options_.thread_count,
-             .queue_length_max = kTaskCountMax}) {}
+      pool_(environment.shard.runtime, {.name = "shard-open",
+                                        .thread_count = options_.thread_count,
+                                        .queue_length_max = kTaskCountMax}) {}
 
 Status ShardLifecycle::Scan() {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<ReplicaKey> keys, directories_.List());
@@ -372,7 +372,7 @@ void ShardLifecycle::Fail(ShardId shard, const Status& error) {
   entry.state = State::kFailed;
   entry.failure = error;
   RaiseDiskAlarm(error);
-  const TimePoint now = environment_.shard.clock->Now();
+  const TimePoint now = environment_.shard.runtime->Now();
   const bool is_repeat = now < std::exchange(entry.last_stop, now) + kRepeatedStopWindow;
   entry.stop_count = is_repeat ? entry.stop_count + 1 : 1;
   entry.failure_count = entry.stop_count;
@@ -415,7 +415,7 @@ void ShardLifecycle::RaiseDiskAlarm(const Status& error) {
   if (!disk_alarm_.ok() || !IsCausedByDiskFault(error)) return;
   disk_alarm_ = Annotate(error, "the disk is failing, so this node takes no new replicas");
   VECTRON_LOG_ERROR("worker: {}", std::string(disk_alarm_.message()));
-  const bool is_repeat = environment_.shard.clock->Now() < disk_probation_end_;
+  const bool is_repeat = environment_.shard.runtime->Now() < disk_probation_end_;
   disk_hold_off_ = std::clamp<Duration>(is_repeat ? 2 * disk_hold_off_ : Duration::zero(),
                                         kDiskHoldOffMin, kDiskHoldOffMax);
   ProbeDiskAfter(disk_hold_off_);
@@ -430,7 +430,7 @@ void ShardLifecycle::ProbeDiskAfter(Duration delay) {
       VECTRON_LOG_INFO("worker: the disk has passed a test write, and takes new replicas again");
       MutexLock lock(self->mutex_);
       self->disk_alarm_ = OkStatus();
-      self->disk_probation_end_ = self->environment_.shard.clock->Now() + kDiskHoldOffMax;
+      self->disk_probation_end_ = self->environment_.shard.runtime->Now() + kDiskHoldOffMax;
     });
   });
 }

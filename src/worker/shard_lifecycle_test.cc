@@ -3,6 +3,7 @@
 #include <fstream>
 #include <future>
 
+#include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "worker/testing/worker_fixture.h"
 #include "worker/worker.h"
@@ -227,7 +228,7 @@ TEST_F(ShardLifecycleTest, ShardMissingFromMapIsLeftUntouched) {
   testing::FakePlacement other_placement;
   other_placement.SetCollections({Collection("b", {17})});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &other_placement, &metrics_});
+  worker_ = *Worker::Start(options_, {&SystemRuntime(), host_.get(), &other_placement, &metrics_});
   ASSERT_TRUE(Eventually([&] { return worker_->Ready().ok(); })) << worker_->Ready();
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kShardNotFound);
   EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
@@ -244,7 +245,7 @@ TEST_F(ShardLifecycleTest, AnotherClustersShardIsNeitherServedNorDestroyed) {
   testing::FakePlacement other("c2");
   other.SetCollections({Collection("a", {16})});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &other, &metrics_});
+  worker_ = *Worker::Start(options_, {&SystemRuntime(), host_.get(), &other, &metrics_});
   ASSERT_TRUE(Eventually([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
   EXPECT_NE(worker_->Ready().message().find("belongs to cluster c1"), std::string::npos);
   other.SetCollections({});

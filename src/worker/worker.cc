@@ -38,7 +38,7 @@ class WorkerImpl final : public Worker {
  public:
   WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& environment);
   ~WorkerImpl() override {
-    Shutdown(environment_.clock->Now(), ShardLifecycle::StopMode::kNoFlush);
+    Shutdown(environment_.runtime->Now(), ShardLifecycle::StopMode::kNoFlush);
   }
 
   Status Initialize();
@@ -150,31 +150,33 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
     : options_(options),
       environment_(environment),
       resources_(std::make_shared<storage::SharedResources>(ResourceOptions(options))),
-      compactor_({environment.clock, &table_, environment.host, resources_.get(),
+      compactor_({environment.runtime, &table_, environment.host, resources_.get(),
                   environment.memory, environment.metrics},
                  options.compaction_delay_max),
       scrubber_(
           {options.scrub_bytes_per_second_max, options.scrub_first_delay, options.scrub_interval},
-          &table_, &background_, environment.clock),
-      background_({.name = "shard-work",
-                   .thread_count = 2,
-                   .queue_length_max = 1 << 16,
-                   .priority = ThreadPriority::kBackground}),
-      foreground_({.name = "payload-idx", .thread_count = 1, .queue_length_max = 1 << 16}),
+          &table_, &background_, environment.runtime),
+      background_(environment.runtime, {.name = "shard-work",
+                                        .thread_count = 2,
+                                        .queue_length_max = 1 << 16,
+                                        .priority = ThreadPriority::kBackground}),
+      foreground_(environment.runtime,
+                  {.name = "payload-idx", .thread_count = 1, .queue_length_max = 1 << 16}),
       metrics_(environment.metrics),
-      executor_(
-          {"search", ThreadCountOrDefault(options.search_concurrency), options.search_queue_max}),
-      index_threads_(&table_, ThreadCountOrDefault(options.index_thread_count)),
-      timers_("worker", *environment.clock),
+      executor_(environment.runtime, {"search", ThreadCountOrDefault(options.search_concurrency),
+                                      options.search_queue_max}),
+      index_threads_(environment.runtime, &table_,
+                     ThreadCountOrDefault(options.index_thread_count)),
+      timers_(environment.runtime, "worker"),
       reconciler_(std::make_shared<MembershipReconciler>(MembershipReconciler::Options{},
-                                                         environment.clock, environment.host)) {
+                                                         environment.runtime, environment.host)) {
   admission_ = std::make_unique<AdmissionControl>(
       AdmissionControl::Options{.dir = options.dir,
                                 .disk_reserve_bytes = options.disk_reserve_bytes,
                                 .delay_max = options.write_delay_max,
                                 .delayed_count_max = options.delayed_write_count_max,
                                 .delayed_bytes_max = options.delayed_write_bytes_max},
-      &timers_, environment.clock);
+      &timers_, environment.runtime);
   lifecycle_ = std::make_shared<ShardLifecycle>(
       ShardLifecycle::Options{.node = options.node,
                               .dir = options.dir,
@@ -185,17 +187,18 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           environment.host,
           &timers_,
           &table_,
-          {environment.clock, resources_, &background_, &foreground_, environment.memory},
+          {environment.runtime, resources_, &background_, &foreground_, environment.memory},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{
-          environment.clock, environment.host, environment.placement, &timers_, &table_, lifecycle_,
-          reconciler_, environment.on_cluster_map_change, environment.destroyed_placement_replicas,
-          environment.failed_placement_replica, environment.generation,
-          environment.on_generation_acknowledged, [this] { return IsFull(); }});
+          environment.runtime, environment.host, environment.placement, &timers_, &table_,
+          lifecycle_, reconciler_, environment.on_cluster_map_change,
+          environment.destroyed_placement_replicas, environment.failed_placement_replica,
+          environment.generation, environment.on_generation_acknowledged,
+          [this] { return IsFull(); }});
   RequestHandler::Environment handler;
-  handler.clock = environment.clock;
+  handler.clock = environment.runtime;
   handler.host = environment.host;
   handler.table = &table_;
   handler.lifecycle = lifecycle_;
@@ -211,7 +214,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler_ = std::make_shared<RequestHandler>(options.limits, handler);
   transfers_ = std::make_unique<FileTransfers>(
       FileTransfers::Options{options.dir + "-transfers", options.disk_reserve_bytes},
-      FileTransfers::Environment{environment.clock, environment.host, &table_, lifecycle_.get(),
+      FileTransfers::Environment{environment.runtime, environment.host, &table_, lifecycle_.get(),
                                  resources_, tracker_});
 }
 
@@ -289,7 +292,7 @@ void WorkerImpl::ScheduleMaintenance() {
 
 void WorkerImpl::RunMaintenance() {
   admission_->RefreshDiskSpace();
-  if (environment_.clock->Now() >= next_shard_maintenance_) MaintainShards();
+  if (environment_.runtime->Now() >= next_shard_maintenance_) MaintainShards();
   scrubber_.Tick();
   transfers_->Tick();
 }
@@ -298,7 +301,7 @@ void WorkerImpl::MaintainShards() {
   const std::vector<HostedShardPtr> shards = table_.All();
   // RunMaintenance checks this time only once per kMaintenancePeriod. Subtracting half a period
   // rounds the time to the nearest check, instead of up to the next one.
-  next_shard_maintenance_ = environment_.clock->Now() - kMaintenancePeriod / 2 +
+  next_shard_maintenance_ = environment_.runtime->Now() - kMaintenancePeriod / 2 +
                             static_cast<int>(shards.size()) * kMaintenancePeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {
     hosted->shard->Tick();
@@ -320,7 +323,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
   compactor_.Stop();
   transfers_->Stop();
-  const bool drained = tracker_->CloseAndWait(*environment_.clock, deadline);
+  const bool drained = tracker_->CloseAndWait(*environment_.runtime, deadline);
   if (!drained && mode == ShardLifecycle::StopMode::kMakeDurable) {
     VECTRON_LOG_WARN("worker: stopping with requests still in flight");
   }
@@ -330,7 +333,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
   executor_.Stop();        // runs the queued searches
   // All requests now have a result. Wait for the callbacks that are still running.
-  tracker_->CloseAndWait(*environment_.clock, environment_.clock->Now() + kMaintenancePeriod);
+  tracker_->CloseAndWait(*environment_.runtime, environment_.runtime->Now() + kMaintenancePeriod);
 }
 
 }  // namespace
@@ -338,7 +341,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
 StatusOr<std::unique_ptr<Worker>> Worker::Start(const WorkerOptions& options,
                                                 const WorkerEnvironment& environment) {
   VECTRON_CHECK(options.node != NodeId(0));
-  VECTRON_CHECK(environment.clock != nullptr && environment.host != nullptr &&
+  VECTRON_CHECK(environment.runtime != nullptr && environment.host != nullptr &&
                 environment.placement != nullptr && environment.metrics != nullptr);
   auto worker = std::make_unique<WorkerImpl>(options, environment);
   VECTRON_RETURN_IF_ERROR(Annotate(worker->Initialize(), "worker"));

@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "base/budget.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/ids.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
@@ -83,7 +83,7 @@ struct WorkerOptions {
 
 // Dependencies of a worker. They are not owned and must outlive it.
 struct WorkerEnvironment {
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   consensus::Host* host = nullptr;
   // The local placement driver or a stub for a remote one.
   cluster::PlacementApi* placement = nullptr;

@@ -4,6 +4,7 @@
 #include <future>
 #include <limits>
 
+#include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "shard/shard_descriptor.h"
 #include "worker/testing/worker_fixture.h"
@@ -364,7 +365,7 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
   worker_ = *Worker::Start(
       options_,
-      {.clock = &SystemClock(),
+      {.runtime = &SystemRuntime(),
        .host = host_.get(),
        .placement = &placement_,
        .metrics = &metrics_,
@@ -390,7 +391,7 @@ TEST_F(WorkerTest, CallsOnMapAndReportsDestroyedPlacementDriverReplicas) {
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
   worker_ = *Worker::Start(
-      options_, {.clock = &SystemClock(),
+      options_, {.runtime = &SystemRuntime(),
                  .host = host_.get(),
                  .placement = &placement_,
                  .metrics = &metrics_,
@@ -414,7 +415,7 @@ TEST_F(WorkerTest, IgnoresTombstonesFromAnotherCluster) {
   other.SetCollections({Collection("a", {16})});
   other.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &other, &metrics_});
+  worker_ = *Worker::Start(options_, {&SystemRuntime(), host_.get(), &other, &metrics_});
   ASSERT_TRUE(Eventually([&] { return other.register_count() >= 2; }));
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kInvalidArgument);
   EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));

@@ -13,6 +13,7 @@
 #include <set>
 
 #include "base/random.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/temp_dir.h"
 #include "consensus/host.h"
@@ -27,7 +28,7 @@ using std::chrono::seconds;
 
 constexpr uint32_t kDimension = 8;
 
-Deadline DeadlineAfter(Duration delay) { return SystemClock().Now() + delay; }
+Deadline DeadlineAfter(Duration delay) { return SystemRuntime().Now() + delay; }
 
 CollectionConfig Config(const std::string& name, uint32_t shard_count) {
   CollectionConfig config;
@@ -64,8 +65,8 @@ class RolesTest : public ::testing::Test {
     consensus::HostOptions host;
     host.self = NodeId(1);
     host.dir = temp_.Join("raft");
-    host.seed = RandomSeed();
-    auto opened = consensus::Host::Open(host, {&SystemClock(), nullptr, metrics_.get()});
+    host.seed = SystemRuntime().NewSeed();
+    auto opened = consensus::Host::Open(host, {&SystemRuntime(), nullptr, metrics_.get()});
     ASSERT_TRUE(opened.ok()) << opened.status();
     host_ = *std::move(opened);
 
@@ -73,9 +74,8 @@ class RolesTest : public ::testing::Test {
     placement.dir = temp_.Join("placement");
     placement.node = NodeId(1);
     placement.initial_members = {{.node = NodeId(1), .store = StoreId(7)}};
-    placement.seed = RandomSeed();
     auto started =
-        placement::Placement::Start(placement, {&SystemClock(), host_.get(), metrics_.get()});
+        placement::Placement::Start(placement, {&SystemRuntime(), host_.get(), metrics_.get()});
     ASSERT_TRUE(started.ok()) << started.status();
     placement_ = *std::move(started);
 
@@ -88,7 +88,7 @@ class RolesTest : public ::testing::Test {
     worker.write_buffer_bytes = 16 << 20;
     worker.poll_interval = milliseconds(5);
     auto started_worker = worker::Worker::Start(
-        worker, {&SystemClock(), host_.get(), placement_.get(), metrics_.get()});
+        worker, {&SystemRuntime(), host_.get(), placement_.get(), metrics_.get()});
     ASSERT_TRUE(started_worker.ok()) << started_worker.status();
     worker_ = *std::move(started_worker);
   }
@@ -202,8 +202,8 @@ class RolesTest : public ::testing::Test {
   // The worker removes the shards of a dropped collection after the drop has been acknowledged.
   void WaitForShardDirectoryCount(size_t count) const {
     const Deadline deadline = DeadlineAfter(seconds(20));
-    while (CountShardDirectories() != count && SystemClock().Now() < deadline) {
-      SleepUntil(DeadlineAfter(milliseconds(5)));
+    while (CountShardDirectories() != count && SystemRuntime().Now() < deadline) {
+      SystemRuntime().SleepFor(milliseconds(5));
     }
     ASSERT_EQ(CountShardDirectories(), count);
   }

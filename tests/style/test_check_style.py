@@ -47,6 +47,24 @@ def test_includes_between_server_roles_are_reported(tmp_path):
     assert run(tmp_path).stdout.count("must not include") == 6
 
 
+def test_only_the_command_line_and_tests_may_obtain_the_system_runtime(tmp_path):
+    for name in ["cli/a.cc", "worker/b_test.cc", "worker/testing/c.cc", "worker/d.cc"]:
+        write(tmp_path, name, "auto now = SystemRuntime().Now();\n")
+    output = run(tmp_path).stdout
+    assert "src/worker/d.cc:1" in output
+    assert "check-style: 1 finding\n" in output
+
+
+def test_threads_and_sleeps_that_bypass_the_runtime_are_reported(tmp_path):
+    banned = ['Thread t("t", p, f);', 'make_unique<Thread>("t", p, f);', "usleep(1);"]
+    allowed = ['Thread t = runtime->StartThread("t", p, f);', "runtime->SleepFor(delay);"]
+    write(tmp_path, "worker/a.cc", "\n".join(banned))
+    write(tmp_path, "worker/b.cc", "\n".join(allowed))
+    output = run(tmp_path).stdout
+    assert output.count("src/worker/a.cc") == len(banned)
+    assert "src/worker/b.cc" not in output
+
+
 def test_std_clocks_std_threads_and_missing_pragma_once_are_reported(tmp_path):
     write(tmp_path, "index/a.cc", "auto t = std::chrono::steady_clock::now();\n")
     write(tmp_path, "worker/b.cc", "std::thread t;\n")

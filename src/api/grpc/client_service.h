@@ -44,7 +44,7 @@ class ClientService : public net::Service {
     const auto parse = [this](Call* call, std::string_view bytes, Request* request) {
       call->request_memory() =
           gateway::MakeDecodeCharge(options_.decode_budget, SessionOf(call)->client(),
-                                    call->DeadlineFromNow(*options_.clock), &call->cancelled());
+                                    call->DeadlineFromNow(), &call->cancelled());
       const gateway::DecodeScope scope(call->request_memory().get());
       return call->was_compressed() ? ParseDecompressedRequest(bytes, request)
                                     : ParseRequest(bytes, request);
@@ -58,7 +58,7 @@ class ClientService : public net::Service {
       if (SessionOf(call)->is_authenticated()) return run(call);
       call->ForbidRunningInline();
       SessionOf(call)->FinishAuthentication(
-          call->DeadlineFromNow(*options_.clock), [call, run](const Status& status) {
+          call->DeadlineFromNow(), [call, run](const Status& status) {
             status.ok() ? run(call) : call->Finish(net::ToGrpcStatus(status));
           });
     };

@@ -110,7 +110,7 @@ class GrpcService final : public ClientService {
   void Write(Call<Request, v1::WriteResponse>* call) {
     StatusOr<gateway::WriteRequest> write = ToWrite(call->request());
     if (!write.ok()) return FinishWithError(call, write.status());
-    gateway::RequestOptions options{.deadline = call->DeadlineFromNow(*options_.clock)};
+    gateway::RequestOptions options{.deadline = call->DeadlineFromNow()};
     options.write_session = ToWriteSession(call->request().session());
     gateway::RunWrite(SessionOf(call), call->request().collection(), *std::move(write),
                       std::move(options), MakeWriteCallback(call));
@@ -121,7 +121,7 @@ class GrpcService final : public ClientService {
         ToWrites(call->request(), options_.limits);
     if (!writes.ok()) return FinishWithError(call, writes.status());
     gateway::RunWrites(SessionOf(call), call->request().collection(), *std::move(writes),
-                       {.deadline = call->DeadlineFromNow(*options_.clock)},
+                       {.deadline = call->DeadlineFromNow()},
                        MakeCallback<gateway::BatchResult>(
                            call, [out = call->response()](const gateway::BatchResult& result) {
                              for (const gateway::MergedWriteResult& done : result.done)
@@ -272,7 +272,7 @@ class GrpcService final : public ClientService {
     StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
     if (!config.ok()) return FinishWithError(call, config.status());
     SessionOf(call)->CreateCollection(
-        {*std::move(config)}, call->DeadlineFromNow(*options_.clock),
+        {*std::move(config)}, call->DeadlineFromNow(),
         MakeCallback<cluster::CollectionInfo>(call, [call](const cluster::CollectionInfo& info) {
           FillCollection(info, call->response()->mutable_collection());
         }));
@@ -280,7 +280,7 @@ class GrpcService final : public ClientService {
 
   void GetCollection(GetCollectionCall* call) {
     SessionOf(call)->GetCollection(
-        call->request().name(), call->DeadlineFromNow(*options_.clock),
+        call->request().name(), call->DeadlineFromNow(),
         MakeCallback<gateway::CollectionInfoWithStats>(
             call, [call](const gateway::CollectionInfoWithStats& report) {
               FillCollection(report.info, call->response()->mutable_collection());
@@ -291,7 +291,7 @@ class GrpcService final : public ClientService {
 
   void ListCollections(ListCollectionsCall* call) {
     using Infos = std::vector<cluster::CollectionInfo>;
-    SessionOf(call)->ListCollections(call->DeadlineFromNow(*options_.clock),
+    SessionOf(call)->ListCollections(call->DeadlineFromNow(),
                                      MakeCallback<Infos>(call, [call](const Infos& infos) {
                                        for (const cluster::CollectionInfo& info : infos) {
                                          FillCollection(info, call->response()->add_collections());
@@ -300,7 +300,7 @@ class GrpcService final : public ClientService {
   }
 
   void ChangeCollection(ChangeCollectionCall* call) {
-    const Deadline deadline = call->DeadlineFromNow(*options_.clock);
+    const Deadline deadline = call->DeadlineFromNow();
     const std::string& name = call->request().name();
     const auto apply_change = [call](cluster::CollectionSettings* settings) {
       return ApplyCollectionChange(call->request(), settings);
@@ -323,7 +323,7 @@ class GrpcService final : public ClientService {
 
   void DropCollection(DropCollectionCall* call) {
     const std::string& name = call->request().name();
-    const Deadline deadline = call->DeadlineFromNow(*options_.clock);
+    const Deadline deadline = call->DeadlineFromNow();
     auto done =
         MakeCallback<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
     if (!call->request().force())
@@ -342,14 +342,14 @@ class GrpcService final : public ClientService {
     SessionOf(call)->ChangeCluster(
         cluster::SetPayloadIndex{call->request().collection(), call->request().field(),
                                  std::move(index)},
-        call->DeadlineFromNow(*options_.clock),
-        MakeCallback<uint64_t>(
-            call, [call](uint64_t version) { call->response()->set_map_version(version); }));
+        call->DeadlineFromNow(), MakeCallback<uint64_t>(call, [call](uint64_t version) {
+          call->response()->set_map_version(version);
+        }));
   }
 
   void ClusterStatus(ClusterStatusCall* call) {
     SessionOf(call)->ClusterStatus(
-        call->DeadlineFromNow(*options_.clock),
+        call->DeadlineFromNow(),
         MakeCallback<cluster::ClusterStatus>(
             call, [call](const cluster::ClusterStatus& s) { *call->response() = s; }));
   }
@@ -357,8 +357,8 @@ class GrpcService final : public ClientService {
   void ChangeCluster(ChangeClusterCall* call) {
     // Time out shortly before the client does, so that the client receives the server's error,
     // which is more informative than a client-side timeout.
-    const TimePoint now = options_.clock->Now();
-    Deadline deadline = call->DeadlineFromNow(*options_.clock);
+    const TimePoint now = options_.runtime->Now();
+    Deadline deadline = call->DeadlineFromNow();
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
     SessionOf(call)->ChangeCluster(call->request(), deadline,
                                    MakeCallback<uint64_t>(call, [call](uint64_t version) {
@@ -370,8 +370,8 @@ class GrpcService final : public ClientService {
     StatusOr<gateway::ApiKeyRequest> request = ToApiKeyRequest(call->request());
     if (!request.ok()) return FinishWithError(call, request.status());
     gateway::IssueApiKey(
-        SessionOf(call), *std::move(request), options_.clock->WallTimeMs(),
-        call->DeadlineFromNow(*options_.clock),
+        SessionOf(call), *std::move(request), options_.runtime->WallTimeMs(),
+        call->DeadlineFromNow(),
         MakeCallback<gateway::IssuedApiKey>(call, [call](const gateway::IssuedApiKey& issued) {
           FillApiKey(issued.key, call->response()->mutable_key());
           call->response()->set_secret(issued.secret);
@@ -380,7 +380,7 @@ class GrpcService final : public ClientService {
 
   void ListApiKeys(ListApiKeysCall* call) {
     using Keys = std::vector<ApiKey>;
-    SessionOf(call)->ListApiKeys(call->DeadlineFromNow(*options_.clock),
+    SessionOf(call)->ListApiKeys(call->DeadlineFromNow(),
                                  MakeCallback<Keys>(call, [call](const Keys& keys) {
                                    for (const ApiKey& key : keys) {
                                      FillApiKey(key, call->response()->add_keys());
@@ -390,7 +390,7 @@ class GrpcService final : public ClientService {
 
   void RevokeApiKey(RevokeApiKeyCall* call) {
     SessionOf(call)->ChangeCluster(
-        cluster::RevokeApiKey{call->request().name()}, call->DeadlineFromNow(*options_.clock),
+        cluster::RevokeApiKey{call->request().name()}, call->DeadlineFromNow(),
         MakeCallback<uint64_t>(
             call, [call](uint64_t version) { call->response()->set_map_version(version); }));
   }
@@ -415,7 +415,7 @@ class GrpcService final : public ClientService {
 
   template <typename CallType>
   gateway::RequestOptions RequestOptionsOf(const CallType& call) const {
-    return {.deadline = call.DeadlineFromNow(*options_.clock),
+    return {.deadline = call.DeadlineFromNow(),
             .cancelled = &call.cancelled(),
             .must_offload = !call.may_run_inline()};
   }

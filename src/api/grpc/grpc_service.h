@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "auth/access_control.h"
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "model/limits.h"
 
 namespace vectron::net {
@@ -13,9 +13,9 @@ class Service;
 namespace vectron::api {
 
 struct GrpcServiceOptions {
-  // `access` and `clock` are not owned and must outlive the service.
+  // `access` and `runtime` are not owned and must outlive the service.
   auth::AccessControl* access = nullptr;
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   Limits limits;
   // The maximum number of unacknowledged write requests in one StoreVectors streaming RPC.
   size_t stream_writes_max = 8;

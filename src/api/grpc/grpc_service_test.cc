@@ -7,6 +7,7 @@
 
 #include <limits>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "gateway/testing/fake_cluster.h"
 #include "net/grpc/grpc_server.h"
@@ -32,17 +33,18 @@ class GrpcServiceTest : public ::testing::Test {
   void SetUp() override {
     Limits limits;
     limits.request_bytes_max = 4 << 20;
-    gateway::GatewayOptions options = cluster_.OptionsFor(SystemClock());
+    gateway::GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
     options.limits = limits;
     gateway_ = gateway::MakeGateway(std::move(options));
     access_ = std::make_unique<auth::AccessControl>(
-        auth::AccessControlOptions{.gateway = gateway_.get(), .clock = &SystemClock()});
+        auth::AccessControlOptions{.gateway = gateway_.get(), .clock = &SystemRuntime()});
     service_ = MakeGrpcService({.access = access_.get(),
-                                .clock = &SystemClock(),
+                                .runtime = &SystemRuntime(),
                                 .limits = limits,
                                 .decode_budget = decode_budget_});
     auto server = net::GrpcServer::Start(
-        {.listen = "127.0.0.1:0", .message_bytes_max = limits.request_bytes_max}, {service_.get()});
+        &SystemRuntime(), {.listen = "127.0.0.1:0", .message_bytes_max = limits.request_bytes_max},
+        {service_.get()});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
     channel_ = net::MakeGrpcppChannel(server_->address());
@@ -530,14 +532,14 @@ TEST_F(GrpcServiceTest, PropagatesDeadlinesToWorkers) {
   v1::SearchResponse response;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Search, Query({1, 1}, 1), &response).ok());
   Deadline deadline = cluster_.Reads().back().second.deadline;
-  EXPECT_GT(deadline, SystemClock().Now() + milliseconds(5'000));
+  EXPECT_GT(deadline, SystemRuntime().Now() + milliseconds(5'000));
   // gRPC rounds timeouts up by as much as 1%.
-  EXPECT_LE(deadline, SystemClock().Now() + milliseconds(10'200));
+  EXPECT_LE(deadline, SystemRuntime().Now() + milliseconds(10'200));
   // Without a deadline, the gateway's default of 10 s for reads applies.
   grpc::ClientContext context;
   ASSERT_TRUE(stub_->Search(&context, Query({1, 1}, 1), &response).ok());
   deadline = cluster_.Reads().back().second.deadline;
-  EXPECT_LE(deadline, SystemClock().Now() + milliseconds(10'000));
+  EXPECT_LE(deadline, SystemRuntime().Now() + milliseconds(10'000));
 
   cluster_.Inject(cluster_.Info("c").shards[0].id, {MakeError(Reason::kUnavailable, "x")}, 1000);
   const grpc::Status timed_out =
@@ -559,9 +561,9 @@ TEST_F(GrpcServiceTest, CancelledSearchIsNotRetried) {
     completed = true;
   });
   const auto wait = [](auto condition) {
-    const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
-    while (!condition() && SystemClock().Now() < until) {
-      SleepUntil(SystemClock().Now() + milliseconds(1));
+    const TimePoint until = SystemRuntime().Now() + std::chrono::seconds(10);
+    while (!condition() && SystemRuntime().Now() < until) {
+      SystemRuntime().SleepFor(milliseconds(1));
     }
     return condition();
   };

@@ -45,7 +45,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   explicit StoreStream(const GrpcServiceOptions& options) : options_(options) {}
 
   void OnBegin() override {
-    deadline_ = DeadlineFromNow(*options_.clock);
+    deadline_ = DeadlineFromNow();
     const auto session = options_.access->Authenticate(ToRequestAuthInfo(metadata()));
     if (session.ok()) client_ = (*session)->client();
     const Status auth_status = session.ok() ? Identify(client_) : session.status();

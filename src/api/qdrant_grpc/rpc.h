@@ -21,6 +21,7 @@ struct Context : ServiceOptions {
 
   // Runs the methods that do blocking I/O on a backup target.
   const std::unique_ptr<ThreadPool> blocking_pool = std::make_unique<ThreadPool>(
+      grpc.runtime,
       ThreadPool::Options{.name = "grpc-backup", .thread_count = 1, .queue_length_max = 64});
 };
 
@@ -33,7 +34,7 @@ class Rpc {
 
   // `context` must outlive the call.
   Rpc(Call* call, const Context* context)
-      : call_(call), context_(context), started_at_(context->grpc.clock->Now()) {}
+      : call_(call), context_(context), started_at_(context->grpc.runtime->Now()) {}
 
   const Request& request() const { return call_->request(); }
   Response* response() const { return call_->response(); }
@@ -45,7 +46,7 @@ class Rpc {
   // `wait`, `ordering` and read consistency fields are ignored, because Vectron's guarantees are
   // always at least as strong as those that these fields can request.
   StatusOr<gateway::RequestOptions> Options() const {
-    const Deadline client_deadline = call_->DeadlineFromNow(*context_->grpc.clock);
+    const Deadline client_deadline = call_->DeadlineFromNow();
     gateway::RequestOptions options{.deadline = client_deadline,
                                     .cancelled = &call_->cancelled(),
                                     .must_offload = !call_->may_run_inline()};
@@ -66,7 +67,7 @@ class Rpc {
   // Sends the response if `status` is OK, and the error otherwise.
   void Finish(const Status& status) const {
     if constexpr (requires(Response message) { message.set_time(0); }) {
-      const std::chrono::duration<double> elapsed = context_->grpc.clock->Now() - started_at_;
+      const std::chrono::duration<double> elapsed = context_->grpc.runtime->Now() - started_at_;
       response()->set_time(elapsed.count());
     }
     call_->Finish(net::ToGrpcStatus(status));

@@ -75,7 +75,7 @@ Status CreateSnapshot(Rpc<pb::CreateSnapshotRequest, pb::CreateSnapshotResponse>
   backup::BackupService* const backups = rpc.context().backups;
   const auto start = [&](Callback<backup::JobInfo> done) {
     return backup::CreateSnapshot(backups, rpc.request().collection_name(),
-                                  *rpc.context().grpc.clock, std::move(done));
+                                  rpc.context().grpc.runtime, std::move(done));
   };
   return RunJob(rpc, start, [rpc, backups](const backup::JobInfo& job) {
     RunBlocking(rpc, [rpc, backups, ref = job.backup]() -> Status {

@@ -106,7 +106,7 @@ void PutApiKey(const RestContext& context, const CallPtr& call) {
     call->AddHeader("Cache-Control", "no-store");
     call->SendOk(std::move(out));
   };
-  gateway::IssueApiKey(call->session(), std::move(request), context.clock->WallTimeMs(),
+  gateway::IssueApiKey(call->session(), std::move(request), context.runtime->WallTimeMs(),
                        options.deadline, OnSuccess<gateway::IssuedApiKey>(call, respond));
 }
 

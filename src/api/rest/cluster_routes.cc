@@ -15,7 +15,7 @@ void GetCluster(const RestContext& context, const CallPtr& call) {
       options.deadline, OnSuccess<cluster::ClusterStatus>(
                             call, [&context, call](const cluster::ClusterStatus& status) {
                               call->SendOk(WriteClusterInfo(status, call->session()->node(),
-                                                            context.clock->WallTimeMs()));
+                                                            context.runtime->WallTimeMs()));
                             }));
 }
 

@@ -16,6 +16,7 @@
 #include "api/rest/qdrant_json/write_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/testing/fake_gateway.h"
+#include "base/runtime.h"
 
 // openapi.json is written by hand. These tests check that it matches the code.
 
@@ -40,8 +41,8 @@ class OpenApiTest : public testing::Test {
 TEST_F(OpenApiTest, ListsExactlyTheSupportedRoutes) {
   MetricsRegistry registry;
   FakeGateway gateway;
-  auth::AccessControl access({.gateway = &gateway, .clock = &SystemClock()});
-  const RestServer server({}, &access, &registry, &SystemClock());
+  auth::AccessControl access({.gateway = &gateway, .clock = &SystemRuntime()});
+  const RestServer server({}, &access, &registry, &SystemRuntime());
   std::vector<std::string> documented;
   for (const auto& [path, methods] : dom::object(root_["paths"])) {
     for (const auto& [method, operation] : dom::object(methods)) {

@@ -39,9 +39,11 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessContro
 }  // namespace
 
 RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
-                       MetricsRegistry* registry, const Clock* clock)
-    : context_{.registry = registry,
-               .clock = clock,
+                       MetricsRegistry* registry, Runtime* runtime)
+    : backup_pool_(runtime, {.name = "rest-backup", .thread_count = 2, .queue_length_max = 64}),
+      transfer_pool_(runtime, {.name = "rest-transfer", .thread_count = 2, .queue_length_max = 16}),
+      context_{.registry = registry,
+               .runtime = runtime,
                .limits = options.limits,
                .default_timeout = options.default_timeout,
                .readiness = options.readiness,
@@ -49,11 +51,11 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
                .backups = options.backups,
                .backup_pool = &backup_pool_,
                .transfer_pool = &transfer_pool_,
-               .started_at_ms = clock->WallTimeMs()},
-      router_(registry, clock, options.decode_budget, options.default_timeout),
+               .started_at_ms = runtime->WallTimeMs()},
+      router_(registry, runtime, options.decode_budget, options.default_timeout),
       server_(
           MakeHttpOptions(options, access, &router_),
-          [this](const HttpExchangePtr& exchange) { router_.Route(exchange); }, clock) {
+          [this](const HttpExchangePtr& exchange) { router_.Route(exchange); }, runtime) {
   AddServiceRoutes(context_, &router_);
   AddClusterRoutes(context_, &router_);
   AddApiKeyRoutes(context_, &router_);

@@ -11,8 +11,8 @@
 #include "api/rest/http/server.h"
 #include "api/rest/router.h"
 #include "auth/access_control.h"
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "gateway/gateway.h"
 #include "model/limits.h"
@@ -46,7 +46,7 @@ struct RestOptions {
 // gateway through Call::session.
 struct RestContext {
   const MetricsRegistry* registry = nullptr;
-  const Clock* clock = nullptr;
+  Runtime* runtime = nullptr;
   Limits limits;
   Duration default_timeout;
   ReadinessCheck readiness = nullptr;
@@ -74,10 +74,10 @@ inline auto RouteAdder(const RestContext& context, Router* router) {
 // thread.
 class RestServer {
  public:
-  // `access`, `registry` and `clock` must outlive the server. So must the gateway and everything it
-  // depends on, because the callbacks of pending gateway requests may still run after Stop.
+  // `access`, `registry` and `runtime` must outlive the server. So must the gateway and everything
+  // it depends on, because the callbacks of pending gateway requests may still run after Stop.
   RestServer(const RestOptions& options, auth::AccessControl* access, MetricsRegistry* registry,
-             const Clock* clock);
+             Runtime* runtime);
   ~RestServer();
   RestServer(const RestServer&) = delete;
   RestServer& operator=(const RestServer&) = delete;
@@ -90,8 +90,8 @@ class RestServer {
   const Router& router() const { return router_; }
 
  private:
-  ThreadPool backup_pool_{{.name = "rest-backup", .thread_count = 2, .queue_length_max = 64}};
-  ThreadPool transfer_pool_{{.name = "rest-transfer", .thread_count = 2, .queue_length_max = 16}};
+  ThreadPool backup_pool_;
+  ThreadPool transfer_pool_;
   const RestContext context_;
   Router router_;
   HttpServer server_;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "api/rest/testing/rest_fixture.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "model/payload/json_writer.h"
 
@@ -350,7 +351,7 @@ TEST_F(RestApiTest, ForwardsSearchParameters) {
   EXPECT_TRUE(query.params.exact());
   EXPECT_EQ(query.params.score_threshold(), -1.5f);
   EXPECT_EQ(gateway_.last_options().consistency, Consistency::kEventual);
-  EXPECT_LT(gateway_.last_options().deadline, SystemClock().Now() + std::chrono::seconds(4));
+  EXPECT_LT(gateway_.last_options().deadline, SystemRuntime().Now() + std::chrono::seconds(4));
 }
 
 TEST_F(RestApiTest, ForwardsSearchAfterCursor) {
@@ -661,7 +662,7 @@ TEST_F(RestApiTest, StopsSafelyWithRequestInFlight) {
   RestOptions options;
   options.http.listen = "127.0.0.1:0";
   options.http.drain_timeout = std::chrono::milliseconds(20);
-  RestServer second(options, &access_, &registry_, &SystemClock());
+  RestServer second(options, &access_, &registry_, &SystemRuntime());
   ASSERT_TRUE(second.Start().ok());
   TestClient client(second.port());
   ASSERT_TRUE(client.Send(MakeRequest("GET", "/collections/c", "")));

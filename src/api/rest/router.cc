@@ -68,15 +68,15 @@ struct Router::Entry {
   }
 };
 
-Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget,
+Router::Router(MetricsRegistry* registry, Runtime* runtime, Budget::Options decode_budget,
                Duration default_timeout)
     : registry_(registry),
-      clock_(clock),
+      clock_(runtime),
       decode_budget_(std::move(decode_budget)),
       default_timeout_(default_timeout),
       unmatched_metrics_(std::make_unique<RouteMetrics>(registry, "other")),
       codec_executor_(std::make_shared<FairExecutor>(
-          FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
+          runtime, FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
 
 Router::~Router() = default;
 

@@ -8,8 +8,8 @@
 #include "api/rest/call.h"
 #include "api/rest/http/types.h"
 #include "api/rest/rest_metrics.h"
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 
 namespace vectron::api::rest {
 
@@ -28,8 +28,8 @@ enum class RouteNeeds {
 // that the router is read-only and thread-safe.
 class Router {
  public:
-  // `registry` and `clock` must outlive the router.
-  Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget,
+  // `registry` and `runtime` must outlive the router.
+  Router(MetricsRegistry* registry, Runtime* runtime, Budget::Options decode_budget,
          Duration default_timeout);
   ~Router();
 

@@ -42,7 +42,8 @@ void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPoo
 
 // The response to a request with wait=false, whose job is queued and has no result yet.
 void SendAccepted(const RestContext& context, const CallPtr& call) {
-  const std::chrono::duration<double> elapsed = context.clock->Now() - call->request().received_at;
+  const std::chrono::duration<double> elapsed =
+      context.runtime->Now() - call->request().received_at;
   HttpResponse response;
   response.status = 202;
   JsonWriter json(&response.body);
@@ -145,7 +146,8 @@ void RestoreSnapshot(const RestContext& context, const CallPtr& call, const back
 
 void CreateSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
   const auto start = [&](Callback<backup::JobInfo> done) {
-    return backup::CreateSnapshot(context.backups, call->param(0), *context.clock, std::move(done));
+    return backup::CreateSnapshot(context.backups, call->param(0), context.runtime,
+                                  std::move(done));
   };
   RunBackupJob(call, params.wait, start, [&context, call, params](const backup::JobInfo& job) {
     if (!params.wait) return SendAccepted(context, call);
@@ -218,7 +220,7 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
                   "an upload from a browser must have the content type application/octet-stream"));
   }
   RunBlocking(context.transfer_pool, call, [&context, call, params]() -> Status {
-    const backup::BackupRef ref = backup::NewSnapshotRef(*context.clock, backup::kUploadLabel);
+    const backup::BackupRef ref = backup::NewSnapshotRef(context.runtime, backup::kUploadLabel);
     VECTRON_RETURN_IF_ERROR(ImportSnapshot(context, call, ref, params.checksum));
     RestoreSnapshot(context, call, ref, params.wait);
     // Jobs run in order, so the temporary backup is deleted only after the restore.

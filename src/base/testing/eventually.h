@@ -3,16 +3,16 @@
 #include <chrono>
 #include <functional>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 
 namespace vectron {
 
 // Polls `condition` until it is true. Returns false after 60 s.
 inline bool Eventually(const std::function<bool()>& condition) {
-  const TimePoint until = SystemClock().Now() + std::chrono::seconds(60);
+  const TimePoint until = SystemRuntime().Now() + std::chrono::seconds(60);
   while (!condition()) {
-    if (SystemClock().Now() > until) return false;
-    SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+    if (SystemRuntime().Now() > until) return false;
+    SystemRuntime().SleepFor(std::chrono::milliseconds(1));
   }
   return true;
 }

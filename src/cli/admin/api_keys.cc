@@ -7,7 +7,7 @@
 #include <map>
 #include <string_view>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "cli/json_output.h"
 #include "cli/table.h"
 #include "model/api_key.h"
@@ -73,7 +73,7 @@ std::string TenantText(const v1::ApiKeyPermissions& permissions) {
 std::string ExpiryText(int64_t expires_at_ms) {
   if (expires_at_ms == 0) return "never";
   return fmt::format("{}{:%Y-%m-%dT%H:%M:%SZ}",
-                     expires_at_ms <= SystemClock().WallTimeMs() ? "expired " : "",
+                     expires_at_ms <= SystemRuntime().WallTimeMs() ? "expired " : "",
                      fmt::gmtime(static_cast<std::time_t>(expires_at_ms / 1000)));
 }
 

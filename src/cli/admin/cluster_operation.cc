@@ -8,7 +8,7 @@
 #include <cstdio>
 #include <cstring>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "cli/admin/operation_progress.h"
 #include "cli/admin/status_line.h"
 #include "cli/json_output.h"
@@ -84,10 +84,10 @@ Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operat
                   "admin status` to check its progress.\n",
                   line.is_terminal() ? "\n" : "", operation.description));
   size_t total = 0;
-  TimePoint last_response = SystemClock().Now();
+  TimePoint last_response = SystemRuntime().Now();
   while (true) {
     const auto status = FetchStatus(options, client);
-    const TimePoint now = SystemClock().Now();
+    const TimePoint now = SystemRuntime().Now();
     if (status.ok() && !status->placement_error().empty()) {
       line.Show(operation.description, status->placement_error());
     } else if (status.ok()) {
@@ -104,7 +104,7 @@ Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operat
     } else {
       line.Show(operation.description, std::string(status.status().message()));
     }
-    SleepUntil(now + kProgressPollPeriod);
+    SystemRuntime().SleepFor(kProgressPollPeriod);
   }
 }
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <string_view>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "cli/admin/cluster_operation.h"
 #include "cli/admin/group_health.h"
 #include "cli/admin/status_line.h"
@@ -87,7 +87,7 @@ Status WaitUntilStopped(const AdminOptions& admin, uint64_t id, Client* client) 
     if (!is_alive) return OkStatus();
     line.Show(fmt::format("remove node {}", id),
               "its pod is still running; scale the StatefulSet down");
-    SleepUntil(SystemClock().Now() + kPollPeriod);
+    SystemRuntime().SleepFor(kPollPeriod);
   }
 }
 

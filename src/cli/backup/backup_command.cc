@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
+#include "base/runtime.h"
 #include "cli/admin/status_line.h"
 #include "cli/backup/backup_client.h"
 #include "cli/exit_codes.h"
@@ -80,7 +80,7 @@ StatusOr<Json> AwaitJob(BackupClient* client, const std::string& id) {
       if (state == "succeeded" || state == "failed") return job;
       line.Show(JobProgressText(*job), StringMember(*job, "phase"));
     }
-    SleepUntil(SystemClock().Now() + backoff);
+    SystemRuntime().SleepFor(backoff);
   }
 }
 

@@ -58,7 +58,7 @@ ClusterMapPtr MapExchange::Poll() {
       if (map.ok() && *map != nullptr) placement_.UpdateMap(*map);
     };
     channels_.Call(peers[next_peer_++ % peers.size()].get(),
-                   {.method = kGetNewerMethod, .deadline = SystemClock().Now() + kMapPollTimeout},
+                   {.method = kGetNewerMethod, .deadline = channels_.Now() + kMapPollTimeout},
                    known_version, std::move(on_map_received));
   }
   return current_map;

@@ -73,7 +73,7 @@ StatusOr<PeerChannel::Route> PeerChannel::CurrentRoute() {
 void PeerChannel::ProbeRelays(const Route& route) {
   size_t first = 0;
   {
-    const TimePoint now = SystemClock().Now();
+    const TimePoint now = channels_.Now();
     MutexLock lock(mutex_);
     if (now < next_probe_) return;
     next_probe_ = now + kProbeInterval;
@@ -106,7 +106,7 @@ void PeerChannel::Probe(const Channel& relay, StoreId store) {
                      self->node_.value(), relay->address());
   };
   channels_.Call(relay.get(),
-                 {.method = kForwardMethod, .deadline = SystemClock().Now() + kProbeTimeout},
+                 {.method = kForwardMethod, .deadline = channels_.Now() + kProbeTimeout},
                  MakeForwardRequest(node_, store, IdentityService::kMethod,
                                     channels_.identity().EncodeHandshake("")),
                  UnwrapForwarded(std::move(done)));

@@ -50,19 +50,22 @@ Status ToStatus(const net::CallOutcome& outcome, const PeerCallOptions& options)
 
 }  // namespace
 
-StatusOr<std::unique_ptr<PeerChannels>> PeerChannels::Start(const Options& options) {
-  std::unique_ptr<PeerChannels> channels(new PeerChannels(options));
+StatusOr<std::unique_ptr<PeerChannels>> PeerChannels::Start(Runtime* runtime,
+                                                            const Options& options) {
+  std::unique_ptr<PeerChannels> channels(new PeerChannels(runtime, options));
   for (int i = 0; i < ThreadCount(options.thread_count); ++i) {
     VECTRON_ASSIGN_OR_RETURN(auto loop,
-                             net::ClientLoop::Start({.name = fmt::format("peers-{}", i)}));
+                             net::ClientLoop::Start(runtime, {.name = fmt::format("peers-{}", i)}));
     channels->loops_.push_back(std::move(loop));
   }
   return channels;
 }
 
-PeerChannels::PeerChannels(const Options& options)
-    : options_(options),
-      decode_pool_({.name = "peers-large", .thread_count = ThreadCount(options.thread_count)}) {}
+PeerChannels::PeerChannels(Runtime* runtime, const Options& options)
+    : runtime_(*runtime),
+      options_(options),
+      decode_pool_(runtime,
+                   {.name = "peers-large", .thread_count = ThreadCount(options.thread_count)}) {}
 
 PeerChannels::~PeerChannels() { Stop(); }
 
@@ -113,7 +116,7 @@ void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions&
       .method = options.method, .deadline = options.deadline, .cancelled = options.cancelled};
   if (has_cluster_.load(std::memory_order_acquire)) call.cluster_id = cluster_id_;
   if (options.deadline != kNoDeadline) {
-    const Duration left = options.deadline - SystemClock().Now();
+    const Duration left = options.deadline - Now();
     if (left <= Duration::zero()) {
       return done(ToStatus(
           {{absl::StatusCode::kDeadlineExceeded, "the deadline expired before the call started"},

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "base/callback.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "cluster/peer/convert.h"
 #include "cluster/peer/peer_identity.h"
@@ -44,7 +44,7 @@ class PeerChannels {
     std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
   };
 
-  static StatusOr<std::unique_ptr<PeerChannels>> Start(const Options& options);
+  static StatusOr<std::unique_ptr<PeerChannels>> Start(Runtime* runtime, const Options& options);
   // Calls Stop.
   ~PeerChannels();
 
@@ -55,6 +55,8 @@ class PeerChannels {
   // called again only with the same id.
   void SetClusterId(std::string cluster_id);
 
+  Runtime& runtime() const { return runtime_; }
+  TimePoint Now() const { return runtime_.Now(); }
   IdentityService& identity() { return *options_.identity; }
 
   // Creates a new channel to HOST:PORT. Returns INVALID_ARGUMENT if the address is malformed.
@@ -92,10 +94,11 @@ class PeerChannels {
   }
 
  private:
-  explicit PeerChannels(const Options& options);
+  PeerChannels(Runtime* runtime, const Options& options);
 
   static Status DecodeFailure(const Status& cause, const PeerCallOptions& options);
 
+  Runtime& runtime_;
   const Options options_;
   std::string cluster_id_;  // Written before `has_cluster_` is set.
   std::atomic<bool> has_cluster_{false};

@@ -7,7 +7,8 @@
 
 namespace vectron::cluster {
 
-StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions& options,
+StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(Runtime* runtime,
+                                                        const PeerServerOptions& options,
                                                         ProcessHello hello) {
   std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello), options));
   net::GrpcServerOptions grpc;
@@ -26,7 +27,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
                                          &server->raft_, options.identity.get()};
   if (options.relay != nullptr) services.push_back(options.relay);
   if (options.map_exchange != nullptr) services.push_back(options.map_exchange);
-  VECTRON_ASSIGN_OR_RETURN(server->server_, net::GrpcServer::Start(grpc, services));
+  VECTRON_ASSIGN_OR_RETURN(server->server_, net::GrpcServer::Start(runtime, grpc, services));
   return server;
 }
 

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/error.h"
+#include "base/runtime.h"
 #include "cluster/peer/hello.h"
 #include "cluster/peer/map_exchange.h"
 #include "cluster/peer/peer_identity.h"
@@ -40,7 +41,8 @@ struct PeerServerOptions {
 class PeerServer {
  public:
   // Returns UNAVAILABLE, with the address in the message, if listening fails.
-  static StatusOr<std::unique_ptr<PeerServer>> Start(const PeerServerOptions& options,
+  static StatusOr<std::unique_ptr<PeerServer>> Start(Runtime* runtime,
+                                                     const PeerServerOptions& options,
                                                      ProcessHello hello);
 
   HelloService& hello() { return hello_; }

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "cluster/peer/testing/channel_options.h"
 #include "cluster/peer/testing/random_value.h"
@@ -18,13 +19,14 @@ using vectron::testing::Same;
 TEST(PeerServerTest, ServesHelloDuringStartup) {
   auto hello = RandomValue<ProcessHello>(1);
   hello.clear_address();  // The server reports the address of its IdentityService.
-  const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
+  const auto server = PeerServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"}, hello);
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+  const auto channels =
+      PeerChannels::Start(&SystemRuntime(), vectron::testing::OptionsWithLongTimeouts());
   ASSERT_TRUE(channels.ok()) << channels.status();
   const auto fetch_hello = [&](const std::string& address) {
     return SyncCall<ProcessHello>([&](auto done) {
-      FetchHello(channels->get(), address, SystemClock().Now() + seconds(20), std::move(done));
+      FetchHello(channels->get(), address, SystemRuntime().Now() + seconds(20), std::move(done));
     });
   };
   EXPECT_TRUE(Same(*fetch_hello((*server)->address()), hello));
@@ -41,13 +43,15 @@ TEST(PeerServerTest, ServesHelloDuringStartup) {
 TEST(PeerServerTest, RejectsMatchingStoreIdInDifferentCluster) {
   const auto identity = std::make_shared<IdentityService>();
   identity->SetSelf({"original", StoreId(7), ""});
-  const auto server = PeerServer::Start({.listen = "127.0.0.1:0", .identity = identity}, {});
+  const auto server =
+      PeerServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0", .identity = identity}, {});
   ASSERT_TRUE(server.ok()) << server.status();
   const auto call_from = [&](const std::string& cluster_id) {
-    const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+    const auto channels =
+        PeerChannels::Start(&SystemRuntime(), vectron::testing::OptionsWithLongTimeouts());
     (*channels)->SetClusterId(cluster_id);
     const auto hello = SyncCall<ProcessHello>([&](auto done) {
-      FetchHello(channels->get(), (*server)->address(), SystemClock().Now() + seconds(20),
+      FetchHello(channels->get(), (*server)->address(), SystemRuntime().Now() + seconds(20),
                  std::move(done), {.store = StoreId(7)});
     });
     return ReasonOf(hello.status());
@@ -57,9 +61,9 @@ TEST(PeerServerTest, RejectsMatchingStoreIdInDifferentCluster) {
 }
 
 TEST(PeerServerTest, ListenErrorIncludesAddress) {
-  const auto first = PeerServer::Start({.listen = "127.0.0.1:0"}, {});
+  const auto first = PeerServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok());
-  const auto second = PeerServer::Start({.listen = (*first)->address()}, {});
+  const auto second = PeerServer::Start(&SystemRuntime(), {.listen = (*first)->address()}, {});
   EXPECT_EQ(ReasonOf(second.status()), Reason::kUnavailable);
   EXPECT_NE(second.status().message().find((*first)->address()), std::string::npos);
 }

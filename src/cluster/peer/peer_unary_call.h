@@ -42,7 +42,7 @@ class PeerUnaryCall final : public net::CallHandler {
 
   void OnStart(net::ServerCall* call) override {
     call_ = call;
-    deadline_ = call->DeadlineFromNow(SystemClock());
+    deadline_ = call->DeadlineFromNow();
     call->Read(&bytes_);
   }
   void OnRead(bool ok, bool may_run_inline) override {

@@ -125,11 +125,11 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     const bool should_retry = !response.ok() && IsTransient(response.status());
     // An error that arrives after the deadline is usually just a timeout, so it does not replace an
     // earlier error.
-    const bool is_late = SystemClock().Now() >= deadline_;
+    const bool is_late = clock_.Now() >= deadline_;
     {
       MutexLock lock(mutex_);
       --in_flight_;
-      if (should_retry) retry_window_.RecordFailure(response.status(), SystemClock().Now());
+      if (should_retry) retry_window_.RecordFailure(response.status(), clock_.Now());
       if (should_retry && (!is_late || failure_.ok())) {
         // The node at a seed address might not be a member, so its error does not replace an
         // earlier error.
@@ -172,7 +172,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
                                           std::string(failure.message()))));
     }
     const Duration delay = client_.options_.retry_delay;
-    if (kind_ == Kind::kWatch || SystemClock().Now() + delay >= deadline_) {
+    if (kind_ == Kind::kWatch || clock_.Now() + delay >= deadline_) {
       if (failure.ok()) {
         failure = MakeError(Reason::kUnavailable, "no placement driver member is known");
       }
@@ -182,6 +182,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   }
 
   PlacementClient& client_;
+  // A response to a hedged request may arrive after the client is destroyed.
+  const Clock& clock_ = client_.channels_.runtime();
   const Kind kind_;
   const Deadline deadline_;
   const Invoke invoke_api_;
@@ -307,7 +309,8 @@ PlacementClient::Member PlacementClient::MemberOf(NodeId node) {
   std::shared_ptr<PlacementApi>& stub = stubs_[name];
   if (stub == nullptr) {
     auto channel = std::make_shared<PeerChannel>(&channels_, &directory_, node);
-    stub = std::make_shared<PlacementStub>(std::bind_front(&PeerChannel::Call, channel));
+    stub = std::make_shared<PlacementStub>(&channels_.runtime(),
+                                           std::bind_front(&PeerChannel::Call, channel));
   }
   return {std::move(name), node, stub};
 }
@@ -317,6 +320,7 @@ PlacementClient::Member PlacementClient::MemberAt(const std::string& address) {
   if (stub == nullptr) {
     // Create the channel now so that it lives as long as the stub.
     stub = std::make_shared<PlacementStub>(
+        &channels_.runtime(),
         [&channels = channels_, channel = channels_.NewChannel(address, {.must_be_member = true})](
             const PeerCallOptions& options, std::string request, Callback<std::string> done) {
           if (!channel.ok()) return done(channel.status());
@@ -408,7 +412,7 @@ void PlacementClient::Register(RegisterRequest request, Deadline deadline,
 
 void PlacementClient::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
   Start<HeartbeatResponse>(
-      Kind::kRead, SystemClock().Now() + kHeartbeatTotalTimeout,
+      Kind::kRead, channels_.Now() + kHeartbeatTotalTimeout,
       [request = std::move(request)](PlacementApi& api, auto responder) {
         api.Heartbeat(request, std::move(responder));
       },

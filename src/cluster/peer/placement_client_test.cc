@@ -6,6 +6,7 @@
 #include <array>
 #include <string>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "cluster/peer/convert_placement.h"
 #include "cluster/peer/placement_service.h"
@@ -22,7 +23,7 @@ using ::testing::AnyOf;
 using vectron::testing::RandomValue;
 using vectron::testing::Same;
 
-Deadline DeadlineAfter(Duration time) { return SystemClock().Now() + time; }
+Deadline DeadlineAfter(Duration time) { return SystemRuntime().Now() + time; }
 
 // A fake placement driver that returns fixed responses and records the last request. It can be set
 // to fail, for example with NOT_LEADER, or to withhold its responses.
@@ -129,14 +130,14 @@ class PlacementClientTest : public ::testing::Test {
       Process& process = ProcessOf(i);
       process.service.Attach(&process.placement);
       process.identity.SetSelf({"cluster", StoreId(), ""});
-      process.server =
-          *net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&process.service, &process.identity});
+      process.server = *net::GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"},
+                                               {&process.service, &process.identity});
       map->nodes.push_back(
           {.node = NodeId(i), .addresses = {.internal = process.server->address()}});
       map->placement.replicas.push_back({ReplicaId(i), NodeId(i)});
     }
     for (Process& process : processes_) process.placement.map = map;
-    channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+    channels_ = *PeerChannels::Start(&SystemRuntime(), vectron::testing::OptionsWithLongTimeouts());
     MakeClient({ProcessOf(1).server->address()});
   }
   void TearDown() override {
@@ -268,7 +269,7 @@ TEST_F(PlacementClientTest, WaitsForLeaderUntilDeadline) {
   EXPECT_THAT(ReasonOf(Drop(milliseconds(50)).status()),
               AnyOf(Reason::kNotLeader, Reason::kOutcomeUnknown));
   Thread election("election", ThreadPriority::kNormal, [&] {
-    while (ProcessOf(2).placement.call_count() < 5) SleepUntil(DeadlineAfter(milliseconds(1)));
+    while (ProcessOf(2).placement.call_count() < 5) SystemRuntime().SleepFor(milliseconds(1));
     ProcessOf(2).placement.SetError(OkStatus());
   });
   EXPECT_TRUE(Drop().ok());
@@ -310,7 +311,7 @@ TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
 TEST_F(PlacementClientTest, PendingCallFailsOnShutdown) {
   ProcessOf(1).placement.SetError(NotLeader(kPlacementGroup, std::nullopt));
   Thread stopper("stopper", ThreadPriority::kNormal, [&] {
-    while (ProcessOf(1).placement.call_count() == 0) SleepUntil(DeadlineAfter(milliseconds(1)));
+    while (ProcessOf(1).placement.call_count() == 0) SystemRuntime().SleepFor(milliseconds(1));
     channels_->Stop();
   });
   EXPECT_FALSE(Drop().ok());

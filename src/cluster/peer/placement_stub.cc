@@ -51,8 +51,8 @@ void PlacementStub::Register(RegisterRequest request, Deadline deadline,
 }
 
 void PlacementStub::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
-  Call("/vectron.peer.Placement/Heartbeat", Kind::kRead, SystemClock().Now() + kHeartbeatTimeout,
-       request, std::move(done));
+  Call("/vectron.peer.Placement/Heartbeat", Kind::kRead, clock_.Now() + kHeartbeatTimeout, request,
+       std::move(done));
 }
 
 void PlacementStub::GetStatus(Deadline deadline, Callback<ClusterStatus> done) {

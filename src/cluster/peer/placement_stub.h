@@ -4,6 +4,7 @@
 #include <memory>
 #include <string_view>
 
+#include "base/clock.h"
 #include "cluster/peer/peer_channels.h"
 #include "cluster/placement_api.h"
 
@@ -17,7 +18,7 @@ class PlacementStub final : public PlacementApi {
   // Sends a serialized request to the member, like PeerChannels::CallBytes.
   using Send = std::function<void(const PeerCallOptions&, std::string, Callback<std::string>)>;
 
-  explicit PlacementStub(Send send) : send_(std::move(send)) {}
+  PlacementStub(const Clock* clock, Send send) : clock_(*clock), send_(std::move(send)) {}
 
   void CreateCollection(CollectionSettings settings, Deadline deadline,
                         Callback<CollectionInfo> done) override;
@@ -37,6 +38,7 @@ class PlacementStub final : public PlacementApi {
   void Call(std::string_view method, Kind kind, Deadline deadline, const Request& request,
             Callback<Response> done);
 
+  const Clock& clock_;
   const Send send_;
 };
 

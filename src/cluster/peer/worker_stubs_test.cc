@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "cluster/peer/relay_service.h"
 #include "cluster/peer/testing/channel_options.h"
@@ -121,7 +122,7 @@ class FakeWorker final : public WorkerApi {
     auto shared = std::make_shared<Callback<Response>>(std::move(done));
     readers_.push_back(std::make_unique<Thread>(
         "reader", ThreadPriority::kNormal, [this, cancelled = read.cancelled, shared] {
-          while (!cancelled->load()) SleepUntil(SystemClock().Now() + milliseconds(1));
+          while (!cancelled->load()) SystemRuntime().SleepFor(milliseconds(1));
           ++cancelled_count;
           (*shared)(MakeError(Reason::kCancelled, "cancelled"));
         }));
@@ -138,10 +139,11 @@ class WorkerStubsTest : public ::testing::Test {
  protected:
   void SetUp() override {
     service_.Attach(&worker_);
-    server_ = *net::GrpcServer::Start({.listen = "127.0.0.1:0", .thread_count = 2},
-                                      {&service_, identity_.get()});
+    server_ =
+        *net::GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0", .thread_count = 2},
+                                {&service_, identity_.get()});
     proxy_ = std::make_unique<TcpProxy>(PortOf(server_->address()));
-    channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+    channels_ = *PeerChannels::Start(&SystemRuntime(), vectron::testing::OptionsWithLongTimeouts());
     SetAddress(proxy_->address());
     stubs_ = std::make_unique<WorkerStubs>(channels_.get(), &directory_);
     stub_ = stubs_->Find(kNode);
@@ -237,12 +239,12 @@ TEST_F(WorkerStubsTest, ErrorsKeepTheirReasonsAndDetails) {
 
 TEST_F(WorkerStubsTest, DeadlineIsSentAsRemainingTime) {
   SearchRequest request;
-  request.read.deadline = SystemClock().Now() + seconds(20);
+  request.read.deadline = SystemRuntime().Now() + seconds(20);
   EXPECT_TRUE(Call(&WorkerApi::Search, request).ok());
   EXPECT_LT(worker_.search.read.deadline, request.read.deadline + seconds(1));
   EXPECT_GT(worker_.search.read.deadline, request.read.deadline - seconds(10));
 
-  request.read.deadline = SystemClock().Now();
+  request.read.deadline = SystemRuntime().Now();
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kDeadlineExceeded);
 }
 
@@ -252,16 +254,16 @@ TEST_F(WorkerStubsTest, CancellationReachesWorker) {
   SearchRequest request;
   request.read.cancelled = &cancelled;
   Thread canceller("canceller", ThreadPriority::kNormal, [&] {
-    while (worker_.blocked_read_count == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
+    while (worker_.blocked_read_count == 0) SystemRuntime().SleepFor(milliseconds(1));
     cancelled = true;
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kCancelled);
   canceller.Join();
   request.read.cancelled = nullptr;
-  request.read.deadline = SystemClock().Now() + milliseconds(30);
+  request.read.deadline = SystemRuntime().Now() + milliseconds(30);
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kDeadlineExceeded);
   while (worker_.cancelled_count < worker_.blocked_read_count)
-    SleepUntil(SystemClock().Now() + milliseconds(1));
+    SystemRuntime().SleepFor(milliseconds(1));
 }
 
 TEST_F(WorkerStubsTest, WriteWithLostResponseHasUnknownOutcome) {
@@ -275,7 +277,7 @@ TEST_F(WorkerStubsTest, WriteWithLostResponseHasUnknownOutcome) {
   worker_.CompleteWrite();
 
   WriteRequest request;
-  request.deadline = SystemClock().Now() + milliseconds(30);
+  request.deadline = SystemRuntime().Now() + milliseconds(30);
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, request).status()), Reason::kOutcomeUnknown);
 }
 
@@ -306,21 +308,22 @@ TEST_F(WorkerStubsTest, WrongNodeAtAddressReceivesNoRequest) {
 TEST_F(WorkerStubsTest, RelayForwardsResponsesAndOutcomeUnknownErrors) {
   PeerDirectory relay_directory;
   relay_directory.Set(*directory_.Find(kNode));
-  const auto relay_channels = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+  const auto relay_channels =
+      *PeerChannels::Start(&SystemRuntime(), vectron::testing::OptionsWithLongTimeouts());
   RelayService relay(relay_channels.get(), &relay_directory);
   IdentityService relay_identity;
   relay_identity.SetSelf({"", StoreId(6), ""});
-  const auto relay_server =
-      *net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&relay, &relay_identity});
+  const auto relay_server = *net::GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"},
+                                                    {&relay, &relay_identity});
   directory_.Set(
       {.node = NodeId(6), .store = StoreId(6), .addresses = {.internal = relay_server->address()}});
   SetAddress("127.0.0.1:1");
 
-  const Deadline deadline = SystemClock().Now() + seconds(60);
+  const Deadline deadline = SystemRuntime().Now() + seconds(60);
   StatusOr<GetResponse> response;
   while (!(response = Call(&WorkerApi::Get, GetRequest())).ok()) {
-    ASSERT_LT(SystemClock().Now(), deadline) << response.status();
-    SleepUntil(SystemClock().Now() + milliseconds(5));
+    ASSERT_LT(SystemRuntime().Now(), deadline) << response.status();
+    SystemRuntime().SleepFor(milliseconds(5));
   }
   EXPECT_TRUE(Same(*response, worker_.get_response));
 

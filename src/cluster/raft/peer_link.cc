@@ -55,7 +55,7 @@ PeerLink::PeerLink(const LocalNodeIdentity& self, const PeerLinkOptions& options
       node_(node),
       queue_(options.queue),
       backoff_(options.reconnect_delay),
-      next_warning_(SystemClock().Now() + kWarningDelay) {}
+      next_warning_(environment_.loop->Now() + kWarningDelay) {}
 
 PeerLink::~PeerLink() = default;
 
@@ -109,7 +109,7 @@ void PeerLink::Dial() {
   }
   StatusOr<std::shared_ptr<net::ClientChannel>> channel = ChannelTo(*peer);
   if (!channel.ok()) {
-    if (rejection_log_throttle_.ShouldLog(channel.status(), SystemClock().Now())) {
+    if (rejection_log_throttle_.ShouldLog(channel.status(), environment_.loop->Now())) {
       VECTRON_LOG_WARN("node {}: {}", node_.value(), std::string(channel.status().message()));
     }
     return DialAfter(options_.retry_delay_after_rejection);
@@ -143,13 +143,13 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo
 
 void PeerLink::OnHelloAck() {
   is_accepted_ = true;
-  accepted_at_ = SystemClock().Now();
+  accepted_at_ = environment_.loop->Now();
   environment_.dispatcher->OnStreamOpened(node_);
   VECTRON_LOG_DEBUG("connected to node {} at {}", node_.value(), channel_->address());
 }
 
 void PeerLink::OnEnd(const net::CallOutcome& outcome) {
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = environment_.loop->Now();
   {
     MutexLock lock(mutex_);
     stream_ = nullptr;

@@ -40,11 +40,12 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
   std::unique_ptr<RaftTransport> transport(new RaftTransport(options, environment));
   VECTRON_ASSIGN_OR_RETURN(
       transport->message_loop_,
-      net::ClientLoop::Start({.name = "raft-peers", .priority = ThreadPriority::kLatencyCritical}));
+      net::ClientLoop::Start(environment.runtime,
+                             {.name = "raft-peers", .priority = ThreadPriority::kLatencyCritical}));
   VECTRON_ASSIGN_OR_RETURN(transport->snapshot_loop_,
-                           net::ClientLoop::Start({.name = "snapshots"}));
-  transport->snapshot_receiver_ =
-      std::make_unique<SnapshotReceiver>(options.receive, &transport->dispatcher_);
+                           net::ClientLoop::Start(environment.runtime, {.name = "snapshots"}));
+  transport->snapshot_receiver_ = std::make_unique<SnapshotReceiver>(
+      environment.runtime, options.receive, &transport->dispatcher_);
   transport->snapshot_sender_ = std::make_unique<SnapshotSender>(
       options.self, options.send,
       SnapshotSender::Environment{transport->snapshot_loop_.get(), environment.directory,
@@ -59,7 +60,8 @@ RaftTransport::RaftTransport(const RaftTransportOptions& options, const Environm
     : options_(options),
       environment_(environment),
       metrics_(environment.metrics),
-      snapshot_read_pool_({.name = "snapshot-read", .priority = ThreadPriority::kBackground}) {}
+      snapshot_read_pool_(environment.runtime,
+                          {.name = "snapshot-read", .priority = ThreadPriority::kBackground}) {}
 
 RaftTransport::~RaftTransport() { Stop(); }
 
@@ -164,7 +166,7 @@ void RaftTransport::Disconnect(NodeId node) {
 void RaftTransport::CleanUpSnapshots() {
   SnapshotReceiver* const snapshots = snapshot_receiver_.get();
   // If the queue is full, skip this run. The cleanup is not urgent.
-  if (!snapshots->Run([snapshots] { snapshots->DropIdle(SystemClock().Now()); })) {
+  if (!snapshots->Run([snapshots] { snapshots->DropIdle(); })) {
     VECTRON_LOG_DEBUG("postponing cleanup of incoming snapshots: the task queue is full");
   }
   snapshot_loop_->PostAfter(kSnapshotCleanupPeriod, [this] { CleanUpSnapshots(); });
@@ -177,7 +179,7 @@ Status RaftTransport::ValidateHello(const StreamHello& hello) {
   Status status = CheckHello(hello, options_.self, *environment_.directory);
   if (status.ok()) return status;
   MutexLock lock(mutex_);
-  if (rejection_log_throttle_.ShouldLog(status, SystemClock().Now())) {
+  if (rejection_log_throttle_.ShouldLog(status, environment_.runtime->Now())) {
     VECTRON_LOG_WARN("rejected a Raft stream from another node: {}", std::string(status.message()));
   }
   return status;

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "cluster/peer/peer_directory.h"
 #include "cluster/peer/peer_identity.h"
@@ -42,6 +43,7 @@ class RaftTransport final : public consensus::Transport {
  public:
   // The pointers are not owned and must outlive the transport.
   struct Environment {
+    Runtime* runtime = nullptr;
     PeerDirectory* directory = nullptr;
     MetricsRegistry* metrics = nullptr;
   };

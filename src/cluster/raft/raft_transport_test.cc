@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "cluster/raft/convert_raft.h"
 #include "cluster/raft/testing/test_process.h"
@@ -168,7 +169,7 @@ class HandshakeRejectionTest : public RaftTransportTest {
     while (to_two_.connection_count() == 0) one_.Send(2, {"x"});
     for (int i = 0; i < 20; ++i) {
       one_.Send(2, {"x"});
-      SleepUntil(SystemClock().Now() + milliseconds(1));
+      SystemRuntime().SleepFor(milliseconds(1));
     }
     EXPECT_LE(to_two_.connection_count(), 2);
     EXPECT_TRUE(two_.receiver.WaitForMessages(kOne, 0).empty());
@@ -263,7 +264,8 @@ class MalformedStreamTest : public RaftTransportTest {
     return outcome.ok() ? net::FromGrpcStatus(outcome->status) : outcome.status();
   }
 
-  const std::unique_ptr<net::ClientLoop> loop_ = *net::ClientLoop::Start({.name = "malformed"});
+  const std::unique_ptr<net::ClientLoop> loop_ =
+      *net::ClientLoop::Start(&SystemRuntime(), {.name = "malformed"});
 };
 
 TEST_F(MalformedStreamTest, EndsStreamWithError) {

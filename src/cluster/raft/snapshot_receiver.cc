@@ -21,16 +21,16 @@ void RemoveSnapshotDir(const std::string& dir) {
 
 }  // namespace
 
-SnapshotReceiver::SnapshotReceiver(const SnapshotReceiverOptions& options,
+SnapshotReceiver::SnapshotReceiver(Runtime* runtime, const SnapshotReceiverOptions& options,
                                    RaftDispatcher* dispatcher)
-    : options_(options),
+    : clock_(*runtime),
+      options_(options),
       dispatcher_(*dispatcher),
-      thread_({.name = "snapshot-write", .priority = ThreadPriority::kBackground}) {}
+      thread_(runtime, {.name = "snapshot-write", .priority = ThreadPriority::kBackground}) {}
 
 StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::Begin(
     const SnapshotHeader& header, const void* stream) {
-  const TimePoint now = SystemClock().Now();
-  DropIdle(now);
+  DropIdle();
   const Key key = KeyOf(header);
   if (std::find(completed_transfers_.begin(), completed_transfers_.end(), key) !=
       completed_transfers_.end())
@@ -43,7 +43,7 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
   }
   const std::shared_ptr<IncomingTransfer>& snapshot = existing->second;
   snapshot->stream = stream;
-  snapshot->used_at = now;
+  snapshot->used_at = clock_.Now();
   return snapshot;
 }
 
@@ -77,7 +77,7 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   if (snapshot->stream != stream) {
     return MakeError(Reason::kUnavailable, "another stream has taken over the snapshot transfer");
   }
-  snapshot->used_at = SystemClock().Now();
+  snapshot->used_at = clock_.Now();
   const Status status = snapshot->writer.Write(chunk);
   // The chunk is corrupt or out of sequence. Keep the transfer, so that the sender can resume it.
   if (ReasonOf(status) == Reason::kInvalidArgument) {
@@ -102,7 +102,8 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   return true;
 }
 
-void SnapshotReceiver::DropIdle(TimePoint now) {
+void SnapshotReceiver::DropIdle() {
+  const TimePoint now = clock_.Now();
   for (auto entry = transfers_.begin(); entry != transfers_.end();) {
     const std::shared_ptr<IncomingTransfer> snapshot = entry->second;
     if (now - snapshot->used_at < options_.resume_timeout) {

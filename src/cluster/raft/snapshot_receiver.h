@@ -9,8 +9,8 @@
 #include <string>
 #include <utility>
 
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/runtime.h"
 #include "base/thread_pool.h"
 #include "cluster/raft/raft_dispatcher.h"
 #include "cluster/raft/snapshot_files.h"
@@ -34,7 +34,8 @@ struct SnapshotReceiverOptions {
 class SnapshotReceiver {
  public:
   // `dispatcher` must outlive the receiver.
-  SnapshotReceiver(const SnapshotReceiverOptions& options, RaftDispatcher* dispatcher);
+  SnapshotReceiver(Runtime* runtime, const SnapshotReceiverOptions& options,
+                   RaftDispatcher* dispatcher);
 
   // Queues `task` for the receiver thread, which runs tasks in FIFO order. Returns false if the
   // queue is full.
@@ -61,7 +62,7 @@ class SnapshotReceiver {
   StatusOr<bool> Write(const std::shared_ptr<IncomingTransfer>& snapshot, const void* stream,
                        const SnapshotChunk& chunk);
   // Deletes partial snapshots that have been idle for longer than `resume_timeout`.
-  void DropIdle(TimePoint now);
+  void DropIdle();
 
  private:
   using Key = std::pair<StoreId, uint64_t>;  // The sender's store id and the transfer id.
@@ -72,6 +73,7 @@ class SnapshotReceiver {
   // Gets a directory path from the host, creates it, and returns a writer for it.
   StatusOr<SnapshotWriter> Accept(const SnapshotHeader& header);
 
+  const Clock& clock_;
   const SnapshotReceiverOptions options_;
   RaftDispatcher& dispatcher_;
   std::map<Key, std::shared_ptr<IncomingTransfer>> transfers_;

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/random.h"
+#include "base/runtime.h"
 #include "cluster/raft/convert_raft.h"
 #include "cluster/raft/snapshot_files.h"
 #include "net/grpc/status.h"
@@ -38,7 +38,7 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
     {
       // Time spent in the sender's queue does not count towards the progress timeout.
       MutexLock lock(mutex_);
-      last_progress_at_ = SystemClock().Now();
+      last_progress_at_ = environment_.loop->Now();
     }
     const bool submitted = environment_.read_pool->TrySubmit([self = shared_from_this()] {
       StatusOr<std::vector<SnapshotFile>> files = ListSnapshot(self->snapshot_.dir);
@@ -93,7 +93,7 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   const Environment& environment_;
   const NodeId to_;
   const consensus::SnapshotTransfer snapshot_;
-  const uint64_t id_ = RandomSeed();
+  const uint64_t id_ = environment_.loop->runtime().NewSeed();
   Done done_;
   // Accessed only by the file I/O thread once the first stream has started.
   std::optional<SnapshotReader> reader_;
@@ -182,7 +182,7 @@ void SnapshotSender::Transfer::CheckProgress() {
   {
     MutexLock lock(mutex_);
     if (has_ended_) return;
-    is_stuck = SystemClock().Now() - last_progress_at_ >= options_.progress_timeout;
+    is_stuck = environment_.loop->Now() - last_progress_at_ >= options_.progress_timeout;
   }
   if (is_stuck) {
     return End(MakeError(Reason::kUnavailable,
@@ -247,7 +247,7 @@ bool SnapshotSender::Transfer::TakeChunk(const std::shared_ptr<Stream>& stream,
     if (stream_ != stream || !chunk_.has_value()) return false;
     *message = *std::exchange(chunk_, std::nullopt);
     *is_last = is_last_;
-    last_progress_at_ = SystemClock().Now();
+    last_progress_at_ = environment_.loop->Now();
   }
   if (!*is_last) ReadNext(stream, std::nullopt);
   return true;
@@ -328,7 +328,7 @@ Duration SnapshotSender::ReserveBandwidth(size_t bytes) {
   if (options_.bytes_per_second == 0) return Duration::zero();
   const std::chrono::duration<double> time(static_cast<double>(bytes) /
                                            static_cast<double>(options_.bytes_per_second));
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = environment_.loop->Now();
   MutexLock lock(mutex_);
   const TimePoint begin = std::max(now, next_send_at_);
   next_send_at_ = begin + std::chrono::duration_cast<Duration>(time);

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/temp_dir.h"
 #include "cluster/raft/testing/test_process.h"
@@ -82,7 +83,7 @@ TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
 TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {
   two_.options.receive.concurrent_max = 1;
   Start();
-  RunInParallel("sender", 5, [&](int i) {
+  SystemRuntime().RunInParallel("sender", 5, [&](int i) {
     const Status status = Send(MakeSnapshot(temp_dir_.path() + "/" + std::to_string(i), 100'000));
     EXPECT_TRUE(status.ok()) << status;
   });
@@ -92,9 +93,9 @@ TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {
 TEST_F(SnapshotTransferTest, RespectsRateLimit) {
   one_.options.send.bytes_per_second = 5'000'000;
   Start();
-  const TimePoint begin = SystemClock().Now();
+  const TimePoint begin = SystemRuntime().Now();
   EXPECT_TRUE(Send(dir_).ok());
-  EXPECT_GE(SystemClock().Now() - begin, milliseconds(190));
+  EXPECT_GE(SystemRuntime().Now() - begin, milliseconds(190));
 }
 
 TEST_F(SnapshotTransferTest, ReportsReceiverRejectionToSender) {

@@ -17,7 +17,7 @@
 #include <tuple>
 
 #include "base/atomic_file.h"
-#include "base/random.h"
+#include "base/runtime.h"
 
 namespace vectron::consensus {
 namespace {
@@ -189,8 +189,7 @@ class PosixFileSystem : public LogFileSystem {
     std::string id;
     std::ifstream("/proc/sys/kernel/random/boot_id") >> id;
     // Without the id, every process crash has to count as a power loss.
-    static const uint64_t fallback = RandomSeed();
-    return id.empty() ? std::to_string(fallback) : id;
+    return id.empty() ? std::to_string(ProcessInstanceId()) : id;
   }
 };
 

@@ -14,19 +14,11 @@ constexpr std::chrono::seconds kPauseBetweenScrubs{10};
 
 }  // namespace
 
-LogMonitor::LogMonitor(LogStore* log, const Clock* clock)
+LogMonitor::LogMonitor(LogStore* log, Runtime* runtime)
     : log_(*log),
-      clock_(*clock),
-      thread_("raft-scrub", ThreadPriority::kNormal, [this] { Run(); }) {}
-
-LogMonitor::~LogMonitor() {
-  {
-    MutexLock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.NotifyAll();
-  thread_.Join();
-}
+      clock_(*runtime),
+      next_scrub_(clock_.Now() + kPauseBetweenScrubs),
+      task_(runtime, {"raft-scrub", kMonitorPeriod}, [this] { Run(); }) {}
 
 Status LogMonitor::corruption() const {
   MutexLock lock(mutex_);
@@ -34,24 +26,15 @@ Status LogMonitor::corruption() const {
 }
 
 void LogMonitor::Run() {
-  TimePoint next_scrub = clock_.Now() + kPauseBetweenScrubs;
-  for (;;) {
-    {
-      MutexLock lock(mutex_);
-      if (!stopping_) wake_.WaitFor(mutex_, kMonitorPeriod);
-      if (stopping_) return;
-    }
-    // If this fails, the previous position remains a valid lower bound.
-    log_.SyncWatermark().IgnoreError();
-    if (clock_.Now() < next_scrub) continue;
-    const StatusOr<bool> is_complete = log_.Scrub(kScrubBytesPerPeriod);
-    if (is_complete.value_or(true)) next_scrub = clock_.Now() + kPauseBetweenScrubs;
-    if (is_complete.ok()) continue;
-    VECTRON_LOG_ERROR("cannot verify the raft log: {}",
-                      std::string(is_complete.status().message()));
-    MutexLock lock(mutex_);
-    if (ReasonOf(is_complete.status()) == Reason::kCorruption) corruption_ = is_complete.status();
-  }
+  // If this fails, the previous position remains a valid lower bound.
+  log_.SyncWatermark().IgnoreError();
+  if (clock_.Now() < next_scrub_) return;
+  const StatusOr<bool> is_complete = log_.Scrub(kScrubBytesPerPeriod);
+  if (is_complete.value_or(true)) next_scrub_ = clock_.Now() + kPauseBetweenScrubs;
+  if (is_complete.ok()) return;
+  VECTRON_LOG_ERROR("cannot verify the raft log: {}", std::string(is_complete.status().message()));
+  MutexLock lock(mutex_);
+  if (ReasonOf(is_complete.status()) == Reason::kCorruption) corruption_ = is_complete.status();
 }
 
 }  // namespace vectron::consensus

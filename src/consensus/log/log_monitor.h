@@ -1,9 +1,9 @@
 #pragma once
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/periodic_task.h"
+#include "base/runtime.h"
 #include "consensus/log/log_store.h"
 
 namespace vectron::consensus {
@@ -14,8 +14,7 @@ namespace vectron::consensus {
 class LogMonitor {
  public:
   // The arguments must outlive this object.
-  LogMonitor(LogStore* log, const Clock* clock);
-  ~LogMonitor();
+  LogMonitor(LogStore* log, Runtime* runtime);
 
   // Returns CORRUPTION once the scrub has found damage, and otherwise OK.
   Status corruption() const;
@@ -25,11 +24,10 @@ class LogMonitor {
 
   LogStore& log_;
   const Clock& clock_;
+  TimePoint next_scrub_;  // Accessed only by the task.
   mutable Mutex mutex_;
-  CondVar wake_;
-  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   Status corruption_ ABSL_GUARDED_BY(mutex_);
-  Thread thread_;  // Declared last because it uses the other members.
+  PeriodicTask task_;  // Declared last because it uses the other members.
 };
 
 }  // namespace vectron::consensus

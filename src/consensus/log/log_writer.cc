@@ -19,8 +19,8 @@ constexpr std::chrono::microseconds kLogStallTimePerByte{1};
 
 }  // namespace
 
-LogWriter::LogWriter(LogStore* store, const Clock* clock, MetricsRegistry* metrics, bool has_thread)
-    : store_(store), clock_(clock) {
+LogWriter::LogWriter(LogStore* store, Runtime* runtime, MetricsRegistry* metrics, bool has_thread)
+    : store_(store), runtime_(runtime) {
   if (metrics != nullptr) {
     fsync_seconds_ = &prometheus::BuildHistogram()
                           .Name("vectron_log_fsync_seconds")
@@ -39,8 +39,7 @@ LogWriter::LogWriter(LogStore* store, const Clock* clock, MetricsRegistry* metri
                   .Add({});
   }
   if (has_thread) {
-    thread_ =
-        std::make_unique<Thread>("raft-log", ThreadPriority::kLatencyCritical, [this] { Run(); });
+    thread_ = runtime->StartThread("raft-log", ThreadPriority::kLatencyCritical, [this] { Run(); });
   }
 }
 
@@ -49,7 +48,7 @@ LogWriter::~LogWriter() { Stop(); }
 void LogWriter::Submit(LogBatch batch, Done done) {
   MutexLock lock(mutex_);
   queue_.push_back({std::move(batch), std::move(done)});
-  if (stall_deadline_ == TimePoint::max()) stall_deadline_ = clock_->Now() + kLogStallTime;
+  if (stall_deadline_ == TimePoint::max()) stall_deadline_ = runtime_->Now() + kLogStallTime;
   wake_.NotifyOne();
 }
 
@@ -60,7 +59,7 @@ Status LogWriter::error() const {
 
 bool LogWriter::IsStalled() {
   MutexLock lock(mutex_);
-  return !disk_full() && clock_->Now() > stall_deadline_;
+  return !disk_full() && runtime_->Now() > stall_deadline_;
 }
 
 std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
@@ -73,7 +72,7 @@ std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
     queue_.pop_front();
   }
   stall_deadline_ =
-      clock_->Now() + kLogStallTime + static_cast<int64_t>(bytes) * kLogStallTimePerByte;
+      runtime_->Now() + kLogStallTime + static_cast<int64_t>(bytes) * kLogStallTimePerByte;
   return batch;
 }
 
@@ -82,14 +81,14 @@ std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
 Status LogWriter::WriteAll(std::deque<Write>* writes) {
   LogBatch& batch = writes->front().batch;
   for (size_t i = 1; i < writes->size(); ++i) batch.Add(std::exchange((*writes)[i].batch, {}));
-  const TimePoint start = clock_->Now();
+  const TimePoint start = runtime_->Now();
   const uint64_t before = store_->bytes_written();
   const Status status = store_->Write(batch);
   if (records_ != nullptr && status.ok()) {
     records_->Increment();
     bytes_->Increment(static_cast<double>(store_->bytes_written() - before));
     if (batch.must_sync()) {
-      fsync_seconds_->Observe(std::chrono::duration<double>(clock_->Now() - start).count());
+      fsync_seconds_->Observe(std::chrono::duration<double>(runtime_->Now() - start).count());
     }
   }
   const bool full = ReasonOf(status) == Reason::kDiskFull;
@@ -147,7 +146,7 @@ void LogWriter::Run() {
         if (stopping_) break;
         wake_.WaitFor(mutex_, kDiskFullRetryInterval);
         // Time spent waiting for disk space does not count as a stall.
-        stall_deadline_ = clock_->Now() + kLogStallTime;
+        stall_deadline_ = runtime_->Now() + kLogStallTime;
       }
       status = WriteAll(&writes);
     }
@@ -161,7 +160,7 @@ void LogWriter::Stop() {
     stopping_ = true;
     wake_.NotifyAll();
   }
-  if (thread_ != nullptr) thread_->Join();
+  thread_.Join();
 }
 
 }  // namespace vectron::consensus

@@ -3,13 +3,12 @@
 #include <atomic>
 #include <deque>
 #include <functional>
-#include <memory>
 #include <string>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "consensus/log/log_store.h"
 
@@ -25,7 +24,7 @@ class LogWriter {
   using Done = std::function<void(Status)>;
 
   // If `has_thread` is false, the caller must drive the writer with Poll.
-  LogWriter(LogStore* store, const Clock* clock, MetricsRegistry* metrics, bool has_thread);
+  LogWriter(LogStore* store, Runtime* runtime, MetricsRegistry* metrics, bool has_thread);
   ~LogWriter();
 
   // `done` is called on the writer's thread, in submission order.
@@ -60,7 +59,7 @@ class LogWriter {
   Status WriteAll(std::deque<Write>* writes);
 
   LogStore* const store_;
-  const Clock* const clock_;
+  Runtime* const runtime_;
   prometheus::Histogram* fsync_seconds_ = nullptr;
   prometheus::Counter* records_ = nullptr;
   prometheus::Counter* bytes_ = nullptr;
@@ -73,7 +72,7 @@ class LogWriter {
   // The time after which the oldest pending write is stalled. TimePoint::max() if none is pending.
   TimePoint stall_deadline_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::unique_ptr<Thread> thread_;
+  Thread thread_;
 };
 
 }  // namespace vectron::consensus

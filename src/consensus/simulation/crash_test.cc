@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/random.h"
+#include "base/runtime.h"
 #include "base/testing/temp_dir.h"
 #include "consensus/host.h"
 #include "consensus/testing/test_machine.h"
@@ -37,7 +38,7 @@ Process Open(const std::string& dir) {
   options.log_segment_bytes = 256 << 10;
   options.flush_threshold_bytes = 512 << 10;
   HostEnvironment environment;
-  environment.clock = &SystemClock();
+  environment.runtime = &SystemRuntime();
   auto host = Host::Open(options, environment);
   if (!host.ok()) return process;
   process.machine = std::make_shared<TestMachine>(dir + "/machine");

@@ -88,9 +88,9 @@ void AppendResults(SearchResult next, SearchResult* all) {
 
 }  // namespace
 
-void RunQueries(DataGateway* gateway, const Limits& limits, std::string collection,
-                std::vector<QueryTree> queries, Select select, RequestOptions options,
-                Callback<SearchResult> reply) {
+void RunQueries(DataGateway* gateway, Runtime* runtime, const Limits& limits,
+                std::string collection, std::vector<QueryTree> queries, Select select,
+                RequestOptions options, Callback<SearchResult> reply) {
   const bool are_plain = std::all_of(queries.begin(), queries.end(), IsPlainSearch);
   auto nodes = RunWithBudget(options.budget.get(), [&] { return PlanQueries(&queries, limits); });
   if (!nodes.ok()) return reply(nodes.status());
@@ -100,13 +100,13 @@ void RunQueries(DataGateway* gateway, const Limits& limits, std::string collecti
   }
   // `nodes` point to the elements of `queries`. Moving a std::vector does not relocate its
   // elements, so those pointers stay valid.
-  const auto executor =
-      std::make_shared<QueryExecutor>(gateway, limits, std::move(collection), std::move(queries),
-                                      std::move(select), std::move(options), std::move(reply));
+  const auto executor = std::make_shared<QueryExecutor>(
+      gateway, runtime, limits, std::move(collection), std::move(queries), std::move(select),
+      std::move(options), std::move(reply));
   executor->Start(*std::move(nodes));
 }
 
-void RunQueriesIsolatingErrors(DataGateway* gateway, const Limits& limits,
+void RunQueriesIsolatingErrors(DataGateway* gateway, Runtime* runtime, const Limits& limits,
                                const std::string& collection, std::vector<QueryTree> queries,
                                const Select& select, const RequestOptions& options,
                                Callback<SearchResult> reply) {
@@ -135,12 +135,12 @@ void RunQueriesIsolatingErrors(DataGateway* gateway, const Limits& limits,
     std::move(queries.begin(), middle, std::back_inserter(parts[0]));
     std::move(middle, queries.end(), std::back_inserter(parts[1]));
     for (size_t i = 0; i < parts.size(); ++i) {
-      RunQueriesIsolatingErrors(gateway, limits, collection, std::move(parts[i]), select, options,
-                                calls->AddCall(&(*halves)[i]));
+      RunQueriesIsolatingErrors(gateway, runtime, limits, collection, std::move(parts[i]), select,
+                                options, calls->AddCall(&(*halves)[i]));
     }
     calls->DoneAdding();
   };
-  RunQueries(gateway, limits, collection, std::move(attempt), select, options,
+  RunQueries(gateway, runtime, limits, collection, std::move(attempt), select, options,
              std::move(on_result));
 }
 

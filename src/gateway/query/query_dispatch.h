@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "base/runtime.h"
 #include "gateway/data_gateway.h"
 #include "model/limits.h"
 
@@ -13,14 +14,14 @@ namespace vectron::gateway {
 // Runs a batch of queries, each of which may have nested subqueries. If all of them are plain
 // nearest neighbor searches (see IsPlainSearch), the batch goes directly to DataGateway::Search.
 // Otherwise a QueryExecutor runs it.
-void RunQueries(DataGateway* gateway, const Limits& limits, std::string collection,
-                std::vector<QueryTree> queries, Select select, RequestOptions options,
-                Callback<SearchResult> reply);
+void RunQueries(DataGateway* gateway, Runtime* runtime, const Limits& limits,
+                std::string collection, std::vector<QueryTree> queries, Select select,
+                RequestOptions options, Callback<SearchResult> reply);
 
 // Like RunQueries, but an invalid query, or one that refers to a missing point or collection, does
 // not fail the others if it has `may_fail_alone`. After such an error, each half of the batch is
 // run again, until the queries that cause it are found.
-void RunQueriesIsolatingErrors(DataGateway* gateway, const Limits& limits,
+void RunQueriesIsolatingErrors(DataGateway* gateway, Runtime* runtime, const Limits& limits,
                                const std::string& collection, std::vector<QueryTree> queries,
                                const Select& select, const RequestOptions& options,
                                Callback<SearchResult> reply);

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <iterator>
 
-#include "base/random.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "gateway/query/formula.h"
@@ -104,10 +103,11 @@ PrefetchResult PrefetchResultOf(const QueryNode& node, const PointId& id) {
 
 }  // namespace
 
-QueryExecutor::QueryExecutor(DataGateway* gateway, const Limits& limits, std::string collection,
-                             std::vector<QueryTree> trees, Select select, RequestOptions options,
-                             Callback<SearchResult> reply)
+QueryExecutor::QueryExecutor(DataGateway* gateway, Runtime* runtime, const Limits& limits,
+                             std::string collection, std::vector<QueryTree> trees, Select select,
+                             RequestOptions options, Callback<SearchResult> reply)
     : gateway_(gateway),
+      runtime_(*runtime),
       limits_(limits),
       collection_(std::move(collection)),
       trees_(std::move(trees)),
@@ -361,7 +361,7 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   if (const auto* order = std::get_if<OrderBy>(&tree.query)) {
     call.query.order_by = *order;
   } else if (std::holds_alternative<SampleQuery>(tree.query)) {
-    call.query.sample_seed = RandomSeed();
+    call.query.sample_seed = runtime_.NewSeed();
   }
   return stage_memory_.Add(call.query.filter.size_stats().memory_bytes);
 }

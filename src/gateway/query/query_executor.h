@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/runtime.h"
 #include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
 #include "model/limits.h"
@@ -27,9 +28,9 @@ namespace vectron::gateway {
 class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
  public:
   // `gateway` must outlive the executor.
-  QueryExecutor(DataGateway* gateway, const Limits& limits, std::string collection,
-                std::vector<QueryTree> trees, Select select, RequestOptions options,
-                Callback<SearchResult> reply);
+  QueryExecutor(DataGateway* gateway, Runtime* runtime, const Limits& limits,
+                std::string collection, std::vector<QueryTree> trees, Select select,
+                RequestOptions options, Callback<SearchResult> reply);
 
   void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
 
@@ -98,6 +99,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   Select SelectFor(const QueryNode& node) const;
 
   DataGateway* const gateway_;
+  Runtime& runtime_;
   const Limits limits_;
   const std::string collection_;
   std::vector<QueryTree> trees_;

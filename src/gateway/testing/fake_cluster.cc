@@ -295,9 +295,9 @@ FakeCluster::~FakeCluster() {
   for (auto& watcher : watchers) watcher(MakeError(Reason::kShuttingDown, "stopped"));
 }
 
-GatewayOptions FakeCluster::OptionsFor(const Clock& clock) {
+GatewayOptions FakeCluster::OptionsFor(Runtime& runtime) {
   return {.placement = this,
-          .clock = &clock,
+          .runtime = &runtime,
           .metrics = &metrics,
           .node = NodeId(1),
           .find_worker = [this](NodeId node) -> cluster::WorkerApi* {
@@ -308,12 +308,11 @@ GatewayOptions FakeCluster::OptionsFor(const Clock& clock) {
               [this] {
                 MutexLock lock(mutex_);
                 return map_;
-              },
-          .seed = 7};
+              }};
 }
 
-std::unique_ptr<Gateway> FakeCluster::NewGateway(const Clock& clock) {
-  return MakeGateway(OptionsFor(clock));
+std::unique_ptr<Gateway> FakeCluster::NewGateway(Runtime& runtime) {
+  return MakeGateway(OptionsFor(runtime));
 }
 
 void FakeCluster::Inject(ShardId shard, Fault fault, int times) {

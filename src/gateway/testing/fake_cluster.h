@@ -12,6 +12,7 @@
 
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "gateway/gateway.h"
 
 namespace vectron::gateway {
@@ -26,8 +27,8 @@ class FakeCluster final : public cluster::PlacementApi {
   ~FakeCluster() override;
 
   // Creates a gateway connected to this cluster.
-  std::unique_ptr<Gateway> NewGateway(const Clock& clock);
-  GatewayOptions OptionsFor(const Clock& clock);
+  std::unique_ptr<Gateway> NewGateway(Runtime& runtime);
+  GatewayOptions OptionsFor(Runtime& runtime);
 
   // An error to return for upcoming requests to a shard.
   struct Fault {

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/runtime.h"
 #include "gateway/gateway.h"
 #include "gateway/testing/fake_cluster.h"
 
@@ -43,7 +44,7 @@ class GatewayFixture : public ::testing::Test {
  protected:
   static constexpr const char* kName = "c";  // The name of the test collection.
 
-  void SetUp() override { gateway_ = cluster_.NewGateway(SystemClock()); }
+  void SetUp() override { gateway_ = cluster_.NewGateway(SystemRuntime()); }
 
   static CollectionConfig Config(uint32_t shard_count, Metric metric = Metric::kL2) {
     return {.name = kName,
@@ -91,7 +92,7 @@ class GatewayFixture : public ::testing::Test {
   }
 
   RequestOptions WithTimeout(std::chrono::milliseconds timeout) {
-    return {.deadline = SystemClock().Now() + timeout};
+    return {.deadline = SystemRuntime().Now() + timeout};
   }
 
   FakeCluster cluster_{3};

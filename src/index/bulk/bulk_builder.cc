@@ -74,14 +74,14 @@ BulkBuilder::Step BulkBuilder::Next(Insertion* insertion) {
   *insertion = {batch_->entries[next_], batch_, next_};
   if (++next_ == batch_->entries.size()) {
     batch_.reset();
-    last_batch_time_ = core_.options.clock->Now();
+    last_batch_time_ = core_.options.runtime->Now();
   }
   return Step::kClaimed;
 }
 
 bool BulkBuilder::MaybeStartBatch() {
   const IndexOptions& options = core_.options;
-  if (partition_ != nullptr && options.clock->Now() - last_batch_time_ > kPartitionLifetime) {
+  if (partition_ != nullptr && options.runtime->Now() - last_batch_time_ > kPartitionLifetime) {
     partition_.reset();
   }
   const uint64_t slot_count = core_.SlotCount();

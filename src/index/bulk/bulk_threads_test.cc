@@ -3,6 +3,7 @@
 #include <atomic>
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "index/testing/fixtures.h"
 
@@ -24,7 +25,7 @@ TEST(BulkBuilderThreads, BuildsWhileVectorsAreReplacedAndSearched) {
   const auto is_done = [&] { return is_written && index->Stats().unindexed_vector_count == 0; };
   size_t search_count = 0;
   size_t missed_count = 0;
-  RunInParallel("bulk", 5, [&](int thread) {
+  SystemRuntime().RunInParallel("bulk", 5, [&](int thread) {
     if (thread == 0) {
       for (size_t i = kLiveCount; i < vectors.size(); ++i) {
         const size_t replaced = kStableCount + i % (kLiveCount - kStableCount);

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstring>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/checkpoint_file.h"
@@ -179,14 +180,15 @@ Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Work
   for (size_t i = 0; i < kReadAhead; ++i) read_ahead(i);
   std::atomic<size_t> next{0};
   std::vector<Status> results(workers->size());
-  RunInParallel("index-load", static_cast<int>(workers->size()), [&](int number) {
-    const auto w = static_cast<size_t>(number);
-    for (size_t i = next++; i < runs.size() && results[w].ok(); i = next++) {
-      read_ahead(i + kReadAhead);
-      results[w] = (this->*read)(file, runs[i], &(*workers)[w]);
-      if (!results[w].ok()) next = runs.size();  // Stop the other threads.
-    }
-  });
+  core_.options.runtime->RunInParallel(
+      "index-load", static_cast<int>(workers->size()), [&](int number) {
+        const auto w = static_cast<size_t>(number);
+        for (size_t i = next++; i < runs.size() && results[w].ok(); i = next++) {
+          read_ahead(i + kReadAhead);
+          results[w] = (this->*read)(file, runs[i], &(*workers)[w]);
+          if (!results[w].ok()) next = runs.size();  // Stop the other threads.
+        }
+      });
   for (const Status& result : results) VECTRON_RETURN_IF_ERROR(result);
   return OkStatus();
 }

@@ -9,6 +9,7 @@
 #include <map>
 
 #include "base/random.h"
+#include "base/runtime.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/testing/fixtures.h"
 
@@ -30,7 +31,7 @@ using testing::WriteFile;
 
 IndexOptions OptionsOf(uint32_t dimension, Metric metric = Metric::kL2,
                        Quantization quantization = Quantization::kSq8) {
-  IndexOptions options;
+  IndexOptions options{.runtime = &SystemRuntime()};
   options.dimension = dimension;
   options.metric = metric;
   options.quantization = quantization;
@@ -275,9 +276,9 @@ TEST(Checkpoint, RespectsRateLimit) {
   PutAll(*index, ClusteredVectors(2000, 64, 1));
   const TempFile file;
   const auto snapshot = index->TakeSnapshot();
-  const TimePoint start = SystemClock().Now();
+  const TimePoint start = SystemRuntime().Now();
   ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 250'000).ok());
-  EXPECT_GE(SystemClock().Now() - start, std::chrono::milliseconds(100));
+  EXPECT_GE(SystemRuntime().Now() - start, std::chrono::milliseconds(100));
 }
 
 TEST(Checkpoint, IoErrorMessageContainsPath) {

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstring>
 
+#include "base/runtime.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/checkpoint/rate_limited_file.h"
@@ -26,8 +27,8 @@ void Append(std::vector<std::byte>* payload, const void* data, size_t bytes) {
 // Writes the header and blocks of the checkpoint format.
 class CheckpointWriter::File {
  public:
-  File(std::string path, const Clock& clock, uint64_t bytes_per_second_max)
-      : file_(std::move(path), clock, bytes_per_second_max) {}
+  File(std::string path, Runtime* runtime, uint64_t bytes_per_second_max)
+      : file_(std::move(path), runtime, bytes_per_second_max) {}
 
   Status Open() { return file_.Open(); }
 
@@ -57,7 +58,7 @@ class CheckpointWriter::File {
 Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_second_max) {
   const IndexOptions& options = core_.options;
   RecordIndexedNodes();
-  File file(path, *options.clock, bytes_per_second_max);
+  File file(path, options.runtime, bytes_per_second_max);
   VECTRON_RETURN_IF_ERROR(file.Open());
   CheckpointHeader header{};
   std::memcpy(header.magic, kCheckpointMagic, sizeof(header.magic));

@@ -39,10 +39,7 @@ void RateLimitedFile::Throttle() {
       static_cast<double>(bytes_written_) / static_cast<double>(bytes_per_second_max_);
   const TimePoint due =
       start_ + std::chrono::duration_cast<Duration>(std::chrono::duration<double>(seconds));
-  const Duration ahead = due - clock_.Now();
-  if (ahead <= Duration::zero()) return;
-  MutexLock lock(mutex_);
-  pause_.WaitFor(mutex_, ahead);
+  runtime_.SleepFor(due - runtime_.Now());
 }
 
 Status RateLimitedFile::Sync() { return fdatasync(fd_) == 0 ? OkStatus() : Error("sync"); }

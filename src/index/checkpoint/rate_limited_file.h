@@ -6,9 +6,8 @@
 #include <span>
 #include <string>
 
-#include "base/clock.h"
 #include "base/error.h"
-#include "base/mutex.h"
+#include "base/runtime.h"
 
 namespace vectron::index {
 
@@ -16,12 +15,12 @@ namespace vectron::index {
 // path. A partial file is not removed. Not thread-safe.
 class RateLimitedFile {
  public:
-  // A `bytes_per_second_max` of 0 means no limit. `clock` must outlive this object.
-  RateLimitedFile(std::string path, const Clock& clock, uint64_t bytes_per_second_max)
+  // A `bytes_per_second_max` of 0 means no limit.
+  RateLimitedFile(std::string path, Runtime* runtime, uint64_t bytes_per_second_max)
       : path_(std::move(path)),
-        clock_(clock),
+        runtime_(*runtime),
         bytes_per_second_max_(bytes_per_second_max),
-        start_(clock.Now()) {}
+        start_(runtime->Now()) {}
   ~RateLimitedFile();
   RateLimitedFile(const RateLimitedFile&) = delete;
   RateLimitedFile& operator=(const RateLimitedFile&) = delete;
@@ -37,13 +36,11 @@ class RateLimitedFile {
   Status Error(const char* what) const;
 
   const std::string path_;
-  const Clock& clock_;
+  Runtime& runtime_;
   const uint64_t bytes_per_second_max_;
   const TimePoint start_;
   uint64_t bytes_written_ = 0;
   int fd_ = -1;
-  Mutex mutex_;
-  CondVar pause_;  // Used only to sleep; never notified.
 };
 
 // Returns a view of the raw bytes of `value`.

@@ -4,8 +4,8 @@
 #include <functional>
 #include <string>
 
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/runtime.h"
 #include "index/checkpoint/rate_limited_file.h"
 #include "index/vector_index.h"
 
@@ -24,8 +24,8 @@ struct DocumentEntry {
 // return DISK_FULL or INTERNAL on failure.
 class MultiCheckpointWriter {
  public:
-  MultiCheckpointWriter(const std::string& path, const Clock& clock, uint64_t bytes_per_second_max)
-      : file_(path, clock, bytes_per_second_max) {}
+  MultiCheckpointWriter(const std::string& path, Runtime* runtime, uint64_t bytes_per_second_max)
+      : file_(path, runtime, bytes_per_second_max) {}
 
   Status Begin(uint32_t dimension);
   Status Add(const DocumentEntry& document);

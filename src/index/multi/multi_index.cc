@@ -253,7 +253,7 @@ std::unique_ptr<VectorIndex::Snapshot> MultiIndex::TakeSnapshot() const {
 
 Status MultiIndex::WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                                    uint64_t bytes_per_second_max) const {
-  MultiCheckpointWriter file(path, *options_.clock, bytes_per_second_max);
+  MultiCheckpointWriter file(path, options_.runtime, bytes_per_second_max);
   VECTRON_RETURN_IF_ERROR(file.Begin(options_.dimension));
   VECTRON_RETURN_IF_ERROR(ForEach(
       static_cast<const SnapshotImpl&>(snapshot).chunks, [&](Slot slot, const Document& document) {

@@ -10,18 +10,18 @@
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "index/vector_index.h"
 
 namespace vectron::index {
 
 struct MultiIndexOptions {
+  Runtime* runtime = nullptr;  // Required.
   uint32_t dimension = 0;
   Metric metric = Metric::kCosine;
   uint64_t slots_max = kSlotsMax;          // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();     // Throttles WriteCheckpoint. Must outlive the index.
   Datatype datatype = Datatype::kFloat32;  // See IndexOptions::datatype.
   // If not null, the vectors are not kept in memory, and a search reads each document that it
   // scores from this source.

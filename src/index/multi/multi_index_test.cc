@@ -8,6 +8,7 @@
 #include <roaring/roaring.hh>
 #include <set>
 
+#include "base/runtime.h"
 #include "base/thread.h"
 
 // A MultiIndex stores documents that each consist of one or more vectors, as in ColBERT. These
@@ -23,7 +24,9 @@ std::vector<uint64_t> LabelsOf(const StatusOr<std::vector<Hit>>& hits) {
   return labels;
 }
 
-MultiIndexOptions Options(Metric metric) { return {.dimension = 2, .metric = metric}; }
+MultiIndexOptions Options(Metric metric) {
+  return {.runtime = &SystemRuntime(), .dimension = 2, .metric = metric};
+}
 
 TEST(MultiIndexTest, ScoresByMaxSim) {
   MultiIndex index(Options(Metric::kDot));

@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "base/runtime.h"
 #include "index/sparse/sparse_index.h"
 #include "index/sparse/testing/sparse_model.h"
 #include "index/testing/fixtures.h"
@@ -17,7 +18,7 @@ using testing::SparseModel;
 using testing::TempFile;
 using testing::WriteFile;
 
-const SparseIndexOptions kOptions;
+const SparseIndexOptions kOptions{.runtime = &SystemRuntime()};
 
 void Fill(size_t count, Random* random, SparseIndex* index, SparseModel* model) {
   for (size_t i = 0; i < count; ++i) {

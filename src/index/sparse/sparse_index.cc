@@ -222,7 +222,7 @@ std::unique_ptr<VectorIndex::Snapshot> SparseIndex::TakeSnapshot() const {
 Status SparseIndex::WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                                     uint64_t bytes_per_second_max) const {
   const auto& impl = static_cast<const SnapshotImpl&>(snapshot);
-  RateLimitedFile file(path, *options_.clock, bytes_per_second_max);
+  RateLimitedFile file(path, options_.runtime, bytes_per_second_max);
   return WriteSparseCheckpoint(core_, impl.version(), impl.slot_count(), &file);
 }
 

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "index/free_slots.h"
 #include "index/sparse/sparse_core.h"
 #include "index/sparse/sparse_vector.h"
@@ -19,8 +19,8 @@
 namespace vectron::index {
 
 struct SparseIndexOptions {
-  uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // Paces checkpoint writes. Must outlive the index.
+  Runtime* runtime = nullptr;      // Required.
+  uint64_t slots_max = kSlotsMax;  // Put fails beyond this many slots.
 };
 
 // An inverted index for exact maximum inner product search over sparse vectors. Only vectors that

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "base/budget.h"
+#include "base/runtime.h"
 #include "index/sparse/testing/sparse_model.h"
 
 namespace vectron::index {
@@ -24,7 +25,7 @@ using testing::SparseVector;
 // An index and a brute-force reference implementation (the model) that hold the same vectors. A
 // slot is the id that the index assigns to a vector, and a label is the id that the caller assigns.
 struct IndexAndModel {
-  SparseIndex index{SparseIndexOptions{}};
+  SparseIndex index{SparseIndexOptions{.runtime = &SystemRuntime()}};
   SparseModel model;
   std::vector<Slot> slots;  // The live slots.
   uint64_t next_label = 0;
@@ -223,7 +224,7 @@ TEST(SparseIndexTest, ClampsOverflowingScores) {
 }
 
 TEST(SparseIndexTest, RejectsInvalidInputAndRejectsPutWhenFull) {
-  SparseIndex index({.slots_max = 1});
+  SparseIndex index({.runtime = &SystemRuntime(), .slots_max = 1});
   const SparseVector invalid_vectors[] = {
       {{2, 1}, {1, 1}}, {{1, 1}, {1, 2}}, {{1, std::numeric_limits<float>::quiet_NaN()}}};
   for (const SparseVector& vector : invalid_vectors) {
@@ -246,7 +247,7 @@ TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
   const SparseVector query = {{0, 1}, {2, 1}};
   const std::atomic<bool> cancelled{true};
   Budget cancelled_budget({.cancelled = &cancelled});
-  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  Budget expired({.clock = &SystemRuntime(), .deadline = SystemRuntime().Now()});
   const auto search_with = [&](Budget* budget) {
     const BudgetScope scope(budget);
     EXPECT_FALSE(CheckBudget().ok());

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "index/sparse/sparse_index.h"
 #include "index/sparse/testing/sparse_model.h"
@@ -40,7 +41,7 @@ uint64_t LabelFor(uint64_t point, uint64_t version) { return point * 1000 + vers
 uint64_t PointOf(uint64_t label) { return (label - 1) / 1000; }
 
 TEST(SparseStress, ReplacedVectorIsNeverMissed) {
-  SparseIndex index(SparseIndexOptions{});
+  SparseIndex index(SparseIndexOptions{.runtime = &SystemRuntime()});
   Random random(1);
   std::vector<Slot> slots(kPoints);
   std::vector<SparseVector> vectors(kPoints);
@@ -92,7 +93,8 @@ TEST(SparseStress, ReplacedVectorIsNeverMissed) {
     MutexLock lock(mutex);
     if (snapshot == nullptr) return;
     ASSERT_TRUE(index.WriteCheckpoint(*snapshot, file.path(), 0).ok());
-    const auto loaded = SparseIndex::Load(SparseIndexOptions{}, file.path());
+    const auto loaded =
+        SparseIndex::Load(SparseIndexOptions{.runtime = &SystemRuntime()}, file.path());
     ASSERT_TRUE(loaded.ok()) << loaded.status();
     ExpectMatchesModel(**loaded, at_snapshot);
     snapshot.reset();

@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "base/check.h"
+#include "base/runtime.h"
 #include "index/hnsw_index.h"
 #include "texmex.h"
 
@@ -68,7 +69,8 @@ std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options) {
   return CreateOrDie(options);
 }
 
-std::unique_ptr<VectorIndex> CreateOrDie(const IndexOptions& options) {
+std::unique_ptr<VectorIndex> CreateOrDie(IndexOptions options) {
+  options.runtime = &SystemRuntime();
   auto index = VectorIndex::Create(options);
   VECTRON_CHECK_OK(index);
   return std::move(index).value();
@@ -102,8 +104,9 @@ void ConsolidateAll(VectorIndex& index, int steps_max) {
 }
 
 StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
-    const IndexOptions& options, const std::string& path,
+    IndexOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of) {
+  options.runtime = &SystemRuntime();
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(options, path));
   if (options.vector_source == nullptr) {
     index->ForEachLive(

@@ -31,7 +31,7 @@ StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max);
 // because most tests are meant to exercise the graph.
 std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options);
 // Creates an index with exactly the given options.
-std::unique_ptr<VectorIndex> CreateOrDie(const IndexOptions& options);
+std::unique_ptr<VectorIndex> CreateOrDie(IndexOptions options);
 inline uint64_t LabelOf(uint64_t i) { return i * 1'000'003 + 17; }
 // Adds vectors[i] with the label LabelOf(i), and returns the vectors' slots (their positions in the
 // index). If the index is new, vectors[i] gets slot i.
@@ -46,7 +46,7 @@ void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);
 
 // Loads a checkpoint, and restores the vector of each live slot with vector_of(slot, label).
 StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
-    const IndexOptions& options, const std::string& path,
+    IndexOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of);
 // Like LoadWithVectors, with the options and vectors of the index that wrote the checkpoint.
 StatusOr<std::unique_ptr<VectorIndex>> LoadCopyOf(const VectorIndex& original,

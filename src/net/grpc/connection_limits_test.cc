@@ -7,6 +7,7 @@
 
 #include <atomic>
 
+#include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/status.h"
@@ -64,7 +65,8 @@ grpc::Status Check(const std::shared_ptr<grpc::Channel>& channel) {
 TEST(GrpcServerTest, CallsOnExcessConnectionsFailWithTooManyConnections) {
   std::atomic<int> refused = 0;
   auto server =
-      GrpcServer::Start({.listen = "127.0.0.1:0",
+      GrpcServer::Start(&SystemRuntime(),
+                        {.listen = "127.0.0.1:0",
                          .connections_max = 2,
                          .on_connection_refused = [&] { ++refused; },
                          .authenticate_peer = [](const CallMetadata&) { return OkStatus(); }},
@@ -122,7 +124,8 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   using vectron::testing::Http2Peer;
   HoldingService service;
   const auto server = *GrpcServer::Start(
-      {.listen = "127.0.0.1:0", .streams_per_connection_max = 8, .calls_max = 30}, {&service});
+      &SystemRuntime(), {.listen = "127.0.0.1:0", .streams_per_connection_max = 8, .calls_max = 30},
+      {&service});
   const OwnedFd fd = Connect(PortOf(server->address()));
   Http2Peer peer;
   std::string flood;
@@ -147,7 +150,8 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
 TEST(GrpcServerTest, HealthChecksSucceedWhileTheirAddressHoldsItsShareOfCalls) {
   using vectron::testing::Http2Peer;
   HoldingService service;
-  const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0", .calls_max = 30}, {&service});
+  const auto server =
+      *GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0", .calls_max = 30}, {&service});
   const OwnedFd fd = Connect(PortOf(server->address()));
   Http2Peer peer;
   for (int i = 0; i < 50; ++i) peer.Request(Http2Peer::GrpcHeaders("/test.Hold/Hold"), "", true);
@@ -165,7 +169,7 @@ TEST(GrpcServerTest, HealthChecksSucceedWhileTheirAddressHoldsItsShareOfCalls) {
 
 TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerAddressBeforeAnyMessage) {
   HoldingService service;
-  const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0"}, {&service});
+  const auto server = *GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"}, {&service});
   OwnedFd fd = Connect(PortOf(server->address()));
   vectron::testing::Http2Peer peer;
   auto headers = vectron::testing::Http2Peer::GrpcHeaders("/test.Hold/Hold");
@@ -186,7 +190,8 @@ TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerAddressBeforeAnyMessage) {
 }
 
 TEST(GrpcServerTest, ConnectionChurnLeaksNoFileDescriptors) {
-  auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .connections_max = 64}, {});
+  auto server =
+      GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0", .connections_max = 64}, {});
   ASSERT_TRUE(server.ok()) << server.status();
   EXPECT_TRUE(Check(MakeGrpcppChannel((*server)->address())).ok());
   const uint16_t port = PortOf((*server)->address());
@@ -197,8 +202,8 @@ TEST(GrpcServerTest, ConnectionChurnLeaksNoFileDescriptors) {
 }
 
 TEST(GrpcServerTest, ClosesConnectionAfterHandshakeTimeout) {
-  auto server =
-      GrpcServer::Start({.listen = "127.0.0.1:0", .handshake_timeout = milliseconds(200)}, {});
+  auto server = GrpcServer::Start(
+      &SystemRuntime(), {.listen = "127.0.0.1:0", .handshake_timeout = milliseconds(200)}, {});
   ASSERT_TRUE(server.ok()) << server.status();
   const OwnedFd idle = Connect(PortOf((*server)->address()));
   ReadAll(idle.get());
@@ -207,7 +212,8 @@ TEST(GrpcServerTest, ClosesConnectionAfterHandshakeTimeout) {
 }
 
 TEST(GrpcServerTest, ClosesConnectionAfterIdleTimeout) {
-  auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .idle_timeout = milliseconds(300)}, {});
+  auto server = GrpcServer::Start(&SystemRuntime(),
+                                  {.listen = "127.0.0.1:0", .idle_timeout = milliseconds(300)}, {});
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channel = MakeGrpcppChannel((*server)->address());
   ASSERT_TRUE(Check(channel).ok());

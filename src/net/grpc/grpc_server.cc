@@ -41,16 +41,19 @@ int DefaultThreadCount() { return std::max(1, UsableCores() / 4); }
 
 }  // namespace
 
-StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOptions& options,
+StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(Runtime* runtime,
+                                                        const GrpcServerOptions& options,
                                                         const std::vector<Service*>& services) {
   google::protobuf::SetLogHandler(LogForProtobuf);
-  std::unique_ptr<GrpcServer> server(new GrpcServer(options, services));
+  std::unique_ptr<GrpcServer> server(new GrpcServer(runtime, options, services));
   VECTRON_RETURN_IF_ERROR(server->StartLoopsAndListen(options));
   return server;
 }
 
-GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Service*>& services)
-    : health_(NamesOf(services)),
+GrpcServer::GrpcServer(Runtime* runtime, const GrpcServerOptions& options,
+                       const std::vector<Service*>& services)
+    : runtime_(*runtime),
+      health_(NamesOf(services)),
       reflection_([&] {
         std::vector<std::string> names = NamesOf(services);
         names.push_back(health_.name());
@@ -58,7 +61,7 @@ GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Servi
       }()),
       call_state_(options.calls_max, options.received_bytes_max, options.total_response_bytes_max,
                   options.authenticate_peer),
-      decode_pool_({.name = "grpc-large", .thread_count = DefaultThreadCount()}) {
+      decode_pool_(runtime, {.name = "grpc-large", .thread_count = DefaultThreadCount()}) {
   for (const Service* service : services) AddMethods(*service, &methods_);
   AddMethods(health_, &methods_);
   AddMethods(reflection_, &methods_);
@@ -96,7 +99,7 @@ Status GrpcServer::StartLoopsAndListen(const GrpcServerOptions& options) {
                              .pick_dispatcher = pick_dispatcher});
   health_.SetServing(options.serving);
 
-  VECTRON_ASSIGN_OR_RETURN(accept_loop_, EventLoop::Start({.name = "grpc-accept"}));
+  VECTRON_ASSIGN_OR_RETURN(accept_loop_, EventLoop::Start(&runtime_, {.name = "grpc-accept"}));
   const ListenerOptions listener_options{.listen = options.listen,
                                          .limits = {.connections_max = options.connections_max,
                                                     .candidates_max = kCandidateConnectionsMax,
@@ -113,7 +116,8 @@ Status GrpcServer::StartLoopsAndListen(const GrpcServerOptions& options) {
 
 Status GrpcServer::AddLoop(const std::string& name, ThreadPriority priority,
                            const Methods* methods) {
-  VECTRON_ASSIGN_OR_RETURN(auto loop, EventLoop::Start({.name = name, .priority = priority}));
+  VECTRON_ASSIGN_OR_RETURN(auto loop,
+                           EventLoop::Start(&runtime_, {.name = name, .priority = priority}));
   dispatchers_.push_back(std::make_unique<CallDispatcher>(loop.get(), methods, &decode_pool_));
   loops_.push_back(std::move(loop));
   return OkStatus();
@@ -133,16 +137,16 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   for (const auto& loop : loops_) {
     loop->ForEachConnection([](Connection& connection) { connection.Drain(); });
   }
-  if (!call_state_.in_flight.WaitUntilDrained(grace)) {
+  if (!call_state_.in_flight.WaitUntilDrained(runtime_, runtime_.Now() + grace)) {
     const GrpcStatus cause{absl::StatusCode::kUnavailable, "the server is shutting down"};
     for (const auto& loop : loops_) {
       loop->ForEachConnection([&](Connection& connection) {
         static_cast<Http2Connection&>(connection).AbortCalls(cause);
       });
     }
-    call_state_.in_flight.WaitUntilDrained();
+    call_state_.in_flight.WaitUntilDrained(runtime_, kNoDeadline);
   }
-  const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
+  const TimePoint deadline = runtime_.Now() + kClientCloseTimeout;
   for (const auto& loop : loops_) loop->WaitForConnectionsToClose(deadline);
   for (const auto& loop : loops_) loop->Stop();
   // The accept loop must stop last, because the loop that ran a connection's TLS handshake must

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/runtime.h"
 #include "base/string_map.h"
 #include "base/thread_pool.h"
 #include "net/grpc/health_service.h"
@@ -67,7 +67,8 @@ class GrpcServer {
  public:
   // Starts serving `services`, which must outlive the server. Returns UNAVAILABLE, with the address
   // in the message, if listening fails.
-  static StatusOr<std::unique_ptr<GrpcServer>> Start(const GrpcServerOptions& options,
+  static StatusOr<std::unique_ptr<GrpcServer>> Start(Runtime* runtime,
+                                                     const GrpcServerOptions& options,
                                                      const std::vector<Service*>& services);
 
   // Shuts down without a grace period if the server is still running.
@@ -89,12 +90,14 @@ class GrpcServer {
  private:
   using Methods = StringMap<const Service::MakeHandler*>;
 
-  GrpcServer(const GrpcServerOptions& options, const std::vector<Service*>& services);
+  GrpcServer(Runtime* runtime, const GrpcServerOptions& options,
+             const std::vector<Service*>& services);
 
   Status StartLoopsAndListen(const GrpcServerOptions& options);
   Status AddLoop(const std::string& name, ThreadPriority priority, const Methods* methods);
   static void AddMethods(const Service& service, Methods* methods);
 
+  Runtime& runtime_;
   HealthService health_;
   ReflectionService reflection_;
   Methods methods_;

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/thread.h"
 #include "grpc/health/v1/health.pb.h"
 #include "grpc/reflection/v1/reflection.pb.h"
@@ -81,7 +82,8 @@ class EchoService final : public Service {
 class EchoServerTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    auto server = GrpcServer::Start({.listen = "127.0.0.1:0",
+    auto server = GrpcServer::Start(&SystemRuntime(),
+                                    {.listen = "127.0.0.1:0",
                                      .thread_count = 2,
                                      .message_bytes_max = 1 << 20,
                                      .total_response_bytes_max = 1 << 20},
@@ -241,8 +243,8 @@ TEST_F(EchoServerTest, BoundsUnreadResponseBytes) {
 
 TEST(GrpcServerTest, CancelsCallWhoseRequestDoesNotArriveInTime) {
   EchoService echo;
-  const auto server =
-      GrpcServer::Start({.listen = "127.0.0.1:0", .request_timeout = milliseconds(200)}, {&echo});
+  const auto server = GrpcServer::Start(
+      &SystemRuntime(), {.listen = "127.0.0.1:0", .request_timeout = milliseconds(200)}, {&echo});
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channel = MakeGrpcppChannel((*server)->address());
   grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRequest> stub(channel);

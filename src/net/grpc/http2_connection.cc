@@ -33,7 +33,7 @@ Http2Connection::Http2Connection(const Http2ConnectionOptions& options, EventLoo
       options_(options),
       peer_address_(this->stream().PeerAddress()),
       address_id_(ClientIdOfAddress(peer_address_)),
-      opened_at_(SystemClock().Now()),
+      opened_at_(loop->Now()),
       session_(
           options.session, &options.call_state->received_bytes,
           [this](int32_t id, CallMetadata metadata) { return Accept(id, std::move(metadata)); }),
@@ -118,7 +118,7 @@ void Http2Connection::OnFlushed(bool is_idle) {
   if (!is_idle || !session_.IsFinished() || linger_until_.has_value()) return;
   // Wait briefly for the client to close first. Closing a socket that has unread input sends a TCP
   // reset, which can make the client lose the server's last response.
-  linger_until_ = SystemClock().Now() + kLingerTimeout;
+  linger_until_ = loop().Now() + kLingerTimeout;
   stream().ShutdownSend();
 }
 
@@ -150,7 +150,7 @@ bool Http2Connection::CheckKeepalive(TimePoint now) {
   if (now - last_received_at_ >= options_.keepalive_interval) {
     session_.Ping();
     ping_outstanding_ = true;
-    pinged_at_ = SystemClock().Now();
+    pinged_at_ = loop().Now();
   }
   return true;
 }

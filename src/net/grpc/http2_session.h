@@ -39,12 +39,13 @@ struct CallMetadata {
 // and accessed by the session.
 class Http2Stream {
  public:
-  Http2Stream(ServerCall* call, int32_t id, size_t message_bytes_max, ClientId client = {})
+  Http2Stream(ServerCall* call, int32_t id, size_t message_bytes_max, TimePoint now,
+              ClientId client = {})
       : call_(call),
         id_(id),
         first_client_(client),
         assembler_(message_bytes_max),
-        opened_at_(SystemClock().Now()) {}
+        opened_at_(now) {}
 
   // Changes whose share of the request buffers the stream uses. Call after it has been accepted.
   void SetClient(ClientId client) { buffered_->SetClient(client); }

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/runtime.h"
 #include "net/grpc/status.h"
 #include "net/testing/http2_peer.h"
 
@@ -28,7 +29,7 @@ constexpr char kEcho[] = "/test.Echo/Echo";
 struct Call {
   Call(int32_t id, CallMetadata call_metadata)
       : metadata(std::move(call_metadata)),
-        stream(reinterpret_cast<ServerCall*>(this), id, kMessageBytesMax) {}
+        stream(reinterpret_cast<ServerCall*>(this), id, kMessageBytesMax, SystemRuntime().Now()) {}
 
   const CallMetadata metadata;
   Http2Stream stream;
@@ -320,7 +321,7 @@ TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   const int32_t valid_stream =
       peer_.Request(Http2Peer::GrpcHeaders(kEcho), WithGrpcPrefix("x"), true);
   Exchange();
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = SystemRuntime().Now();
   session_.AbortTimedOut(now + std::chrono::seconds(8), std::chrono::seconds(60));
   Exchange();
   EXPECT_EQ(session_.call_count(), 3u);
@@ -399,7 +400,7 @@ TEST_F(Http2SessionTest, IncompleteMessageTimesOut) {
   Exchange();
   EXPECT_EQ(Read(&AcceptedCall()), "1");
   session_.Read(&AcceptedCall().stream, &AcceptedCall().message);
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = SystemRuntime().Now();
   const std::chrono::seconds request_timeout(60);
   // A stream may stay idle between messages indefinitely.
   session_.AbortTimedOut(now + std::chrono::hours(1), request_timeout);

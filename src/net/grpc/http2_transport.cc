@@ -38,7 +38,7 @@ void Http2Transport::ScheduleTick(Duration period) {
   period = std::min(period, tick_period_);
   // Round the due time to a multiple of the period, so that the event loop wakes up once for all of
   // its connections.
-  const TimePoint latest = SystemClock().Now() + period + period / 2;
+  const TimePoint latest = loop_->Now() + period + period / 2;
   timer_->Set(latest - latest.time_since_epoch() % period);
 }
 

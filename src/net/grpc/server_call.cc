@@ -52,9 +52,14 @@ ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id,
       metadata_(std::move(metadata)),
       message_bytes_max_(message_bytes_max),
       connection_(std::move(connection)),
-      stream_(this, id, message_bytes_max, account.client),
+      stream_(this, id, message_bytes_max, connection_->loop().Now(), account.client),
       account_(account),
       unread_(&shared->unread_bytes, account.client) {}
+
+Deadline ServerCall::DeadlineFromNow() const {
+  return metadata_.timeout.has_value() ? connection_->loop().Now() + *metadata_.timeout
+                                       : kNoDeadline;
+}
 
 ServerCall::~ServerCall() {
   if (account_.is_counted) shared_.calls.Remove(account_.client, 1);

@@ -28,18 +28,11 @@ class InFlightCalls {
     MutexLock lock(mutex_);
     if (--count_ == 0) drained_.NotifyAll();
   }
-  void WaitUntilDrained() {
-    MutexLock lock(mutex_);
-    while (count_ > 0) drained_.Wait(mutex_);
-  }
-  // Returns false if calls are still in flight after the timeout.
-  bool WaitUntilDrained(Duration timeout) {
-    const TimePoint until = SystemClock().Now() + timeout;
+  // Returns false if calls are still in flight at `deadline`.
+  bool WaitUntilDrained(const Clock& clock, Deadline deadline) {
     MutexLock lock(mutex_);
     while (count_ > 0) {
-      const Duration left = until - SystemClock().Now();
-      if (left <= Duration::zero()) return false;
-      drained_.WaitFor(mutex_, left);
+      if (!drained_.WaitUntil(mutex_, clock, deadline)) return false;
     }
     return true;
   }
@@ -117,11 +110,9 @@ class ServerCall {
   const CallMetadata& metadata() const { return metadata_; }
   const std::string& method() const { return metadata_.method; }
   const std::string& cluster_id() const { return metadata_.cluster_id; }
-  // Converts the client's timeout to a deadline on `clock`, or kNoDeadline if there is none. The
-  // timeout counts from now, so call this when the request arrives.
-  Deadline DeadlineFromNow(const Clock& clock) const {
-    return metadata_.timeout.has_value() ? clock.Now() + *metadata_.timeout : kNoDeadline;
-  }
+  // Converts the client's timeout to a deadline, or kNoDeadline if there is none. The timeout
+  // counts from now, so call this when the request arrives.
+  Deadline DeadlineFromNow() const;
 
   // Accounts the call to `client` instead of its IP address. Call it from OnStart, once the client
   // is authenticated. Errors: TOO_MANY_CONNECTIONS, OVERLOADED.

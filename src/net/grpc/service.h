@@ -74,7 +74,7 @@ class UnaryCall final : public CallHandler {
   Status Identify(ClientId client) { return call_->Identify(client); }
   // Holds the service's own state for this call.
   std::shared_ptr<void>& context() { return context_; }
-  Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
+  Deadline DeadlineFromNow() const { return call_->DeadlineFromNow(); }
   // Whether the request arrived compressed. Valid while it is parsed.
   bool was_compressed() const { return call_->IsReadMessageCompressed(); }
   // Set when the call is cancelled.
@@ -176,7 +176,7 @@ class StreamCall : public CallHandler {
   // See ServerCall::Identify. Only for OnBegin.
   Status Identify(ClientId client) { return call_->Identify(client); }
   const CallMetadata& metadata() const { return call_->metadata(); }
-  Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
+  Deadline DeadlineFromNow() const { return call_->DeadlineFromNow(); }
   // Whether the message arrived compressed. Valid in Parse.
   bool was_compressed() const { return call_->IsReadMessageCompressed(); }
   // True if the last message read was malformed. Valid in OnReadDone and after the last read.

@@ -3,6 +3,7 @@
 #include <google/rpc/error_details.pb.h>
 #include <gtest/gtest.h>
 
+#include "base/runtime.h"
 #include "net/grpc/grpc_server.h"
 
 namespace vectron::net {
@@ -56,13 +57,13 @@ TEST(GrpcStatusTest, FitsTrailerSizeLimit) {
 }
 
 TEST(GrpcServerTest, ListenErrorIncludesAddress) {
-  auto first = GrpcServer::Start({.listen = "127.0.0.1:0"}, {});
+  auto first = GrpcServer::Start(&SystemRuntime(), {.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok()) << first.status();
-  auto second = GrpcServer::Start({.listen = (*first)->address()}, {});
+  auto second = GrpcServer::Start(&SystemRuntime(), {.listen = (*first)->address()}, {});
   ASSERT_FALSE(second.ok());
   EXPECT_EQ(ReasonOf(second.status()), Reason::kUnavailable);
   EXPECT_NE(second.status().message().find((*first)->address()), std::string::npos);
-  EXPECT_EQ(ReasonOf(GrpcServer::Start({.listen = "nowhere"}, {}).status()),
+  EXPECT_EQ(ReasonOf(GrpcServer::Start(&SystemRuntime(), {.listen = "nowhere"}, {}).status()),
             Reason::kInvalidArgument);
 }
 

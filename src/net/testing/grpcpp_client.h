@@ -8,8 +8,8 @@
 #include <memory>
 #include <string>
 
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/runtime.h"
 #include "net/grpc/status.h"
 
 // Helpers for grpc++, the independent client that the tests run against our server.
@@ -31,7 +31,7 @@ inline std::shared_ptr<grpc::Channel> MakeGrpcppChannel(const std::string& addre
 }
 
 inline void SetTimeout(std::chrono::milliseconds timeout, grpc::ClientContext* context) {
-  const std::chrono::milliseconds now(SystemClock().WallTimeMs());
+  const std::chrono::milliseconds now(SystemRuntime().WallTimeMs());
   context->set_deadline(std::chrono::system_clock::time_point(now + timeout));
 }
 

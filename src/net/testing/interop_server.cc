@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "base/runtime.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/status.h"
 #include "net/testing/certificates.h"
@@ -97,6 +98,7 @@ void Serve(bool uses_tls) {
   const TlsCredentials credentials = testing::CertificateAuthority().Issue("IP:127.0.0.1");
   InteropService service;
   const auto server = GrpcServer::Start(
+      &SystemRuntime(),
       {.listen = "127.0.0.1:0", .tls = uses_tls ? *TlsContext::Make(credentials) : nullptr},
       {&service});
   VECTRON_CHECK_OK(server);

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/eventually.h"
 #include "base/thread.h"
@@ -39,7 +40,7 @@ inline cluster::ReplicaReport LeaderReport(ShardId shard, ReplicaId replica) {
           .stats = {}};
 }
 
-inline Deadline DeadlineAfter(Duration delay) { return SystemClock().Now() + delay; }
+inline Deadline DeadlineAfter(Duration delay) { return SystemRuntime().Now() + delay; }
 
 // A single member of the placement driver, on a fake Raft host whose disk survives restarts.
 class PlacementFixture : public ::testing::Test {
@@ -62,11 +63,10 @@ class PlacementFixture : public ::testing::Test {
     return std::make_unique<consensus::FakeHost>(NodeId(1), disk_);
   }
   void StartProcess() {
-    ++options_.seed;
     metrics_ = std::make_unique<MetricsRegistry>();
     host_ = MakeHost();
-    auto placement =
-        Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get(), fetch_store_id_});
+    auto placement = Placement::Start(
+        options_, {&SystemRuntime(), host_.get(), metrics_.get(), fetch_store_id_});
     ASSERT_TRUE(placement.ok()) << placement.status();
     placement_ = *std::move(placement);
   }

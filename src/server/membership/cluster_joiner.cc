@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "base/mutex.h"
-#include "base/random.h"
+#include "base/runtime.h"
 #include "server/version.h"
 #include "vectron/peer/placement.pb.h"
 
@@ -49,12 +49,6 @@ BootstrapState BootstrapStateOf(const std::string& address, const cluster::Proce
       state.voted_for.back().roles = RolesOf(hello.initial_member_roles(i));
   }
   return state;
-}
-
-// A random id of this run of the process.
-uint64_t ProcessInstanceId() {
-  static const uint64_t instance = RandomSeed();
-  return instance;
 }
 
 }  // namespace

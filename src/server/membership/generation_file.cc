@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "base/logging.h"
-#include "base/random.h"
 
 namespace vectron::server {
 namespace {
@@ -37,10 +36,10 @@ StatusOr<GenerationFile::State> GenerationFile::Load(const MirroredFile& file) {
 }
 
 StatusOr<std::unique_ptr<GenerationFile>> GenerationFile::Open(const std::string& dir,
-                                                               const Clock* clock) {
+                                                               Runtime* runtime) {
   const MirroredFile stored(dir, "generation", kGenerationMagic, kGenerationFormat);
   VECTRON_ASSIGN_OR_RETURN(const State state, Load(stored));
-  std::unique_ptr<GenerationFile> file(new GenerationFile(stored, clock, state));
+  std::unique_ptr<GenerationFile> file(new GenerationFile(stored, runtime, state));
   file->RunMaintenance();
   return file;
 }
@@ -72,10 +71,10 @@ void GenerationFile::RunMaintenance() {
     MutexLock lock(mutex_);
     state = state_;
   }
-  const TimePoint now = clock_.Now();
+  const TimePoint now = runtime_.Now();
   if (state.is_acknowledged && now >= next_generation_time_) {
     const cluster::StoreGeneration& last = state.generation;
-    state = {{last.number + 1, RandomSeed(), last.nonce}, false};
+    state = {{last.number + 1, runtime_.NewSeed(), last.nonce}, false};
     if (!Save(state)) return;
     next_generation_time_ = now + kGenerationPeriod;
     MutexLock lock(mutex_);

@@ -3,9 +3,9 @@
 #include <memory>
 #include <string>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "server/membership/mirrored_file.h"
 
@@ -27,7 +27,7 @@ class GenerationFile {
  public:
   // Loads the file, and advances the generation if the stored one was acknowledged.
   // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
-  static StatusOr<std::unique_ptr<GenerationFile>> Open(const std::string& dir, const Clock* clock);
+  static StatusOr<std::unique_ptr<GenerationFile>> Open(const std::string& dir, Runtime* runtime);
 
   // The durable generation to report to the placement driver.
   cluster::StoreGeneration Current() const;
@@ -47,14 +47,14 @@ class GenerationFile {
     bool operator==(const State&) const = default;
   };
 
-  GenerationFile(MirroredFile file, const Clock* clock, const State& state)
-      : file_(std::move(file)), clock_(*clock), saved_(state), state_(state) {}
+  GenerationFile(MirroredFile file, Runtime* runtime, const State& state)
+      : file_(std::move(file)), runtime_(*runtime), saved_(state), state_(state) {}
 
   static StatusOr<State> Load(const MirroredFile& file);
   bool Save(const State& state);
 
   const MirroredFile file_;
-  const Clock& clock_;
+  Runtime& runtime_;
   // Accessed only by `RunMaintenance`.
   State saved_;
   TimePoint next_generation_time_;  // when the next generation is due

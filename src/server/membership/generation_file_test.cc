@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "base/testing/temp_dir.h"
 
 // A data directory's generation is a counter plus a random nonce. The node reports it to the
@@ -15,7 +16,7 @@ namespace {
 class GenerationFileTest : public ::testing::Test {
  protected:
   std::unique_ptr<GenerationFile> Open() {
-    auto file = GenerationFile::Open(dir_.path(), &SystemClock());
+    auto file = GenerationFile::Open(dir_.path(), &SystemRuntime());
     EXPECT_TRUE(file.ok()) << file.status();
     return file.ok() ? *std::move(file) : nullptr;
   }
@@ -65,7 +66,7 @@ TEST_F(GenerationFileTest, DetectsCorruption) {
   bytes.back() ^= 1;
   ASSERT_TRUE(WriteFileAtomically(path, bytes).ok());
   ASSERT_TRUE(WriteFileAtomically(path + ".copy", bytes).ok());
-  EXPECT_EQ(ReasonOf(GenerationFile::Open(dir_.path(), &SystemClock()).status()),
+  EXPECT_EQ(ReasonOf(GenerationFile::Open(dir_.path(), &SystemRuntime()).status()),
             Reason::kCorruption);
 }
 

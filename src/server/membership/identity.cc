@@ -6,7 +6,6 @@
 #include <sstream>
 #include <system_error>
 
-#include "base/random.h"
 #include "server/membership/mirrored_file.h"
 
 namespace vectron::server {
@@ -110,7 +109,13 @@ std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name) 
 
 bool HasIdentity(const std::string& dir) { return IdentityFile(dir).Exists(); }
 
-StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir) {
+StatusOr<Identity> LoadIdentity(const std::string& dir) {
+  const MirroredFile file = IdentityFile(dir);
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> text, file.Read());
+  return text.has_value() ? Decode(*text, file.path()) : Corruption("it is missing");
+}
+
+StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir, Runtime* runtime) {
   const MirroredFile file = IdentityFile(dir);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> text, file.Read());
   if (text.has_value()) return Decode(*text, file.path());
@@ -120,7 +125,7 @@ StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir) {
         fmt::format("{} and its copy are missing, but {}/raft exists", file.path(), dir));
   }
   Identity identity;
-  identity.store = StoreId(RandomSeed() | 1);  // never 0, which is reserved for "no store"
+  identity.store = StoreId(runtime->NewSeed() | 1);  // never 0, which is reserved for "no store"
   VECTRON_RETURN_IF_ERROR(SaveIdentity(dir, identity));
   return identity;
 }

@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "base/ids.h"
+#include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "server/membership/bootstrap.h"
 
@@ -54,9 +55,10 @@ std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name);
 std::string OriginalClusterId(std::string_view cluster_id);
 
 bool HasIdentity(const std::string& dir);
-// Reads the identity file, or creates it with a new store id if the node is new. Errors:
-// CORRUPTION, INCOMPATIBLE_FORMAT.
-StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir);
+// Reads the identity file. Errors: CORRUPTION, also if it is missing, and INCOMPATIBLE_FORMAT.
+StatusOr<Identity> LoadIdentity(const std::string& dir);
+// Like LoadIdentity, but creates the file with a new store id if the node is new.
+StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir, Runtime* runtime);
 // Writes the identity file atomically and durably.
 Status SaveIdentity(const std::string& dir, const Identity& identity);
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "base/testing/temp_dir.h"
 
 namespace vectron::server {
@@ -10,18 +11,18 @@ namespace {
 
 TEST(IdentityTest, StoreIdIsStableAndUniquePerDirectory) {
   const vectron::testing::TempDir dir;
-  const auto first = LoadOrCreateIdentity(dir.path());
+  const auto first = LoadOrCreateIdentity(dir.path(), &SystemRuntime());
   ASSERT_TRUE(first.ok()) << first.status();
   EXPECT_NE(first->store, StoreId());
   EXPECT_EQ(first->node, NodeId());
-  EXPECT_EQ(*LoadOrCreateIdentity(dir.path()), *first);
+  EXPECT_EQ(*LoadOrCreateIdentity(dir.path(), &SystemRuntime()), *first);
   const vectron::testing::TempDir other;
-  EXPECT_NE(LoadOrCreateIdentity(other.path())->store, first->store);
+  EXPECT_NE(LoadOrCreateIdentity(other.path(), &SystemRuntime())->store, first->store);
 }
 
 TEST(IdentityTest, AllFieldsRoundTrip) {
   const vectron::testing::TempDir dir;
-  Identity identity = *LoadOrCreateIdentity(dir.path());
+  Identity identity = *LoadOrCreateIdentity(dir.path(), &SystemRuntime());
   identity.node = NodeId(3);
   identity.cluster_id = "c1/copy";
   identity.address = "b:1";
@@ -33,25 +34,28 @@ TEST(IdentityTest, AllFieldsRoundTrip) {
   identity.placement_replica = ReplicaId(2);
   identity.last_seen_nodes = {{NodeId(9), StoreId(7), "c:1"}};
   ASSERT_TRUE(SaveIdentity(dir.path(), identity).ok());
-  EXPECT_EQ(*LoadOrCreateIdentity(dir.path()), identity);
+  EXPECT_EQ(*LoadOrCreateIdentity(dir.path(), &SystemRuntime()), identity);
 }
 
 TEST(IdentityTest, SurvivesDamageToEitherFileButNotToBoth) {
   const vectron::testing::TempDir dir;
-  const Identity identity = *LoadOrCreateIdentity(dir.path());
+  const Identity identity = *LoadOrCreateIdentity(dir.path(), &SystemRuntime());
   for (const char* name : {"identity", "identity.copy", "identity"}) {
     ASSERT_TRUE(WriteFileAtomically(dir.Join(name), "damaged").ok());
-    EXPECT_EQ(LoadOrCreateIdentity(dir.path()).value_or(Identity()), identity) << name;
+    EXPECT_EQ(LoadOrCreateIdentity(dir.path(), &SystemRuntime()).value_or(Identity()), identity)
+        << name;
   }
   ASSERT_TRUE(WriteFileAtomically(dir.Join("identity"), "damaged").ok());
   ASSERT_TRUE(WriteFileAtomically(dir.Join("identity.copy"), "damaged").ok());
-  EXPECT_EQ(ReasonOf(LoadOrCreateIdentity(dir.path()).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(LoadOrCreateIdentity(dir.path(), &SystemRuntime()).status()),
+            Reason::kCorruption);
 }
 
 TEST(IdentityTest, IsNotCreatedBesideAnExistingLog) {
   const vectron::testing::TempDir dir;
   ASSERT_TRUE(MakeDirectories(dir.Join("raft")).ok());
-  EXPECT_EQ(ReasonOf(LoadOrCreateIdentity(dir.path()).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(LoadOrCreateIdentity(dir.path(), &SystemRuntime()).status()),
+            Reason::kCorruption);
 }
 
 }  // namespace

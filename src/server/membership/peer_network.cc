@@ -39,7 +39,8 @@ PeerNetwork::PeerNetwork(const ServeConfig& config, std::shared_ptr<net::TlsCont
 
 PeerNetwork::~PeerNetwork() { Stop(); }
 
-StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& config,
+StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(Runtime* runtime,
+                                                          const ServeConfig& config,
                                                           const Identity& identity,
                                                           std::shared_ptr<net::TlsContext> tls) {
   std::unique_ptr<PeerNetwork> network(new PeerNetwork(config, std::move(tls)));
@@ -53,7 +54,7 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   channels.identity = network->identity_service_;
   channels.channel.connection.keepalive_interval = kPeerKeepaliveInterval;
   channels.channel.connection.keepalive_timeout = kPeerKeepaliveTimeout;
-  VECTRON_ASSIGN_OR_RETURN(network->channels_, cluster::PeerChannels::Start(channels));
+  VECTRON_ASSIGN_OR_RETURN(network->channels_, cluster::PeerChannels::Start(runtime, channels));
   cluster::PlacementClientOptions placement;
   placement.addresses = config.join;
   placement.addresses.insert(placement.addresses.end(), config.peers.begin(), config.peers.end());
@@ -87,9 +88,9 @@ Status PeerNetwork::Listen(const Identity& identity) {
   options.map_exchange = map_exchange_.get();
   options.identity = identity_service_;
   VECTRON_ASSIGN_OR_RETURN(
-      server_,
-      cluster::PeerServer::Start(
-          options, MakeProcessHello(identity, config_.peers, config_.roles, config_.versions())));
+      server_, cluster::PeerServer::Start(
+                   &channels_->runtime(), options,
+                   MakeProcessHello(identity, config_.peers, config_.roles, config_.versions())));
   return OkStatus();
 }
 
@@ -105,8 +106,8 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   // The saved list may have an old address for this node. Replace it, because another node may be
   // at that address now and must not be mistaken for this one.
   directory_.OverrideAddress(identity.node, identity.store, internal_address());
-  VECTRON_ASSIGN_OR_RETURN(transport_,
-                           cluster::RaftTransport::Start(options, {&directory_, metrics}));
+  VECTRON_ASSIGN_OR_RETURN(transport_, cluster::RaftTransport::Start(
+                                           options, {&channels_->runtime(), &directory_, metrics}));
   if (server_ != nullptr) server_->raft().Attach(transport_.get());
   return OkStatus();
 }

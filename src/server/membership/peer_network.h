@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 #include "cluster/peer/map_exchange.h"
 #include "cluster/peer/peer_channels.h"
 #include "cluster/peer/peer_directory.h"
@@ -28,7 +29,7 @@ class PeerNetwork {
   //
   // A node that has no peers listens only if ServeConfig::internal_listen_required is set. Returns
   // UNAVAILABLE if the address is in use.
-  static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
+  static StatusOr<std::unique_ptr<PeerNetwork>> Start(Runtime* runtime, const ServeConfig& config,
                                                       const Identity& identity,
                                                       std::shared_ptr<net::TlsContext> tls);
   ~PeerNetwork();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/logging.h"
+#include "base/runtime.h"
 #include "server/membership/cluster_joiner.h"
 #include "server/membership/mirrored_file.h"
 #include "storage/quarantine.h"
@@ -50,7 +51,8 @@ Status PlacementMember::Start() {
     identity_.is_bootstrapped = true;
     VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.data_dir, identity_));
   }
-  thread_ = std::make_unique<Thread>("placement-map", ThreadPriority::kNormal, [this] { Run(); });
+  thread_ = environment_.placement.runtime->StartThread("placement-map", ThreadPriority::kNormal,
+                                                        [this] { Run(); });
   return OkStatus();
 }
 
@@ -60,8 +62,7 @@ void PlacementMember::Stop() {
     is_stopped_ = true;
     changed_.NotifyAll();
   }
-  if (thread_ != nullptr) thread_->Join();
-  thread_.reset();
+  thread_.Join();
   StopMember();
 }
 

@@ -82,7 +82,7 @@ class PlacementMember {
   Status error_;                    // why the member failed
   bool is_identity_saved_ = false;  // whether the last save in RecordNodes succeeded
   std::unique_ptr<placement::Placement> member_;
-  std::unique_ptr<Thread> thread_;
+  Thread thread_;
 };
 
 }  // namespace vectron::server

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/logging.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "cluster/peer/hello.h"
 #include "cluster/peer/map_exchange.h"
@@ -30,9 +31,10 @@ constexpr std::chrono::seconds kCollectMapsTimeout{15};
 // Invokes call(node, deadline, done) for all nodes in parallel, and returns the successful
 // responses.
 template <typename Response, typename Call>
-std::map<NodeId, Response> CallNodes(const std::vector<cluster::NodeInfo>& nodes, Duration timeout,
+std::map<NodeId, Response> CallNodes(const Clock& clock,
+                                     const std::vector<cluster::NodeInfo>& nodes, Duration timeout,
                                      Call call) {
-  const Deadline deadline = SystemClock().Now() + timeout;
+  const Deadline deadline = clock.Now() + timeout;
   std::map<NodeId, std::future<StatusOr<Response>>> pending;
   for (const cluster::NodeInfo& node : nodes) {
     const auto promise = std::make_shared<std::promise<StatusOr<Response>>>();
@@ -42,7 +44,7 @@ std::map<NodeId, Response> CallNodes(const std::vector<cluster::NodeInfo>& nodes
   }
   std::map<NodeId, Response> responses;
   for (auto& [node, future] : pending) {
-    if (future.wait_for(deadline - SystemClock().Now()) != std::future_status::ready) continue;
+    if (future.wait_for(deadline - clock.Now()) != std::future_status::ready) continue;
     StatusOr<Response> response = future.get();
     if (response.ok()) responses.emplace(node, *std::move(response));
   }
@@ -53,7 +55,8 @@ std::map<NodeId, cluster::ClusterMapPtr> FetchMaps(const std::vector<cluster::No
                                                    uint64_t known_version, Duration timeout,
                                                    cluster::PeerChannels* channels) {
   return CallNodes<cluster::ClusterMapPtr>(
-      nodes, timeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
+      channels->runtime(), nodes, timeout,
+      [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
         cluster::FetchNewerMap(channels, node, known_version, deadline, std::move(done));
       });
 }
@@ -79,8 +82,8 @@ bool AreLostNodesRemoved(const placement::RecoveryInput& input) {
 // neither gets the other's map, so both recoveries are rejected.
 void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
                      placement::RecoveryInput* input) {
-  const Deadline deadline = SystemClock().Now() + kCollectMapsTimeout;
-  while (!AreLostNodesRemoved(*input) && SystemClock().Now() < deadline) {
+  const Deadline deadline = channels->Now() + kCollectMapsTimeout;
+  while (!AreLostNodesRemoved(*input) && channels->Now() < deadline) {
     const std::vector<cluster::NodeInfo> nodes = placement::NodesWithoutResponse(*input);
     if (nodes.empty()) return;
     const auto maps = FetchMaps(nodes, 0, kPeerCallTimeout, channels);
@@ -88,7 +91,7 @@ void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
       input->responded.insert(node);
       UpdateNewestMap(map, identity, &input->newest_map);
     }
-    if (maps.empty()) SleepUntil(SystemClock().Now() + kCollectMapsRetryDelay);
+    if (maps.empty()) channels->runtime().SleepFor(kCollectMapsRetryDelay);
   }
 }
 
@@ -96,7 +99,8 @@ void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoveryInput* i
   std::vector<cluster::NodeInfo> nodes = input->newest_map->nodes;
   std::erase_if(nodes, [&](const auto& info) { return !input->lost.contains(info.node); });
   const auto hellos = CallNodes<cluster::ProcessHello>(
-      nodes, kPeerCallTimeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
+      channels->runtime(), nodes, kPeerCallTimeout,
+      [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
         cluster::FetchHello(channels, node.addresses.internal, deadline, std::move(done),
                             {.store = node.store});
       });
@@ -106,9 +110,9 @@ void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoveryInput* i
 // Returns INVALID_ARGUMENT if the placement group (the Raft group that stores the cluster map)
 // still responds to GetMap. Other nodes relay the call, so this check works even if this node
 // cannot reach the group directly.
-Status CheckPlacementIsDown(cluster::PlacementApi* api) {
+Status CheckPlacementIsDown(const Clock& clock, cluster::PlacementApi* api) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
-      [api](auto done) { api->GetMap(SystemClock().Now() + kPeerCallTimeout, std::move(done)); });
+      [&](auto done) { api->GetMap(clock.Now() + kPeerCallTimeout, std::move(done)); });
   if (!map.ok()) return OkStatus();
   return InvalidArgument("the placement group has a quorum: there is nothing to recover");
 }
@@ -175,7 +179,7 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
   VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(input));
   if (replica_in_log == ReplicaId())
     return InvalidArgument("this node has no Raft log for the placement group");
-  VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(network->placement()));
+  VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(*environment.runtime, network->placement()));
   const std::string description = placement::DescribeRecovery(input);
   if (!config.accept_data_loss) {
     return InvalidArgument(

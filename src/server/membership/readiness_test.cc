@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "consensus/testing/manual_clock.h"
+#include "base/testing/manual_runtime.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::server {
@@ -75,7 +75,7 @@ class ReadinessTest : public ::testing::Test {
     return {NodeId(node), roles, {&clock_, [this] { return status_; }, placement, probe}};
   }
 
-  vectron::testing::ManualClock clock_;
+  vectron::testing::ManualRuntime clock_;
   cluster::ClusterStatus status_;
   std::set<GroupId> failing_groups_;
   int placement_calls_ = 0;

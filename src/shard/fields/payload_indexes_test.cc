@@ -9,6 +9,7 @@
 #include <set>
 
 #include "base/budget.h"
+#include "base/runtime.h"
 #include "model/payload/filter_index_options.h"
 #include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
@@ -318,7 +319,7 @@ TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {
   EXPECT_EQ(ReasonOf(shard_->Count(NonEmptyFieldFilter("a..b")).status()),
             Reason::kInvalidArgument);
   const FilterRef filter = JsonFilter(R"({"must":[{"key":"a","is_null":true}]})");
-  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  Budget expired({.clock = &SystemRuntime(), .deadline = SystemRuntime().Now()});
   const BudgetScope scope(&expired);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random_)}).ok());
   EXPECT_EQ(ReasonOf(shard_->Count(filter).status()), Reason::kDeadlineExceeded);

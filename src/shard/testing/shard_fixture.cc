@@ -9,6 +9,7 @@
 #include <variant>
 
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/testing/json_filter.h"
@@ -199,7 +200,8 @@ StatusOr<uint64_t> Model::Apply(LogIndex index, const WriteOp& op) {
 }
 
 ShardFixture::ShardFixture()
-    : background_({.name = "shard-test", .thread_count = 1, .queue_length_max = 16}) {
+    : background_(&SystemRuntime(),
+                  {.name = "shard-test", .thread_count = 1, .queue_length_max = 16}) {
   storage::SharedResources::Options resources;
   resources.env = disk_.env();
   resources_ = std::make_shared<storage::SharedResources>(resources);
@@ -224,7 +226,7 @@ ShardFixture::~ShardFixture() {
 }
 
 ShardEnvironment ShardFixture::Environment() {
-  return {.clock = &SystemClock(), .resources = resources_, .background = &background_};
+  return {.runtime = &SystemRuntime(), .resources = resources_, .background = &background_};
 }
 
 Status ShardFixture::TryStart() {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
@@ -33,7 +34,7 @@ class ClusterFixture : public ::testing::Test {
   };
 
   ClusterFixture()
-      : network_({}, &SystemClock()),
+      : network_({}, &SystemRuntime()),
         network_thread_("network", ThreadPriority::kNormal, [this] { DeliverPackets(); }) {}
   ~ClusterFixture() override {
     while (!processes_.empty()) Kill(processes_.begin()->first);
@@ -52,7 +53,7 @@ class ClusterFixture : public ::testing::Test {
     host.seed = node.value();
     ASSERT_EQ(MakeDirectories(DirOf(node)), OkStatus());
     network_.Isolate(node, false);
-    auto opened = consensus::Host::Open(host, {.clock = &SystemClock(),
+    auto opened = consensus::Host::Open(host, {.runtime = &SystemRuntime(),
                                                .transport = network_.TransportOf(node),
                                                .metrics = &process.metrics});
     ASSERT_TRUE(opened.ok()) << opened.status();
@@ -60,8 +61,8 @@ class ClusterFixture : public ::testing::Test {
     WorkerOptions options = options_;
     options.node = node;
     options.dir = DirOf(node) + "/shards";
-    auto worker =
-        Worker::Start(options, {&SystemClock(), process.host.get(), &placement_, &process.metrics});
+    auto worker = Worker::Start(
+        options, {&SystemRuntime(), process.host.get(), &placement_, &process.metrics});
     ASSERT_TRUE(worker.ok()) << worker.status();
     process.worker = *std::move(worker);
   }
@@ -102,7 +103,7 @@ class ClusterFixture : public ::testing::Test {
     const bool is_done = Eventually([&] {
       for (const auto& item : processes_) {
         Worker& worker = *item.second.worker;
-        const Deadline deadline = SystemClock().Now() + std::chrono::seconds(1);
+        const Deadline deadline = SystemRuntime().Now() + std::chrono::seconds(1);
         cluster::WriteRequest request{{shard, 1}, session, op, deadline};
         result = SyncCall<WriteResult>(
             [&](auto done) { worker.Write(std::move(request), std::move(done)); });
@@ -119,7 +120,7 @@ class ClusterFixture : public ::testing::Test {
 
   StatusOr<uint64_t> Count(NodeId node, ShardId shard, cluster::ReadOptions read = {}) {
     if (read.deadline == kNoDeadline) {
-      read.deadline = SystemClock().Now() + std::chrono::seconds(10);
+      read.deadline = SystemRuntime().Now() + std::chrono::seconds(10);
     }
     auto response = SyncCall<cluster::CountResponse>([&](auto done) {
       WorkerOf(node).Count({{shard, 1}, read}, std::move(done));

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
@@ -65,7 +66,7 @@ class WorkerFixture : public ::testing::Test {
 
   StatusOr<std::unique_ptr<Worker>> TryStart() {
     if (host_ == nullptr) host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-    return Worker::Start(options_, {&SystemClock(), host_.get(), &placement_, &metrics_});
+    return Worker::Start(options_, {&SystemRuntime(), host_.get(), &placement_, &metrics_});
   }
   void StartWorker() {
     auto worker = TryStart();
@@ -90,7 +91,7 @@ class WorkerFixture : public ::testing::Test {
     WaitReady();
   }
 
-  static Deadline DeadlineIn(Duration delay) { return SystemClock().Now() + delay; }
+  static Deadline DeadlineIn(Duration delay) { return SystemRuntime().Now() + delay; }
   // Returns the directory of the shard's only replica, for collections from Collection().
   std::string ReplicaDirOf(uint64_t shard) const {
     return options_.dir + "/shard-" + std::to_string(shard) + "-r" + std::to_string(shard + 100);

@@ -141,7 +141,7 @@ void HttpConnection::Start() {
 
 void HttpConnection::SetTimer(std::chrono::milliseconds timeout) {
   if (context_->draining.load()) timeout = std::min(timeout, context_->options.drain_io_timeout);
-  timer_->Set(SystemClock().Now() + timeout);
+  timer_->Set(context_->runtime->Now() + timeout);
 }
 
 // A connection learns of its eviction from a read. It may have none pending while a request is
@@ -245,7 +245,7 @@ void HttpConnection::ParseHeader() {
   if (error) return OnParseError(error);
   if (!ApplyBodyLimit()) return OnParseError(http::error::body_limit);
   skipped_empty_line_ = false;
-  received_at_ = context_->clock->Now();
+  received_at_ = context_->runtime->Now();
   if (!ValidateHeader()) return;
   if (const Status status = Authenticate(); !status.ok()) {
     is_head_request_ = parser_->get().method() == http::verb::head;
@@ -517,8 +517,8 @@ void HttpConnection::CloseIfIncomplete(uint64_t request) {
 void HttpConnection::BeginWrite() {
   out_written_bytes_ = 0;
   write_deadline_ =
-      context_->clock->Now() + context_->options.write_timeout *
-                                   static_cast<int64_t>(1 + out_body_.size() / kBytesPerTimeout);
+      context_->runtime->Now() + context_->options.write_timeout *
+                                     static_cast<int64_t>(1 + out_body_.size() / kBytesPerTimeout);
   WriteMore();
 }
 
@@ -526,7 +526,7 @@ void HttpConnection::WriteMore() {
   using std::chrono::milliseconds;
   if (state_ == State::kWriting) {
     const auto left =
-        std::chrono::duration_cast<milliseconds>(write_deadline_ - context_->clock->Now());
+        std::chrono::duration_cast<milliseconds>(write_deadline_ - context_->runtime->Now());
     SetTimer(std::clamp(left, milliseconds(0), context_->options.write_timeout));
   }
   const size_t head_written = std::min(out_written_bytes_, out_head_.size());
@@ -560,13 +560,13 @@ void HttpConnection::Linger() {
   // closes.
   state_ = State::kLingering;
   stream_->ShutdownSend();
-  linger_deadline_ = context_->clock->Now() + kLingerTimeMax;
+  linger_deadline_ = context_->runtime->Now() + kLingerTimeMax;
   DiscardInput();
 }
 
 void HttpConnection::DiscardInput() {
   if (input_ended_ || lingered_bytes_ > kLingerBytesMax ||
-      context_->clock->Now() > linger_deadline_) {
+      context_->runtime->Now() > linger_deadline_) {
     return Close();
   }
   buffer_.clear();

@@ -15,6 +15,7 @@
 #include "api/rest/http/server.h"
 #include "api/rest/http/types.h"
 #include "base/fair_share.h"
+#include "base/runtime.h"
 #include "net/event_loop.h"
 #include "net/stream.h"
 #include "net/timer.h"
@@ -26,12 +27,12 @@ struct HttpConnectionContext {
   // Bodies of up to this size are small in the sense of FairShare.
   static constexpr size_t kSmallBodyBytes = 64 << 10;
 
-  HttpConnectionContext(HttpServerOptions options, HttpHandler handler, const Clock* clock)
-      : options(std::move(options)), handler(std::move(handler)), clock(clock) {}
+  HttpConnectionContext(HttpServerOptions options, HttpHandler handler, Runtime* runtime)
+      : options(std::move(options)), handler(std::move(handler)), runtime(runtime) {}
 
   const HttpServerOptions options;
   const HttpHandler handler;
-  const Clock* const clock;
+  Runtime* const runtime;
   FairShare body_bytes{options.total_body_bytes_max, kSmallBodyBytes};
   FairShare response_bytes{options.total_response_bytes_max, kSmallBodyBytes};
   std::atomic<bool> draining{false};

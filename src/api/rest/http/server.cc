@@ -22,9 +22,9 @@ int ThreadCount(int requested) {
 
 }  // namespace
 
-HttpServer::HttpServer(HttpServerOptions options, HttpHandler handler, const Clock* clock)
-    : context_(
-          std::make_shared<HttpConnectionContext>(std::move(options), std::move(handler), clock)) {}
+HttpServer::HttpServer(HttpServerOptions options, HttpHandler handler, Runtime* runtime)
+    : context_(std::make_shared<HttpConnectionContext>(std::move(options), std::move(handler),
+                                                       runtime)) {}
 
 HttpServer::~HttpServer() { Stop(); }
 
@@ -36,8 +36,9 @@ Status HttpServer::Start() {
   VECTRON_CHECK(loops_.empty());
   const int count = ThreadCount(context_->options.thread_count);
   for (int i = 0; i < count; ++i) {
-    VECTRON_ASSIGN_OR_RETURN(auto loop, net::EventLoop::Start({.name = fmt::format("http-{}", i),
-                                                               .catches_exceptions = true}));
+    VECTRON_ASSIGN_OR_RETURN(
+        auto loop, net::EventLoop::Start(context_->runtime, {.name = fmt::format("http-{}", i),
+                                                             .catches_exceptions = true}));
     loops_.push_back(std::move(loop));
   }
   const auto on_accept = [this](std::unique_ptr<net::Stream> stream) {
@@ -61,7 +62,7 @@ void HttpServer::Stop() {
   if (loops_.empty()) return;
   DisableKeepAlive();
   context_->draining.store(true);
-  const TimePoint deadline = SystemClock().Now() + context_->options.drain_timeout;
+  const TimePoint deadline = context_->runtime->Now() + context_->options.drain_timeout;
   listener_.reset();
   for (const auto& loop : loops_) {
     loop->ForEachConnection([](net::Connection& connection) { connection.Drain(); });

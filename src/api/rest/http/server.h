@@ -10,8 +10,8 @@
 
 #include "api/rest/http/cors.h"
 #include "api/rest/http/types.h"
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/runtime.h"
 
 namespace vectron::net {
 class EventLoop;
@@ -85,7 +85,7 @@ struct HttpServerOptions {
 // thread.
 class HttpServer {
  public:
-  HttpServer(HttpServerOptions options, HttpHandler handler, const Clock* clock);
+  HttpServer(HttpServerOptions options, HttpHandler handler, Runtime* runtime);
   // Stops the server if it is still running.
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;

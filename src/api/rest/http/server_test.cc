@@ -12,6 +12,7 @@
 
 #include "api/rest/http/test_client.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "base/thread.h"
 #include "net/testing/certificates.h"
@@ -31,7 +32,7 @@ class HttpServerTest : public ::testing::Test {
     options.on_server_generated_response = [this](int status) { last_rejection_ = status; };
     server_ = std::make_unique<HttpServer>(
         std::move(options), [this](const HttpExchangePtr& exchange) { Handle(exchange); },
-        &SystemClock());
+        &SystemRuntime());
     ASSERT_TRUE(server_->Start().ok());
   }
 
@@ -57,7 +58,7 @@ class HttpServerTest : public ::testing::Test {
       deferred_changed_.NotifyAll();
       return;
     }
-    if (request.target == "/block") SleepUntil(SystemClock().Now() + milliseconds(600));
+    if (request.target == "/block") SystemRuntime().SleepFor(milliseconds(600));
     if (request.target == "/large") {
       return exchange->Respond({.body = std::string(32 << 20, 'x')});
     }
@@ -345,7 +346,7 @@ TEST_F(HttpServerTest, EmptyLineAfterBodyDoesNotStartRequest) {
     ASSERT_TRUE(client->Send(in_one_write ? request + "\r\n" : request));
     EXPECT_EQ(client->Read().body, "PUT /1 abc");
     ASSERT_TRUE(client->Send(in_one_write ? "" : "\r\n"));
-    SleepUntil(SystemClock().Now() + milliseconds(300));
+    SystemRuntime().SleepFor(milliseconds(300));
     EXPECT_EQ(client->Do("GET", "/2").body, "GET /2 ") << in_one_write;
     EXPECT_EQ(last_rejection_, 0);
   }
@@ -393,10 +394,10 @@ TEST_F(HttpServerTest, DetectsTimeoutThatCoincidesWithIncomingData) {
   const auto send_in_two_parts = [&](const std::string& begin, const std::string& rest) {
     auto client = Connect();
     EXPECT_TRUE(client->Send(begin));
-    SleepUntil(SystemClock().Now() + milliseconds(20));
+    SystemRuntime().SleepFor(milliseconds(20));
     auto other = Connect();
     EXPECT_TRUE(other->Send(MakeRequest("GET", "/block", "")));
-    SleepUntil(SystemClock().Now() + milliseconds(20));
+    SystemRuntime().SleepFor(milliseconds(20));
     EXPECT_TRUE(client->Send(rest));
     return client->Read().status;
   };
@@ -429,9 +430,9 @@ TEST_F(HttpServerTest, WriteTimeoutFiresWhenClientMakesNoProgress) {
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/large", "")));
   ASSERT_TRUE(client->Peek());
-  const TimePoint begin = SystemClock().Now();
+  const TimePoint begin = SystemRuntime().Now();
   WaitForConnectionsAtMost(0);
-  EXPECT_LT(SystemClock().Now() - begin, milliseconds(3'000));
+  EXPECT_LT(SystemRuntime().Now() - begin, milliseconds(3'000));
 }
 
 TEST_F(HttpServerTest, LimitsTotalSizeOfUnreadResponses) {
@@ -523,14 +524,14 @@ TEST_F(HttpServerTest, DetectsClientDisconnect) {
   const HttpExchangePtr waiting = WaitForDeferred();
   EXPECT_FALSE(*abandoned->client_disconnected());
   closing_client.reset();
-  const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
-  while (!*abandoned->client_disconnected() && SystemClock().Now() < until) {
-    SleepUntil(SystemClock().Now() + milliseconds(1));
+  const TimePoint until = SystemRuntime().Now() + std::chrono::seconds(10);
+  while (!*abandoned->client_disconnected() && SystemRuntime().Now() < until) {
+    SystemRuntime().SleepFor(milliseconds(1));
   }
   EXPECT_TRUE(*abandoned->client_disconnected());
   // A pipelined request is not mistaken for a disconnect.
   open_client->Send(MakeRequest("GET", "/next", ""));
-  SleepUntil(SystemClock().Now() + milliseconds(50));
+  SystemRuntime().SleepFor(milliseconds(50));
   EXPECT_FALSE(*waiting->client_disconnected());
   waiting->Respond({.body = "first"});
   EXPECT_EQ(open_client->Read().body, "first");
@@ -576,10 +577,10 @@ TEST_F(HttpServerTest, StopDoesNotWaitForStalledClients) {
   // The rest of this request arrives while the server is draining.
   auto late = Connect();
   ASSERT_TRUE(late->Send("GET /late HTTP/1.1\r\n"));
-  SleepUntil(SystemClock().Now() + milliseconds(50));
-  const TimePoint begin = SystemClock().Now();
+  SystemRuntime().SleepFor(milliseconds(50));
+  const TimePoint begin = SystemRuntime().Now();
   Thread stopper("stopper", ThreadPriority::kNormal, [&] { server_->Stop(); });
-  SleepUntil(begin + milliseconds(20));
+  SystemRuntime().SleepFor(milliseconds(20));
   ASSERT_TRUE(late->Send("Host: x\r\n\r\n"));
   EXPECT_EQ(late->Read().body, "GET /late ");
   stopper.Join();
@@ -629,15 +630,15 @@ TEST(HttpServerStartTest, ReportsListenErrors) {
   for (const std::string listen :
        {"", "localhost", ":80", "127.0.0.1:x", "127.0.0.1:70000", "::1", "[::1:80", "::1:80"}) {
     HttpServer server(
-        {.listen = listen}, [](const HttpExchangePtr&) {}, &SystemClock());
+        {.listen = listen}, [](const HttpExchangePtr&) {}, &SystemRuntime());
     EXPECT_EQ(ReasonOf(server.Start()), Reason::kInvalidArgument) << listen;
   }
   HttpServer first(
-      {.listen = "127.0.0.1:0"}, [](const HttpExchangePtr&) {}, &SystemClock());
+      {.listen = "127.0.0.1:0"}, [](const HttpExchangePtr&) {}, &SystemRuntime());
   ASSERT_TRUE(first.Start().ok());
   const std::string used_address = fmt::format("127.0.0.1:{}", first.port());
   HttpServer second(
-      {.listen = used_address}, [](const HttpExchangePtr&) {}, &SystemClock());
+      {.listen = used_address}, [](const HttpExchangePtr&) {}, &SystemRuntime());
   const Status status = second.Start();
   EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
   EXPECT_THAT(std::string(status.message()), HasSubstr("cannot listen on " + used_address));

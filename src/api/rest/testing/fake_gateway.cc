@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/json_object.h"
+#include "base/runtime.h"
 #include "gateway/cluster_change.h"
 #include "gateway/query/distance_matrix.h"
 #include "gateway/query/query_dispatch.h"
@@ -52,7 +53,7 @@ struct FakeGateway::CollectionIdSets final : IdSetLookup {
   const Collection& collection;
 };
 
-FakeGateway::FakeGateway() : pool_({.name = "fake", .thread_count = 1}) {}
+FakeGateway::FakeGateway() : pool_(&SystemRuntime(), {.name = "fake", .thread_count = 1}) {}
 
 FakeGateway::~FakeGateway() { UnblockResponses(); }
 
@@ -442,8 +443,8 @@ void FakeGateway::Aggregate(std::string collection, AggregationQuery query, gate
 void FakeGateway::Query(std::string collection, std::vector<gateway::QueryTree> queries,
                         Select select, gateway::RequestOptions options,
                         Callback<gateway::SearchResult> done) {
-  gateway::RunQueries(this, Limits{}, std::move(collection), std::move(queries), std::move(select),
-                      std::move(options), std::move(done));
+  gateway::RunQueries(this, &SystemRuntime(), Limits{}, std::move(collection), std::move(queries),
+                      std::move(select), std::move(options), std::move(done));
 }
 
 void FakeGateway::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,

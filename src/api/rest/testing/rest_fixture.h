@@ -11,8 +11,8 @@
 #include "api/rest/http/test_client.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/testing/fake_gateway.h"
-#include "base/clock.h"
 #include "base/metrics.h"
+#include "base/runtime.h"
 
 namespace vectron::api::rest {
 
@@ -27,7 +27,7 @@ class RestFixture : public ::testing::Test {
 
   void Start(RestOptions options) {
     options.http.listen = "127.0.0.1:0";
-    server_ = std::make_unique<RestServer>(options, &access_, &registry_, &SystemClock());
+    server_ = std::make_unique<RestServer>(options, &access_, &registry_, &SystemRuntime());
     ASSERT_TRUE(server_->Start().ok());
     client_ = std::make_unique<TestClient>(server_->port());
   }
@@ -90,7 +90,7 @@ class RestFixture : public ::testing::Test {
 
   MetricsRegistry registry_;
   FakeGateway gateway_;
-  auth::AccessControl access_{{.gateway = &gateway_, .clock = &SystemClock()}};
+  auth::AccessControl access_{{.gateway = &gateway_, .clock = &SystemRuntime()}};
   std::unique_ptr<RestServer> server_;
   std::unique_ptr<TestClient> client_;
 };

@@ -11,6 +11,7 @@
 
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "base/testing/temp_dir.h"
 #include "cluster/raft/raft_service.h"
 #include "cluster/raft/testing/snapshot_dir.h"
@@ -108,7 +109,8 @@ class TestProcess {
     receiver.dir = temp_dir_.path();
     // Effectively disable the keepalive timeout. Tests that need it override this.
     options.link.keepalive_timeout = std::chrono::minutes(10);
-    auto started = net::GrpcServer::Start({.listen = listen}, {&service_, options.identity.get()});
+    auto started = net::GrpcServer::Start(&SystemRuntime(), {.listen = listen},
+                                          {&service_, options.identity.get()});
     VECTRON_CHECK_OK(started);
     server_ = *std::move(started);
   }
@@ -116,7 +118,8 @@ class TestProcess {
 
   void Start() {
     options.identity->SetSelf({"", options.self.id.store, ""});
-    auto started = cluster::RaftTransport::Start(options, {&directory, &metrics_});
+    auto started =
+        cluster::RaftTransport::Start(options, {&SystemRuntime(), &directory, &metrics_});
     VECTRON_CHECK_OK(started);
     transport = *std::move(started);
     transport->SetReceiver(&receiver);
@@ -153,7 +156,7 @@ class TestProcess {
     size_t count = before;
     for (; count == before; count = other->receiver.WaitForMessages(self, 0).size()) {
       Send(to, {"probe"});
-      SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+      SystemRuntime().SleepFor(std::chrono::milliseconds(1));
     }
     Send(to, {"last probe"});
     while (other->receiver.WaitForMessages(self, count).back().bytes != "last probe") ++count;

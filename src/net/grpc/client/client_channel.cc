@@ -60,7 +60,7 @@ void ClientChannel::StartOnLoop(std::shared_ptr<ClientCall> call) {
 }
 
 Status ClientChannel::ConnectForCall() {
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = loop_.Now();
   MutexLock lock(mutex_);
   const bool failed_recently = !failure_.ok() && now - failed_at_ < options_.fail_fast_duration;
   const bool is_retry_due = !failed_recently || now - failed_at_ >= options_.retry_delay;
@@ -76,7 +76,7 @@ bool ClientChannel::CheckHealth() {
   {
     MutexLock lock(mutex_);
     if (failure_.ok()) return true;
-    const bool is_retry_due = SystemClock().Now() - failed_at_ >= options_.retry_delay;
+    const bool is_retry_due = loop_.Now() - failed_at_ >= options_.retry_delay;
     if (is_closed_ || !is_retry_due || std::exchange(is_connecting_, true)) return false;
   }
   PostConnect();
@@ -104,16 +104,15 @@ void ClientChannel::PostConnect() {
 
 void ClientChannel::Connect() {
   if (is_closed_) return;
-  options_.resolver->Refresh(host_port_.host);
-  attempt_ =
-      ConnectAttempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
+  options_.resolver->Refresh(&loop_.runtime(), host_port_.host);
+  attempt_ = ConnectAttempt{.lookup_deadline = loop_.Now() + options_.connection.connect_timeout};
   AdvanceAttempt();
   if (!std::exchange(is_sweeping_, true)) SweepWaitingCalls();
 }
 
 void ClientChannel::AdvanceAttempt() {
   if (!attempt_.has_value()) return;
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = loop_.Now();
   const Resolver::Candidates candidates = options_.resolver->Find(host_port_.host);
   for (const std::string& ip : candidates.ips) {
     if (!attempt_->pending.empty() && now < attempt_->next_dial) return;
@@ -133,7 +132,7 @@ void ClientChannel::AdvanceAttempt() {
 }
 
 void ClientChannel::Dial(const std::string& ip) {
-  attempt_->next_dial = SystemClock().Now() + kDialStagger;
+  attempt_->next_dial = loop_.Now() + kDialStagger;
   auto connection =
       std::make_shared<ClientConnection>(options_.connection, &loop_, weak_from_this());
   connection->Connect(host_port_, ip);
@@ -167,7 +166,7 @@ void ClientChannel::OnReady(const ConnectionPtr& connection) {
   if (handshake == nullptr) return OnVerified(connection, OkStatus());
   const auto call = std::make_shared<UnaryClientCall>(
       ClientCall::Options{.method = handshake->method(),
-                          .deadline = SystemClock().Now() + options_.connection.connect_timeout},
+                          .deadline = loop_.Now() + options_.connection.connect_timeout},
       handshake->Request(connection->LocalIp()),
       [self = shared_from_this(), connection, handshake, ip = attempt_->pending[connection]](
           const CallOutcome& outcome, std::string bytes) {
@@ -209,7 +208,7 @@ void ClientChannel::OnClosed(const ConnectionPtr& connection, const Status& caus
   if (!connection->keepalive_failed()) return;
   MutexLock lock(mutex_);
   failure_ = cause;
-  failed_at_ = SystemClock().Now();
+  failed_at_ = loop_.Now();
 }
 
 void ClientChannel::OnFailed(const Status& cause) {
@@ -217,14 +216,14 @@ void ClientChannel::OnFailed(const Status& cause) {
     MutexLock lock(mutex_);
     is_connecting_ = false;
     failure_ = cause;
-    failed_at_ = SystemClock().Now();
+    failed_at_ = loop_.Now();
   }
   for (const auto& call : std::exchange(waiting_calls_, {})) call->OnEnd(NotSent(cause));
 }
 
 void ClientChannel::SweepWaitingCalls() {
   AdvanceAttempt();
-  const TimePoint now = SystemClock().Now();
+  const TimePoint now = loop_.Now();
   std::vector<std::pair<std::shared_ptr<ClientCall>, GrpcStatus>> expired;
   {
     MutexLock lock(mutex_);

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/testing/eventually.h"
 #include "net/grpc/client/client_loop.h"
@@ -89,7 +90,7 @@ struct CallResult {
 class ClientChannelTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    auto loop = ClientLoop::Start({.name = "client"});
+    auto loop = ClientLoop::Start(&SystemRuntime(), {.name = "client"});
     ASSERT_TRUE(loop.ok()) << loop.status();
     loop_ = *std::move(loop);
     StartServer("127.0.0.1:0");
@@ -97,7 +98,8 @@ class ClientChannelTest : public ::testing::Test {
   }
 
   void StartServer(const std::string& listen) {
-    auto server = GrpcServer::Start({.listen = listen, .thread_count = 2}, {&echo_});
+    auto server =
+        GrpcServer::Start(&SystemRuntime(), {.listen = listen, .thread_count = 2}, {&echo_});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
   }
@@ -139,7 +141,7 @@ class ClientChannelTest : public ::testing::Test {
 
 TEST_F(ClientChannelTest, CompletesSmallAndLargeCallsFromManyThreads) {
   const auto channel = MakeChannel(address_);
-  RunInParallel("caller", 4, [&](int caller) {
+  SystemRuntime().RunInParallel("caller", 4, [&](int caller) {
     for (int i = 0; i < 100; ++i) {
       const size_t bytes = i % 10 == 0 ? 3'000'000 : static_cast<size_t>(i);
       const std::string text(bytes, static_cast<char>('a' + caller));
@@ -189,11 +191,11 @@ TEST_F(ClientChannelTest, ResolvesHostNames) {
 
 TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   const auto channel = MakeChannel(address_);
-  const TimePoint begin = SystemClock().Now();
+  const TimePoint begin = SystemRuntime().Now();
   CallResult result = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
   EXPECT_EQ(result.outcome.status.code, absl::StatusCode::kDeadlineExceeded);
   EXPECT_TRUE(result.outcome.maybe_processed);
-  EXPECT_GE(SystemClock().Now() - begin, milliseconds(30));
+  EXPECT_GE(SystemRuntime().Now() - begin, milliseconds(30));
 
   const std::atomic<bool> cancelled{true};
   result = Call(channel, "hold", {.cancelled = &cancelled});
@@ -208,7 +210,7 @@ TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenProcessed) {
   Call(channel, "connects");
   const CallResult broken = [&] {
     Thread breaker("breaker", ThreadPriority::kNormal, [&] {
-      while (echo_.held_count_ == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
+      while (echo_.held_count_ == 0) SystemRuntime().SleepFor(milliseconds(1));
       proxy.DropConnections();
     });
     CallResult result = Call(channel, "hold");
@@ -242,9 +244,9 @@ TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
   // After a failed connect, calls fail without waiting for the next attempt.
   EXPECT_FALSE(Call(channel, "three").outcome.status.ok());
   StartServer(address_);
-  const TimePoint restarted_at = SystemClock().Now();
+  const TimePoint restarted_at = SystemRuntime().Now();
   while (!Call(channel, "four").outcome.status.ok()) {
-    ASSERT_LT(SystemClock().Now() - restarted_at, seconds(10));
+    ASSERT_LT(SystemRuntime().Now() - restarted_at, seconds(10));
   }
 }
 
@@ -269,14 +271,14 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   EXPECT_THAT(stalled.outcome.status.message, HasSubstr("timed out while connecting"));
   EXPECT_FALSE(stalled.outcome.maybe_processed);
   // A call that waits for a connection still observes its own deadline.
-  const CallResult late =
-      Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
+  const CallResult late = Call(MakeChannel(proxy.address()), "x",
+                               {.deadline = SystemRuntime().Now() + milliseconds(5)});
   EXPECT_EQ(late.outcome.status.code, absl::StatusCode::kDeadlineExceeded);
 
   proxy.Unstall();
-  const TimePoint resumed_at = SystemClock().Now();
+  const TimePoint resumed_at = SystemRuntime().Now();
   while (!Call(channel, "five").outcome.status.ok()) {
-    ASSERT_LT(SystemClock().Now() - resumed_at, seconds(20));
+    ASSERT_LT(SystemRuntime().Now() - resumed_at, seconds(20));
   }
 }
 
@@ -315,7 +317,8 @@ TEST_P(HighPriorityClientTest, DoesNotQueueBehindOtherCalls) {
     changed.NotifyAll();
     while (!is_finished) changed.Wait(mutex);
   });
-  const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0",
+  const auto server = *GrpcServer::Start(&SystemRuntime(),
+                                         {.listen = "127.0.0.1:0",
                                           .thread_count = 1,
                                           .high_priority_services = {&echo_},
                                           .tls = options.connection.tls},
@@ -351,6 +354,7 @@ class TlsChannelTest : public ClientChannelTest {
                       milliseconds handshake_timeout = seconds(60)) {
     tls_ = *TlsContext::Make(credentials);
     server_ = *GrpcServer::Start(
+        &SystemRuntime(),
         {.listen = "127.0.0.1:0", .handshake_timeout = handshake_timeout, .tls = tls_}, {&echo_});
   }
   std::shared_ptr<ClientChannel> TlsChannel(const TlsCredentials& credentials,
@@ -376,7 +380,7 @@ class TlsChannelTest : public ClientChannelTest {
 TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
   StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"));
   const auto channel = TlsChannel(trusted_ca_.TrustOnlyCredentials());
-  RunInParallel("caller", 3, [&](int caller) {
+  SystemRuntime().RunInParallel("caller", 3, [&](int caller) {
     for (const size_t bytes : {0, 10, 20'000, 5'000'000}) {
       const std::string text(bytes, static_cast<char>('a' + caller));
       const CallResult result = Call(channel, text);

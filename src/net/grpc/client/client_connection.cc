@@ -31,7 +31,7 @@ ClientConnection::ClientConnection(const ClientConnectionOptions& options, Event
     : Http2Transport(loop, std::make_unique<Stream>(loop)),
       options_(options),
       owner_(std::move(owner)),
-      opened_at_(SystemClock().Now()),
+      opened_at_(loop->Now()),
       session_(options.address, {.is_high_priority = options.is_high_priority,
                                  .uses_tls = options.tls != nullptr,
                                  .api_key = options.api_key}),
@@ -127,7 +127,7 @@ bool ClientConnection::CheckKeepalive(TimePoint now) {
     last_received_at_ = now;
     ping_outstanding_ = false;
   }
-  const TimePoint actual_now = SystemClock().Now();
+  const TimePoint actual_now = loop().Now();
   if (actual_now - now > kStallThreshold) pinged_at_ = actual_now;
   if (!session_.has_calls() && !options_.keepalive_without_calls) return true;
   if (ping_outstanding_) return !IsPingOverdue(now);

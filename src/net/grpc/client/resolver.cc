@@ -1,6 +1,6 @@
 #include "net/grpc/client/resolver.h"
 
-#include "base/detached_thread.h"
+#include <system_error>
 
 namespace vectron::net {
 namespace {
@@ -12,21 +12,28 @@ constexpr size_t kHostBytesMax = 255;
 
 }  // namespace
 
-void Resolver::Refresh(const std::string& host) {
+void Resolver::Refresh(Runtime* runtime, const std::string& host) {
   if (IsIpAddress(host)) return;
   MutexLock lock(mutex_);
   Entry& entry = hosts_[host];
-  if (entry.dns.is_lookup_pending || SystemClock().Now() < entry.next_lookup) return;
-  entry.dns.is_lookup_pending = RunDetached([weak = weak_from_this(), look_up = look_up_, host] {
+  if (entry.dns.is_lookup_pending || runtime->Now() < entry.next_lookup) return;
+  const auto lookup = [weak = weak_from_this(), look_up = look_up_, runtime, host] {
     auto ips = look_up(host);
-    if (const auto self = weak.lock()) self->OnLookup(host, std::move(ips));
-  });
+    if (const auto self = weak.lock()) self->OnLookup(host, runtime->Now(), std::move(ips));
+  };
+  try {
+    runtime->StartThread("dns", ThreadPriority::kNormal, lookup).Detach();
+    entry.dns.is_lookup_pending = true;
+  } catch (const std::system_error&) {
+    // No thread is available. The next connection attempt tries again.
+  }
 }
 
-void Resolver::OnLookup(const std::string& host, StatusOr<std::vector<std::string>> ips) {
+void Resolver::OnLookup(const std::string& host, TimePoint now,
+                        StatusOr<std::vector<std::string>> ips) {
   MutexLock lock(mutex_);
   Entry& entry = hosts_[host];
-  entry.next_lookup = SystemClock().Now() + kLookupInterval;
+  entry.next_lookup = now + kLookupInterval;
   entry.dns.is_lookup_pending = false;
   entry.dns.lookup_status = ips.status();
   if (ips.ok()) entry.dns.ips = *std::move(ips);

@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/runtime.h"
 #include "net/dns.h"
 
 namespace vectron::net {
@@ -38,7 +38,7 @@ class Resolver : public std::enable_shared_from_this<Resolver> {
 
   // Starts a DNS lookup unless one is pending or has just finished. Each host gets its own thread,
   // so a slow name does not delay the others.
-  void Refresh(const std::string& host);
+  void Refresh(Runtime* runtime, const std::string& host);
   Candidates Find(const std::string& host) const;
 
   // Records `ip` as an address of `host`. One address is kept per host and source, so this replaces
@@ -55,7 +55,7 @@ class Resolver : public std::enable_shared_from_this<Resolver> {
     TimePoint next_lookup;
   };
 
-  void OnLookup(const std::string& host, StatusOr<std::vector<std::string>> ips);
+  void OnLookup(const std::string& host, TimePoint now, StatusOr<std::vector<std::string>> ips);
 
   const LookUp look_up_;
   mutable Mutex mutex_;

@@ -3,30 +3,33 @@
 #include <functional>
 #include <string>
 
-#include "base/clock.h"
 #include "base/mutex.h"
-#include "base/thread.h"
+#include "base/runtime.h"
 
-namespace vectron::backup {
+namespace vectron {
 
 // Runs a task repeatedly on a dedicated thread, waiting `period` between runs. The task may block.
 class PeriodicTask {
  public:
-  enum class FirstRun { kAfterPeriod, kNow };
+  struct Options {
+    std::string name;
+    Duration period;
+    bool runs_at_start = false;  // Otherwise the first run is after one period.
+    ThreadPriority priority = ThreadPriority::kNormal;
+  };
 
-  PeriodicTask(const std::string& name, Duration period, std::function<void()> task,
-               FirstRun first_run = FirstRun::kAfterPeriod);
+  PeriodicTask(Runtime* runtime, const Options& options, std::function<void()> task);
   // Stops the thread. If the task is running, waits for it to return.
   ~PeriodicTask();
 
  private:
   // Waits for `period`. Returns false if the task should stop.
-  bool WaitForNextRun(Duration period);
+  bool WaitForNextRun(const Clock& clock, Duration period);
 
   Mutex mutex_;
   CondVar wake_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  Thread thread_;  // Declared last because it uses the other members.
+  Thread thread_;
 };
 
-}  // namespace vectron::backup
+}  // namespace vectron
