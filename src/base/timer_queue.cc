@@ -1,16 +1,16 @@
 #include "base/timer_queue.h"
 
-#include <algorithm>
 #include <utility>
 
 namespace vectron {
 
-TimerQueue::TimerQueue(const std::string& name, const Clock& clock)
-    : clock_(clock), thread_(name, ThreadPriority::kNormal, [this] { Run(); }) {}
+TimerQueue::TimerQueue(Runtime* runtime, const std::string& name)
+    : clock_(*runtime),
+      thread_(runtime->StartThread(name, ThreadPriority::kNormal, [this] { Run(); })) {}
 
 TimerQueue::~TimerQueue() { Stop(); }
 
-TimerQueue::TimerId TimerQueue::RunAt(TimePoint when, std::function<void()> task) {
+TimerQueue::TimerId TimerQueue::RunAt(TimePoint when, Task task) {
   bool is_first = false;
   TimerId id = 0;
   {
@@ -25,13 +25,13 @@ TimerQueue::TimerId TimerQueue::RunAt(TimePoint when, std::function<void()> task
   return id;
 }
 
-TimerQueue::TimerId TimerQueue::RunAfter(Duration delay, std::function<void()> task) {
+TimerQueue::TimerId TimerQueue::RunAfter(Duration delay, Task task) {
   return RunAt(clock_.Now() + delay, std::move(task));
 }
 
 bool TimerQueue::Cancel(TimerId id) {
   // Destroyed after the lock is released, because destroying its captures may run arbitrary code.
-  std::function<void()> dropped;
+  Task dropped;
   MutexLock lock(mutex_);
   const auto time = times_.find(id);
   if (time == times_.end()) return false;
@@ -43,7 +43,7 @@ bool TimerQueue::Cancel(TimerId id) {
 }
 
 void TimerQueue::Stop() {
-  std::map<Key, std::function<void()>> dropped;
+  std::map<Key, Task> dropped;
   {
     MutexLock lock(mutex_);
     stopping_ = true;
@@ -54,19 +54,22 @@ void TimerQueue::Stop() {
   thread_.Join();
 }
 
+bool TimerQueue::is_stopped() const {
+  MutexLock lock(mutex_);
+  return stopping_;
+}
+
 void TimerQueue::Run() {
   for (;;) {
-    std::function<void()> task;
+    Task task;
     {
       MutexLock lock(mutex_);
       while (!stopping_) {
         if (tasks_.empty()) {
           wake_.Wait(mutex_);
-          continue;
+        } else if (!wake_.WaitUntil(mutex_, clock_, tasks_.begin()->first.when)) {
+          break;
         }
-        const Duration wait = tasks_.begin()->first.when - clock_.Now();
-        if (wait <= Duration::zero()) break;
-        wake_.WaitFor(mutex_, std::min<Duration>(wait, std::chrono::hours(1)));
       }
       if (stopping_) return;
       const auto first = tasks_.begin();

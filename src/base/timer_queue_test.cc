@@ -2,7 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include <future>
 #include <vector>
+
+#include "base/runtime.h"
 
 namespace vectron {
 namespace {
@@ -35,19 +38,19 @@ class Trace {
 
 TEST(TimerQueueTest, RunsTasksInTimeOrder) {
   Trace trace;
-  TimerQueue timers("test-timers", SystemClock());
-  const TimePoint now = SystemClock().Now();
+  TimerQueue timers(&SystemRuntime(), "test-timers");
+  const TimePoint now = SystemRuntime().Now();
   timers.RunAt(now + milliseconds(30), [&] { trace.Add(3); });
   timers.RunAt(now + milliseconds(10), [&] { trace.Add(1); });
   timers.RunAt(now + milliseconds(10), [&] { trace.Add(2); });
   timers.RunAt(now - milliseconds(10), [&] { trace.Add(0); });
   EXPECT_EQ(trace.WaitFor(4), (std::vector<int>{0, 1, 2, 3}));
-  EXPECT_GE(SystemClock().Now(), now + milliseconds(30));
+  EXPECT_GE(SystemRuntime().Now(), now + milliseconds(30));
 }
 
 TEST(TimerQueueTest, TasksDoNotRunAfterCancelOrStop) {
   Trace trace;
-  TimerQueue timers("test-timers", SystemClock());
+  TimerQueue timers(&SystemRuntime(), "test-timers");
   const auto id = timers.RunAfter(milliseconds(5), [&] { trace.Add(1); });
   EXPECT_TRUE(timers.Cancel(id));
   EXPECT_FALSE(timers.Cancel(id));
@@ -59,9 +62,23 @@ TEST(TimerQueueTest, TasksDoNotRunAfterCancelOrStop) {
   EXPECT_EQ(trace.Count(), 1u);
 }
 
+TEST(TimerQueueTest, UrgentTasksOvertakeOthersAndKeepTheirOwnOrder) {
+  std::vector<int> order;
+  std::promise<void> finished;
+  TimerQueue timers(&SystemRuntime(), "test-timers");
+  timers.Post([&] {
+    timers.Post([&] { order.push_back(3); });
+    timers.PostUrgent([&] { order.push_back(1); });
+    timers.PostUrgent([&] { order.push_back(2); });
+    timers.Post([&] { finished.set_value(); });
+  });
+  finished.get_future().wait();
+  EXPECT_EQ(order, (std::vector<int>{1, 2, 3}));
+}
+
 TEST(TimerQueueTest, TasksMayAddTasks) {
   Trace trace;
-  TimerQueue timers("test-timers", SystemClock());
+  TimerQueue timers(&SystemRuntime(), "test-timers");
   timers.RunAfter(milliseconds(0),
                   [&] { timers.RunAfter(milliseconds(0), [&] { trace.Add(1); }); });
   EXPECT_EQ(trace.WaitFor(1), std::vector<int>{1});

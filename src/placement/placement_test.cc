@@ -6,6 +6,7 @@
 #include <future>
 
 #include "base/atomic_file.h"
+#include "base/runtime.h"
 #include "cluster/testing/admin_request.h"
 #include "placement/catalog_machine.h"
 #include "placement/testing/placement_fixture.h"
@@ -265,7 +266,7 @@ TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
   StartProcess();
   const Deadline deadline = DeadlineAfter(seconds(30));
   while (Map()->collections.at("a").pending_change_scope != FenceScope::kNone) {
-    ASSERT_LT(SystemClock().Now(), deadline);
+    ASSERT_LT(SystemRuntime().Now(), deadline);
     std::this_thread::yield();
   }
   EXPECT_GT(Map()->collections.at("a").fence_version(), 0u);
@@ -391,7 +392,7 @@ TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
       [&](auto done) { placement_->GetMap(DeadlineAfter(milliseconds(100)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Heartbeat({NodeId(1), 0, {}}).status()), Reason::kNotLeader);
-  auto created = StartCreate(Config("a"));
+  auto created = SendCreate(Config("a"));
   EXPECT_EQ(created.wait_for(milliseconds(100)), std::future_status::timeout);
   host_->SetIsLeader(kPlacementGroup, true);
   HeartbeatAsLeader(NodeId(1));
@@ -520,6 +521,23 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
   }
 }
 
+TEST_F(PlacementTest, HeartbeatsAndMapReadsDoNotQueueBehindPlanning) {
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  slow_host().HoldNextResponse();  // blocks the driver's executor
+  std::vector<std::string> responses;
+  std::promise<void> planned;
+  placement_->GetStatus(DeadlineAfter(seconds(10)), [&](const auto&) {
+    responses.push_back("status");
+    planned.set_value();
+  });
+  placement_->Heartbeat({NodeId(1), 0, {}}, [&](const auto&) { responses.push_back("heartbeat"); });
+  EXPECT_EQ(Map()->nodes.size(), 1u);
+  slow_host().Release();
+  planned.get_future().wait();
+  placement_->Stop();
+  EXPECT_EQ(responses, (std::vector<std::string>{"heartbeat", "status"}));
+}
+
 TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   placement_->Stop();
@@ -529,7 +547,8 @@ TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
   content->back() ^= 1;
   ASSERT_TRUE(WriteFileAtomically(dir_ + "/catalog", *content).ok());
   host_ = MakeHost();
-  const auto placement = Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get()});
+  const auto placement =
+      Placement::Start(options_, {&SystemRuntime(), host_.get(), metrics_.get()});
   EXPECT_EQ(ReasonOf(placement.status()), Reason::kCorruption);
   EXPECT_NE(placement.status().message().find(dir_), absl::string_view::npos);
 }
@@ -561,7 +580,7 @@ TEST_F(PlacementTest, CheckpointOfAnotherFormatIsRejected) {
   ASSERT_TRUE(payload.ok()) << payload.status();
   ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, 2, *payload)).ok());
   host_ = std::make_unique<SlowHost>(NodeId(1), disk_);
-  const auto newer = Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get()});
+  const auto newer = Placement::Start(options_, {&SystemRuntime(), host_.get(), metrics_.get()});
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);
 }
 
@@ -639,6 +658,7 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
 TEST_F(PlacementTest, StateMachineCheckpointsAutomatically) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
+  options.runtime = &SystemRuntime();
   options.checkpoint_entries = 8;
   auto machine = *CatalogMachine::Open(options);
   for (uint64_t i = 1; i <= 100; ++i) {

@@ -8,6 +8,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
 #include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
@@ -58,20 +59,24 @@ Status CheckLostNodes(const RecoveryInput& input) {
       "then remove the lost nodes with `vectron admin remove-worker`");
 }
 
-StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string& dir) {
+StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string& dir,
+                                                              Runtime* runtime) {
   std::error_code error;
   if (!std::filesystem::exists(dir, error)) return Corruption(fmt::format("{} is missing", dir));
-  return CatalogMachine::Open({.dir = dir});
+  return CatalogMachine::Open({.dir = dir, .runtime = runtime});
 }
 
 // Proposes `command`, with retries, because the surviving replica must first elect itself leader
 // and replay its log. Retrying is safe because the command is idempotent.
-Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, GroupClient* client) {
+Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, TimerQueue* executor,
+                       GroupClient* client) {
   Status status;
   for (int attempt = 0; attempt < kRecoveryAttemptsMax; ++attempt) {
     status = SyncCall<CommandResult>([&](Callback<CommandResult> done) {
-               client->Propose({clock.WallTimeMs(), command}, clock.Now() + kRecoveryAttemptTimeout,
-                               std::move(done));
+               executor->Post([&command, &clock, client, done = std::move(done)]() mutable {
+                 client->Propose({clock.WallTimeMs(), command},
+                                 clock.Now() + kRecoveryAttemptTimeout, std::move(done));
+               });
              }).status();
     if (status.ok()) break;
   }
@@ -147,27 +152,26 @@ std::string DescribeRecovery(const RecoveryInput& input) {
 }
 
 StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir) {
-  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine, OpenExistingCatalog(dir));
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
+                           OpenExistingCatalog(dir, /*runtime=*/nullptr));
   return machine->Map();
 }
 
 Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment) {
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
-                           OpenExistingCatalog(options.dir));
+                           OpenExistingCatalog(options.dir, environment.runtime));
   // Start only the Raft group, without the rest of the placement driver, so that no cluster map is
   // published and no replica is moved on the basis of the old catalog.
   VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
       {.group = kPlacementGroup, .self = command.member.replica, .recovered_from = options.self},
       machine));
-  TimerQueue timers("recovery", *environment.clock);
-  const auto client = std::make_shared<GroupClient>(
-      GroupClient::Environment{environment.clock, environment.host, &timers, machine, options.node},
-      options.seed | 1);
-  Status status = ProposeRecovery(command, *environment.clock, client.get());
-  client->Stop();
+  const auto executor = std::make_shared<TimerQueue>(environment.runtime, "recovery");
+  GroupClient client({environment.runtime, environment.host, executor, machine, options.node});
+  Status status = ProposeRecovery(command, *environment.runtime, executor.get(), &client);
+  executor->Stop();
+  client.Stop();
   status.Update(environment.host->StopGroup(kPlacementGroup));
-  timers.Stop();
   return status.ok() ? machine->WriteCheckpoint() : status;
 }
 

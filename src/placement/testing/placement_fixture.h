@@ -8,7 +8,9 @@
 #include <string>
 #include <utility>
 
+#include "base/runtime.h"
 #include "base/sync_call.h"
+#include "base/testing/eventually.h"
 #include "base/thread.h"
 #include "consensus/testing/fake_host.h"
 #include "placement/placement.h"
@@ -38,7 +40,7 @@ inline cluster::ReplicaReport LeaderReport(ShardId shard, ReplicaId replica) {
           .stats = {}};
 }
 
-inline Deadline DeadlineAfter(Duration delay) { return SystemClock().Now() + delay; }
+inline Deadline DeadlineAfter(Duration delay) { return SystemRuntime().Now() + delay; }
 
 // A single member of the placement driver, on a fake Raft host whose disk survives restarts.
 class PlacementFixture : public ::testing::Test {
@@ -61,11 +63,10 @@ class PlacementFixture : public ::testing::Test {
     return std::make_unique<consensus::FakeHost>(NodeId(1), disk_);
   }
   void StartProcess() {
-    ++options_.seed;
     metrics_ = std::make_unique<MetricsRegistry>();
     host_ = MakeHost();
-    auto placement =
-        Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get(), fetch_store_id_});
+    auto placement = Placement::Start(
+        options_, {&SystemRuntime(), host_.get(), metrics_.get(), fetch_store_id_});
     ASSERT_TRUE(placement.ok()) << placement.status();
     placement_ = *std::move(placement);
   }
@@ -81,12 +82,19 @@ class PlacementFixture : public ::testing::Test {
       placement_->CreateCollection({config}, DeadlineAfter(timeout), std::move(done));
     });
   }
-  std::future<StatusOr<cluster::CollectionInfo>> StartCreate(
+  std::future<StatusOr<cluster::CollectionInfo>> SendCreate(
       CollectionConfig config, Duration timeout = std::chrono::seconds(10)) {
     auto promise = std::make_shared<std::promise<StatusOr<cluster::CollectionInfo>>>();
     placement_->CreateCollection({std::move(config)}, DeadlineAfter(timeout),
                                  [promise](auto info) { promise->set_value(std::move(info)); });
     return promise->get_future();
+  }
+  // Returns once the collection is in the map, without waiting for its shards to have leaders.
+  std::future<StatusOr<cluster::CollectionInfo>> StartCreate(
+      const CollectionConfig& config, Duration timeout = std::chrono::seconds(10)) {
+    auto created = SendCreate(config, timeout);
+    EXPECT_TRUE(Eventually([&] { return Map()->collections.contains(config.name); }));
+    return created;
   }
   StatusOr<bool> Drop(const std::string& name) {
     return SyncCall<bool>([&](auto done) {
