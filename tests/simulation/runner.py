@@ -3,6 +3,7 @@
 import collections
 import ctypes
 import functools
+import itertools
 import multiprocessing
 import os
 import pathlib
@@ -39,9 +40,12 @@ def run_seeds(build, seeds, job_count, traces, planted_bug=""):
         print("cannot turn off address randomization; seeds may not repeat", file=sys.stderr)
     _, file_count_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (file_count_max, file_count_max))
+    cores = multiprocessing.SimpleQueue()
+    for core in itertools.islice(itertools.cycle(os.sched_getaffinity(0)), job_count):
+        cores.put(core if job_count > 1 else ctypes.CDLL(None).sched_getcpu())
     with (
         tempfile.TemporaryDirectory(prefix="vectron-", dir="/dev/shm") as scratch,
-        multiprocessing.Pool(job_count, _start_worker) as pool,
+        multiprocessing.Pool(job_count, _start_worker, [cores]) as pool,
     ):
         run = functools.partial(
             _run_seed, build.resolve(), scratch, traces, len(seeds) == 1, planted_bug
@@ -49,16 +53,15 @@ def run_seeds(build, seeds, job_count, traces, planted_bug=""):
         yield from pool.imap(run, seeds)
 
 
-def _start_worker():
+def _start_worker(cores):
+    # Only one thread of a cluster runs at a time, and switching is fastest within a core.
+    os.sched_setaffinity(0, {cores.get()})
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # so that the cluster is closed
 
 
 def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
     world, start, failure, trace_path = World(seed), time.monotonic(), None, None
-    # Only one thread runs at a time, and switching is fastest within a core.
-    cores = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, {ctypes.CDLL(None).sched_getcpu()})
     with tempfile.TemporaryDirectory(dir=scratch) as directory:
         cluster = Cluster(world, pathlib.Path(directory), build, planted_bug)
         node_count = len(cluster.nodes)
@@ -68,7 +71,6 @@ def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
             failure = str(error)
         finally:
             cluster.close()
-            os.sched_setaffinity(0, cores)
     if failure or keeps_trace:
         traces.mkdir(parents=True, exist_ok=True)
         trace_path = traces / f"seed-{seed}.log"
