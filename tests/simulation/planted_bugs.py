@@ -38,7 +38,8 @@ BUGS = {
                 replica_->WaitApplied(node_->GetStatus().committed, read.waiter);
               }
               return OkStatus();
-            } OLD""",
+            }
+            OLD""",
         ),
     ],
     "read_before_apply": [
@@ -71,14 +72,17 @@ BUGS = {
         Edit(
             "worker/cluster_link.cc",
             "    report.shard = failure.key.shard;",
-            "if (BUG) continue; OLD",
+            "if (BUG) continue;\nOLD",
         ),
     ],
     "retry_with_new_sequence": [
         Edit(
             "gateway/write_request.cc",
             "worker.Write({part.Route(), session_,",
-            "if (BUG) session_.sequence += 1000; OLD",
+            """static std::atomic<uint64_t> attempt_count = 0;
+            WriteSession session = session_;
+            if (BUG) session.sequence += 1000 * ++attempt_count;
+            worker.Write({part.Route(), session,""",
         ),
     ],
     "forget_unknown_outcome": [
