@@ -9,9 +9,9 @@
 namespace vectron::gateway {
 namespace {
 
-using testing::HasSubstr;
+using ::testing::HasSubstr;
 
-class StrictModeTest : public testing::Test {
+class StrictModeTest : public ::testing::Test {
  protected:
   void SetMode(const std::string& text) {
     ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &info_.attributes.strict_mode));

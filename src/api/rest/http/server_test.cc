@@ -578,7 +578,6 @@ TEST_F(HttpServerTest, StopDoesNotWaitForStalledClients) {
   auto late = Connect();
   ASSERT_TRUE(late->Send("GET /late HTTP/1.1\r\n"));
   SystemRuntime().SleepFor(milliseconds(50));
-  const TimePoint begin = SystemRuntime().Now();
   Thread stopper("stopper", ThreadPriority::kNormal, [&] { server_->Stop(); });
   SystemRuntime().SleepFor(milliseconds(20));
   ASSERT_TRUE(late->Send("Host: x\r\n\r\n"));
