@@ -9,7 +9,9 @@ from simulation.world import MS, SECOND
 NODE_COUNT_MAX = 6
 NO_WAIT = "--no-wait"
 # Vectron promises to survive these on one node at a time, so they hit only one, the victim.
-DESTRUCTIVE = {"corrupt_file", "failing_reads", "failing_writes", "lost_syncs", "wipe"}
+DESTRUCTIVE = ["corrupt_file", "failing_reads", "failing_writes", "lost_syncs", "wipe"]
+# Every run has one of these, because most bugs need a change of leader or a restart.
+BASIC = ["crash", "moving_partition", "power_loss"]
 
 
 class Faults:
@@ -21,9 +23,14 @@ class Faults:
         self._network = cluster.network
         self._world = cluster.world
         self._rng = cluster.world.rng
-        self.names = self._rng.sample(FAULTS, self._rng.randint(2, 7))  # the faults of this run
+        others = [name for name in FAULTS if name not in DESTRUCTIVE]
+        # The faults of this run.
+        self.names = [self._rng.choice(BASIC), *self._rng.sample(others, self._rng.randint(0, 5))]
+        self.is_destructive = self._rng.random() < 0.4
+        if self.is_destructive:
+            self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
         self._victim = self._rng.choice(cluster.nodes)
-        self._victim.may_exit = self.is_destructive = bool(DESTRUCTIVE & set(self.names))
+        self._victim.may_exit = self.is_destructive
 
     # Processes ----------------------------------------------------------------
 
