@@ -266,5 +266,5 @@ class Stop:
         self._world = world
 
     def wait(self, seconds):
-        self._world.wait(int((0.5 + self._world.rng.random()) * (100 + 5_000 * seconds) * MS))
+        self._world.wait(int((0.5 + self._world.rng.random()) * (100 + 1_000 * seconds) * MS))
         return self.is_set

@@ -111,15 +111,16 @@ class Cluster:
     def request(self, node, method, path, body=None):
         """Sends a REST request on a new connection."""
         begin, end, status, result = self.world.now, _HttpEnd(), None, None
+        timeout_s = self.world.rng.choice([1, 1, REQUEST_TIMEOUT_S])
         content = b"" if body is None else json.dumps(body).encode()
         if self.network.connect(end, node, HTTP_PORT):
             end.output.send(
-                f"{method} {path}?timeout={REQUEST_TIMEOUT_S} HTTP/1.1\r\nHost: {node.ip}\r\n"
+                f"{method} {path}?timeout={timeout_s} HTTP/1.1\r\nHost: {node.ip}\r\n"
                 "Connection: close\r\nContent-Type: application/json\r\n"
                 f"Content-Length: {len(content)}\r\n\r\n".encode()
                 + content
             )
-            self.world.wait(2 * REQUEST_TIMEOUT_S * SECOND, lambda wake: setattr(end, "wake", wake))
+            self.world.wait((timeout_s + 2) * SECOND, lambda wake: setattr(end, "wake", wake))
             end.close()
         head, _, text = end.data.partition(b"\r\n\r\n")
         if f"content-length: {len(text)}\r\n".encode() in head.lower() + b"\r\n":

@@ -58,8 +58,9 @@ class Disk:
         """
         rng = self._world.rng
         for fd, undos in self._dirty.values():
-            if rng.random() < 0.7:
-                for undo in reversed(undos[rng.choice([0, rng.randint(0, len(undos))]) :]):
+            if self.lies_about or rng.random() < 0.7:
+                kept_count = 0 if self.lies_about else rng.choice([0, rng.randint(0, len(undos))])
+                for undo in reversed(undos[kept_count:]):
                     os.pwrite(fd, undo.old_bytes, undo.offset)
                     os.ftruncate(fd, undo.old_size)
                 continue

@@ -110,10 +110,12 @@ class Faults:
         lagging = self._rng.choice([other for other in self._cluster.nodes if other is not node])
         node.disk.lies_about = node.disk.root / "raft"
         links = list(itertools.permutations(self._cluster.nodes, 2))
-        self._cut([link for link in links if lagging in link], self._rng.randint(300, 1_500) * MS)
+        self._cut([link for link in links if lagging in link], self._rng.randint(500, 2_000) * MS)
+        if node.process:
+            node.hold(Node.lose_power)
+            self._world.spawn(node.release, 50 * MS, None)
         node.disk.lies_about = None
-        self._world.spawn(self._restart, [node], Node.lose_power, None, 50 * MS)
-        self._cut([link for link in links if (node in link) != (lagging in link)])
+        self._cut([link for link in links if (node in link) != (lagging in link)], 5 * SECOND)
 
     def wipe(self):
         self._restart([self._victim], Node.kill, self._victim.disk.wipe)

@@ -20,17 +20,22 @@ def run(cluster, check_history):
     stop = Stop(world)
 
     def run_client(workload, pause_s):
+        # A client mostly stays with its node, so that a partition does not hold up all clients.
+        node = cluster.any_node()
         while not stop.wait(pause_s):
-            workload.step(cluster.any_node())
+            node = cluster.any_node() if world.rng.random() < 0.15 else node
+            workload.step(node)
 
-    clients = [world.spawn(run_client, registers, 0) for _ in range(4)]
-    clients += [world.spawn(run_client, documents, 0.01) for _ in range(2)]
     faults = Faults(cluster, [registers.NAME, documents.NAME])
     metadata = Metadata(cluster, registers.history, stop)
+    clients = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
     # A shard that is created while nodes are down or drained starts with too few replicas to
     # survive the loss of a disk.
     if not faults.is_destructive and world.rng.random() < 0.4:
         clients += map(world.spawn, metadata.clients())
+    else:
+        clients += [world.spawn(run_client, registers, 0) for _ in range(3)]
+        clients.append(world.spawn(run_client, documents, 0.05))
 
     tasks = clients + _start_faults(cluster, faults)
     world.wait(2 * SECOND)
