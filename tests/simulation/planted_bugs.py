@@ -5,6 +5,7 @@ The copy is built once, with all bugs. The environment variable PLANTED_BUG turn
 
 import argparse
 import collections
+import contextlib
 import pathlib
 import subprocess
 import sys
@@ -149,6 +150,18 @@ def build_copy(directory):
     return directory / "build/release"
 
 
+def first_catch(build, bug, seeds, job_count):
+    """Returns the result of the first seed that fails with `bug` and passes without, or None."""
+    traces = ROOT / "build/simulation" / bug
+    with contextlib.closing(runner.run_seeds(build, seeds, job_count, traces, bug)) as results:
+        for result in results:
+            if result.failure:
+                (control,) = runner.run_seeds(build, [result.seed], 1, traces / "without")
+                if not control.failure:
+                    return result
+    return None
+
+
 def main():
     parser = argparse.ArgumentParser(prog="planted_bugs", description=__doc__)
     parser.add_argument("bugs", nargs="*", metavar="BUG", help=", ".join(BUGS))
@@ -160,10 +173,7 @@ def main():
     build = build_copy(ROOT / "build/planted")
     missed_count = 0
     for name in args.bugs or BUGS:
-        traces = ROOT / "build/simulation" / name
-        results = runner.run_seeds(build, args.seeds, args.jobs, traces, planted_bug=name)
-        caught = next((result for result in results if result.failure), None)
-        results.close()
+        caught = first_catch(build, name, args.seeds, args.jobs)
         if caught:
             print(f"{name}: caught by seed {caught.seed}: {caught.failure.splitlines()[0][:120]}")
         else:
