@@ -54,7 +54,7 @@ class ClientService : public net::Service {
       const gateway::DecodeScope scope(memory.get());
       method(call);
     };
-    const auto serve = [this, run](Call* call) {
+    const auto serve = [run](Call* call) {
       if (SessionOf(call)->is_authenticated()) return run(call);
       call->ForbidRunningInline();
       SessionOf(call)->FinishAuthentication(
