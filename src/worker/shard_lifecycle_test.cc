@@ -132,9 +132,9 @@ TEST_F(ShardLifecycleTest, UnsafeRecoveryKeepsReplicaData) {
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
   placement_.SetCollections(
       {WithRecoveredReplicas(Collection("a", {16})), WithRecoveredReplicas(Collection("b", {17}))});
+  ASSERT_TRUE(Eventually([&] { return std::filesystem::exists(options_.dir + "/shard-16-r216"); }));
   WaitReady();
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
-  EXPECT_TRUE(std::filesystem::exists(options_.dir + "/shard-16-r216"));
   EXPECT_TRUE(Eventually([&] {
     const std::vector<cluster::ReplicaReport> reported = placement_.last_heartbeat().replicas;
     return std::any_of(reported.begin(), reported.end(),
