@@ -8,7 +8,6 @@ import shutil
 from simulation.world import MS
 
 SECTOR_BYTES = 512
-FREE_BYTES = 100 << 30
 
 # What undoes a write or a truncation that has not been synced.
 Undo = collections.namedtuple("Undo", "offset size old_bytes old_size")
@@ -19,11 +18,11 @@ class Disk:
 
     def __init__(self, world, root):
         self.root = root
-        self.free_bytes = FREE_BYTES
+        self.free_bytes = 100 << 30
         self.slowdown = 1
         self.write_failure_rate = 0  # of writes and syncs
         self.read_failure_period = 0  # one in this many reads fails
-        self.lies_about = None  # syncs of the files in this directory do nothing
+        self.lies_about = None  # syncs of the files in this subdirectory do nothing
         self._world = world
         self._sync_time = world.rng.choice([MS // 10, 5 * MS, 30 * MS])
         self._dirty = {}  # inode -> (descriptor, list of Undo)
@@ -46,7 +45,7 @@ class Disk:
         if inode not in self._dirty:
             if os.path.isdir(path):
                 self._sync_directory(path)
-        elif not (self.lies_about and os.readlink(path).startswith(str(self.lies_about))):
+        elif not (self.lies_about and self._is_within(path, self.lies_about)):
             undos = self._dirty[inode][1]
             self._world.at(self._world.now + latency, self._synced, inode, undos, undos[-1])
         return 0, latency
@@ -115,6 +114,9 @@ class Disk:
                 os.link(f"/proc/self/fd/{fd}", path / name, src_dir_fd=fd)
             else:
                 shutil.copyfile(f"/proc/self/fd/{fd}", path / name)
+
+    def _is_within(self, link, subdirectory):
+        return os.readlink(link).startswith(f"{self.root}/{subdirectory}/")
 
     def _fails(self):
         return self.write_failure_rate and self._world.rng.random() < self.write_failure_rate

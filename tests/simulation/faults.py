@@ -1,9 +1,11 @@
 """Faults, and changes that an operator makes. Each public method of Faults is one of them."""
 
+import contextlib
 import itertools
+from collections import defaultdict
 
 from simulation.cluster import OLD_RELEASE_FLAG, Node
-from simulation.disk import FREE_BYTES, SECTOR_BYTES
+from simulation.disk import SECTOR_BYTES
 from simulation.world import MS, SECOND
 
 NODE_COUNT_MAX = 6
@@ -31,6 +33,8 @@ class Faults:
             self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
         self._victim = self._rng.choice(cluster.nodes)
         self._victim.may_exit = self.is_destructive
+        # By node and attribute of its disk: the normal value, then those of the faults in progress.
+        self._disk_values = defaultdict(list)
 
     # Processes ----------------------------------------------------------------
 
@@ -61,16 +65,12 @@ class Faults:
     # The network --------------------------------------------------------------
 
     def partition(self):
-        side = self._some_nodes()
-        others = [node for node in self._cluster.nodes if node not in side]
-        self._cut([*itertools.product(side, others), *itertools.product(others, side)])
+        self._isolate(self._some_nodes())
 
     def moving_partition(self):
         """Isolates one node after another, so that each new quorum includes a lagging replica."""
         for _ in range(4):
-            links = itertools.permutations(self._cluster.nodes, 2)
-            node = self._cluster.any_node()
-            self._cut([link for link in links if node in link], self._rng.randint(300, 2_000) * MS)
+            self._isolate([self._cluster.any_node()], self._rng.randint(300, 2_000) * MS)
 
     def cut_links(self):
         """Cuts each direction of each link independently."""
@@ -89,33 +89,36 @@ class Faults:
     # Disks --------------------------------------------------------------------
 
     def slow_disk(self):
-        self._set_disk(self._cluster.any_node(), "slowdown", self._rng.choice([20, 300]), 1)
+        with self._disk_with(self._cluster.any_node(), "slowdown", [20, 300]):
+            self._wait()
 
     def full_disk(self):
-        free_bytes = self._rng.choice([0, 1 << 20, 300 << 20])
-        self._set_disk(self._cluster.any_node(), "free_bytes", free_bytes, FREE_BYTES)
+        with self._disk_with(self._cluster.any_node(), "free_bytes", [0, 1 << 20, 300 << 20]):
+            self._wait()
 
     def failing_writes(self):
-        self._set_disk(self._victim, "write_failure_rate", self._rng.choice([0.02, 1]), 0)
+        with self._disk_with(self._victim, "write_failure_rate", [0.02, 1]):
+            self._wait()
 
     def failing_reads(self):
-        self._set_disk(self._victim, "read_failure_period", self._rng.choice([1, 20]), 0)
+        with self._disk_with(self._victim, "read_failure_period", [1, 20]):
+            self._wait()
 
     def corrupt_file(self):
         self._restart([self._victim], Node.kill, self._corrupt)
 
     def lost_syncs(self):
-        """The victim loses log entries that it has synced, while one other node lacks them."""
-        node = self._victim
-        lagging = self._rng.choice([other for other in self._cluster.nodes if other is not node])
-        node.disk.lies_about = node.disk.root / "raft"
-        links = list(itertools.permutations(self._cluster.nodes, 2))
-        self._cut([link for link in links if lagging in link], self._rng.randint(500, 2_000) * MS)
-        if node.process:
-            node.hold(Node.lose_power)
-            self._world.spawn(node.release, 50 * MS, None)
-        node.disk.lies_about = None
-        self._cut([link for link in links if (node in link) != (lagging in link)], 5 * SECOND)
+        """The victim loses synced log entries, then is alone with a node that never had them."""
+        victim = self._victim
+        lagging = self._rng.choice([node for node in self._cluster.nodes if node is not victim])
+        duration = self._rng.randint(500, 2_000) * MS
+        # The partitions overlap, or the entries would arrive between them.
+        self._world.spawn(self._isolate, [lagging], duration + 20 * MS)
+        with self._disk_with(victim, "lies_about", ["raft"]):
+            self._world.wait(duration)
+            isolation = self._world.spawn(self._isolate, [victim, lagging], 5 * SECOND)
+            self._restart([victim], Node.lose_power, duration=50 * MS)
+        self._world.wait_until("the partition to end", lambda: isolation.dead)
 
     def wipe(self):
         self._restart([self._victim], Node.kill, self._victim.disk.wipe)
@@ -187,6 +190,10 @@ class Faults:
                 self._world.spawn(node.release, duration, while_down)
         self._world.wait(duration)
 
+    def _isolate(self, side, duration=None):
+        links = itertools.permutations(self._cluster.nodes, 2)
+        self._cut([(a, b) for a, b in links if (a in side) != (b in side)], duration)
+
     def _cut(self, links, duration=None):
         self._world.log("fault", "cutting " + ", ".join(f"{a.name} > {b.name}" for a, b in links))
         self._network.cuts.update(links)
@@ -194,11 +201,16 @@ class Faults:
         self._network.cuts.subtract(links)
         self._network.resume()
 
-    def _set_disk(self, node, name, value, normal_value):
+    @contextlib.contextmanager
+    def _disk_with(self, node, name, choices):
+        """Sets an attribute of the node's disk to one of `choices`."""
+        value, values = self._rng.choice(choices), self._disk_values[node, name]
         self._world.log("fault", f"{name} of {node.name} is {value}")
+        values += [value] if values else [getattr(node.disk, name), value]
         setattr(node.disk, name, value)
-        self._wait()
-        setattr(node.disk, name, normal_value)
+        yield
+        values.remove(value)
+        setattr(node.disk, name, values[-1])
 
     def _corrupt(self):
         node, rng = self._victim, self._rng

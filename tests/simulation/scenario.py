@@ -2,7 +2,7 @@
 
 from simulation.clients import Documents, Metadata, Registers, Stop
 from simulation.faults import Faults
-from simulation.world import SECOND, Failure
+from simulation.world import MS, SECOND, Failure
 
 FAULT_PHASE = 8 * SECOND  # in which faults begin
 
@@ -44,7 +44,7 @@ def run(cluster, check_history):
     world.log("fault", "all faults have ended")
 
     try:
-        _await_recovery(cluster, registers, documents)
+        _await_recovery(cluster, registers, documents, faults)
     except Failure:
         for command in ("status", "shards"):  # for the trace
             cluster.admin(command)
@@ -76,15 +76,19 @@ def _start_faults(cluster, faults):
     """Starts faults at random times, and returns their tasks."""
     world, tasks = cluster.world, []
     end = world.now + FAULT_PHASE
+    # Many faults at once often stop all progress, and some bugs need progress during a fault.
+    overlap_max = world.rng.choice([1, 2, 100])
     while world.now < end:
         world.wait(int(world.rng.expovariate(1.0) * SECOND))
         name = world.rng.choice(faults.names)
         world.log("fault", name)
         tasks.append(world.spawn(getattr(faults, name)))
+        while world.now < end and sum(not task.dead for task in tasks) >= overlap_max:
+            world.wait(100 * MS)
     return tasks
 
 
-def _await_recovery(cluster, registers, documents):
+def _await_recovery(cluster, registers, documents, faults):
     for node in cluster.nodes:
         cluster.world.wait_until(
             f"{node.name} to serve every shard",
@@ -92,15 +96,17 @@ def _await_recovery(cluster, registers, documents):
                 documents.insert(node) and registers.read_all(node) and documents.read_all(node)
             ),
         )
-    cluster.world.wait_until("a comparison of the replicas", lambda: _are_replicas_equal(cluster))
+    cluster.world.wait_until(
+        "a comparison of the replicas", lambda: _are_replicas_equal(cluster, faults)
+    )
     cluster.world.wait_until(
         "a healthy cluster", lambda: cluster.admin("status", "--check")[0] == 0
     )
 
 
-def _are_replicas_equal(cluster):
+def _are_replicas_equal(cluster, faults):
     code, output = cluster.admin("verify")
     # The comparison may be the first to notice a corrupt file, which is then repaired.
-    if "DIFFERENT" in output and "CORRUPTION" not in output:
+    if "DIFFERENT" in output and not (faults.is_destructive and "CORRUPTION" in output):
         raise Failure(output)
     return code == 0
