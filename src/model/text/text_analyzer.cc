@@ -18,6 +18,8 @@ namespace {
 
 // The maximum n-gram length. The n-grams of a text are in total up to n times as long as the text.
 constexpr size_t kNgramLenMax = 8;
+// Stemmers can take quadratic time, and no word of a language is this long.
+constexpr size_t kStemmedBytesMax = 255;
 
 // Calls visit(part) for each maximal run of characters that satisfy `is_part`.
 template <typename IsPart, typename Visit>
@@ -189,7 +191,7 @@ class TextAnalyzer::Tokenization {
     // Queries on a prefix index keep stop words, because "the" may be the start of "theory".
     if (!(is_prefix && role_ == Role::kQuery) && analyzer_.stopwords_.contains(token_)) return;
     std::string_view token = token_;
-    if (stemmer_ != nullptr) {
+    if (stemmer_ != nullptr && token_.size() <= kStemmedBytesMax) {
       const sb_symbol* const stem =
           sb_stemmer_stem(stemmer_, reinterpret_cast<const sb_symbol*>(token_.data()),
                           static_cast<int>(token_.size()));

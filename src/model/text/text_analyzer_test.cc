@@ -42,6 +42,18 @@ TEST(TextAnalyzerTest, NormalizesAndFoldsAccents) {
   EXPECT_THAT(StoredTokens({.ascii_folding = true}, "Йод"), ElementsAre("йод"));
 }
 
+// Write conditions analyze text while they hold up a shard's log, so no text may take long.
+TEST(TextAnalyzerTest, SkipsStepsThatWouldTakeQuadraticTime) {
+  std::string marks = "x";
+  for (int i = 0; i < 29; ++i) marks += "\u0301";
+  // NFC sorts U+0316 before U+0301, but only among 30 marks.
+  EXPECT_THAT(StoredTokens({}, marks + "\u0316"), ElementsAre("x\u0316" + marks.substr(1)));
+  EXPECT_THAT(StoredTokens({}, marks + "\u0301\u0316 e\u0301"),
+              ElementsAre(marks + "\u0301\u0316", "\u00e9"));
+  const std::string word = std::string(300, 'a') + "ing";
+  EXPECT_THAT(StoredTokens({.stemmer = "english"}, word + " running"), ElementsAre(word, "run"));
+}
+
 TEST(TextAnalyzerTest, InvalidUtf8SeparatesWords) {
   EXPECT_THAT(StoredTokens({},
                            "a\xff"

@@ -154,9 +154,22 @@ std::string_view ComposeAccents(std::string_view text, std::string* buffer) {
   if (IsAscii(text)) return text;
   UErrorCode error = U_ZERO_ERROR;
   const icu::Normalizer2* const normalizer = icu::Normalizer2::getNFCInstance(error);
-  if (normalizer->isNormalizedUTF8(text, error)) return text;
+  VECTRON_CHECK(U_SUCCESS(error));
   buffer->clear();
   icu::StringByteSink<std::string> sink(buffer);
+  // Sorting a run of combining marks takes quadratic time, so cut runs that are longer than any
+  // language needs, as the Stream-Safe Text Format does (Unicode Standard Annex 15, section 13).
+  constexpr int kMarksMax = 30;
+  int mark_count = 0;
+  for (std::string_view rest = text; !rest.empty();) {
+    const size_t offset = text.size() - rest.size();
+    mark_count = normalizer->hasBoundaryBefore(ConsumeCodePoint(&rest)) ? 0 : mark_count + 1;
+    if (mark_count <= kMarksMax) continue;
+    normalizer->normalizeUTF8(0, text.substr(0, offset), sink, nullptr, error);
+    text.remove_prefix(offset);
+    mark_count = 1;
+  }
+  if (buffer->empty() && normalizer->isNormalizedUTF8(text, error)) return text;
   normalizer->normalizeUTF8(0, text, sink, nullptr, error);
   VECTRON_CHECK(U_SUCCESS(error));
   return *buffer;

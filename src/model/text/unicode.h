@@ -32,8 +32,8 @@ size_t CountHangul(std::string_view text);
 // becomes "AI". Full NFKD is not applied: it would turn "™" into letters of the preceding word, and
 // decompose Thai words so that dictionary lookups fail. The result points into `text` or `*buffer`.
 std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer);
-// Normalizes `text` to NFC, which composes accents with their letters. The result points into
-// `text` or `*buffer`.
+// Normalizes `text` to NFC, which composes accents with their letters, in linear time. The result
+// points into `text` or `*buffer`.
 std::string_view ComposeAccents(std::string_view text, std::string* buffer);
 void ToLower(std::string* text);
 // Strips accents from Latin letters, so "Ærøskøbing" becomes "AEroskobing". Characters without an
