@@ -83,10 +83,7 @@ class MetadataWorkload:
         self._targets[name] = False
         if self._create(node, name, value).status != 200:
             return
-        action = {"create_alias": {"alias_name": ALIAS, "collection_name": name}}
-        switched = self._send(node, "POST", "/collections/aliases", {"actions": [action]})
-        self._record_write(ALIAS, value, switched)
-        if switched.status != 200:
+        if not self._point_alias_at(node, name, value):
             self._targets[name] = True
             return
         # Drop all targets except the current and the previous one. If a node wrongly resolves the
@@ -99,6 +96,12 @@ class MetadataWorkload:
                 self._record_write(ALIAS, None, dropped._replace(status=None))
             if dropped.status == 200:
                 del self._targets[old]
+
+    def _point_alias_at(self, node, name, value):
+        action = {"create_alias": {"alias_name": ALIAS, "collection_name": name}}
+        response = self._send(node, "POST", "/collections/aliases", {"actions": [action]})
+        self._record_write(ALIAS, value, response)
+        return response.status == 200
 
     def _set_strict_mode(self, node, _):
         value = next(self._values)
@@ -139,7 +142,9 @@ class MetadataWorkload:
         self._record_collection_read(name, self._last_seen.get((node.name, name)), response)
 
     def _query(self, node, rng):
-        name, field = self._pick_collection_and_field(node, rng)
+        self._query_field(node, *self._pick_collection_and_field(node, rng))
+
+    def _query_field(self, node, name, field):
         stage = {"query": [1], "using": field}
         self._record_collection_read(
             name,

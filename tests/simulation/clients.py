@@ -6,10 +6,10 @@ import json
 import math
 import subprocess
 
-from metadata_workload import MetadataWorkload
+from metadata_workload import ALIAS, MetadataWorkload
 
 from simulation.cluster import Response
-from simulation.world import MS, Failure
+from simulation.world import MS, SECOND, Failure
 
 
 def may_have_applied(response):
@@ -38,10 +38,8 @@ class Registers:
         self._cluster = cluster
         self._rng = cluster.world.rng
         self._values = itertools.count(1)
-
-    def step(self, node):
-        operations = [self._upsert] * 4 + [self._delete, self._get, self._get, self.read_all]
-        self._rng.choice(operations)(node)
+        # Each takes a node, and returns whether it succeeded. Some are listed more than once.
+        self.operations = [self._upsert] * 4 + [self._delete, self._get, self._get, self.read_all]
 
     def read_all(self, node):
         path, body = self._rng.choice(
@@ -68,12 +66,12 @@ class Registers:
     def _upsert(self, node):
         point, value = self._rng.choice(self.POINTS), next(self._values)
         body = {"points": [{"id": point, "vector": [point, value], "payload": {"value": value}}]}
-        self._write({"point": point, "write": value}, node, "PUT", "points", body)
+        return self._write({"point": point, "write": value}, node, "PUT", "points", body)
 
     def _delete(self, node):
         point = self._rng.choice(self.POINTS)
         body = {"points": [point]}
-        self._write({"point": point, "delete": True}, node, "POST", "points/delete", body)
+        return self._write({"point": point, "delete": True}, node, "POST", "points/delete", body)
 
     def _write(self, entry, node, method, path, body):
         response = self._cluster.request(node, method, f"{self.PATH}/{path}", body)
@@ -81,6 +79,7 @@ class Registers:
             self._record(entry, response)
         elif may_have_applied(response):
             self._record(entry, response._replace(end=None))
+        return response.status == 200
 
     def _get(self, node):
         point = self._rng.choice(self.POINTS)
@@ -88,6 +87,7 @@ class Registers:
         if response.status in (200, 404):
             value = response.body["result"]["payload"]["value"] if response.status == 200 else None
             self._record({"point": point, "read": value}, response)
+        return response.status in (200, 404)
 
     def _record(self, entry, response):
         self.history.append({**entry, "begin": response.begin, "end": response.end})
@@ -119,10 +119,10 @@ class Documents:
         self._rng = cluster.world.rng
         self._versions = []  # by point id
         self._certain = []  # the points that exist, and have no write with an unknown outcome
-
-    def step(self, node):
-        operations = [self.insert, self._change, self._change, self._count, self._search]
-        self._rng.choices([*operations, self._index, self.read_all], [5] * 5 + [1, 1])[0](node)
+        changes = [self._delete, self._delete_by_filter, self._update_vectors]
+        changes += [self._set_payload, self._overwrite_payload, self._clear_payload]
+        frequent = [self.insert, self._count, self._search] * 3 + changes
+        self.operations = frequent * 2 + [self._index, self.read_all]  # like those of Registers
 
     def insert(self, node):
         points = []
@@ -149,41 +149,58 @@ class Documents:
     def _vector(self):
         return [self._rng.randrange(1_000) for _ in range(self.DIMENSION)]
 
-    def _change(self, node):
+    def _delete(self, node):
+        return self._change(node, "POST", "/delete", lambda ids: {"points": ids}, lambda _: None)
+
+    def _delete_by_filter(self, node):
+        color = self._rng.choice(self.COLORS)
+        match = {"key": "color", "match": {"value": color}}
+        return self._change(
+            node,
+            "POST",
+            "/delete",
+            lambda ids: {"filter": {"must": [{"has_id": ids}, match]}},
+            lambda point: None if _has(point, color) else point,
+        )
+
+    def _update_vectors(self, node):
+        new = {"vector": self._vector()}
+        return self._change(
+            node,
+            "PUT",
+            "/vectors",
+            lambda ids: {"points": [{"id": point_id, **new} for point_id in ids]},
+            lambda point: point | new,
+        )
+
+    def _set_payload(self, node):
+        new = {"edits": self._world.now}
+        return self._change_payload(node, "POST", "", {"payload": new}, lambda old: old | new)
+
+    def _overwrite_payload(self, node):
+        new = {"color": self._rng.choice(self.COLORS)}
+        return self._change_payload(node, "PUT", "", {"payload": new}, lambda _: new)
+
+    def _clear_payload(self, node):
+        return self._change_payload(node, "POST", "/clear", {}, lambda _: {})
+
+    def _change_payload(self, node, method, path, body, apply):
+        return self._change(
+            node,
+            method,
+            f"/payload{path}",
+            lambda ids: {"points": ids, **body},
+            lambda point: point | {"payload": apply(point["payload"])},
+        )
+
+    def _change(self, node, method, path, make_body, apply):
         if len(self._certain) < 3:
-            return
+            self.insert(node)
+            return False
         points = self._rng.sample(self._certain, 3)
         self._certain = [point for point in self._certain if point not in points]
-        ids, color, vector = (
-            [p["id"] for p in points],
-            self._rng.choice(self.COLORS),
-            self._vector(),
-        )
-        selected = {
-            "filter": {"must": [{"has_id": ids}, {"key": "color", "match": {"value": color}}]}
-        }
-        by_id, new = {"points": ids}, {"edits": self._world.now}
-        vectors = {"points": [{"id": point_id, "vector": vector} for point_id in ids]}
-
-        def payload(change):
-            return lambda point: {**point, "payload": change(point["payload"])}
-
-        method, path, body, apply = self._rng.choice(
-            [
-                ("POST", "/delete", by_id, lambda p: None),
-                ("POST", "/delete", selected, lambda p: None if _has(p, color) else p),
-                ("PUT", "/vectors", vectors, lambda p: {**p, "vector": vector}),
-                ("POST", "/payload", {**by_id, "payload": new}, payload(lambda old: old | new)),
-                (
-                    "PUT",
-                    "/payload",
-                    {**by_id, "payload": {"color": color}},
-                    payload(lambda _: {"color": color}),
-                ),
-                ("POST", "/payload/clear", by_id, payload(lambda _: {})),
-            ]
-        )
-        self._write({p["id"]: apply(p) for p in points}, node, method, f"points{path}", body)
+        changes = {point["id"]: apply(point) for point in points}
+        return self._write(changes, node, method, f"points{path}", make_body(list(changes)))
 
     def _write(self, changes, node, method, path, body):
         for point_id, point in changes.items():
@@ -218,25 +235,46 @@ class Documents:
             least, most = sum(map(all, matches)), sum(map(any, matches))
             if not least <= (count := response.body["result"]["count"]) <= most:
                 raise Failure(f"counted {count} {color} points, not {least} to {most}")
+        return response.status == 200
 
     def _search(self, node):
         """Searches for the vector of a recently written point."""
-        if self._certain:
-            point = self._rng.choice(self._certain[-6:])
-            body = {"query": point["vector"], "limit": 5, "params": {"exact": True}}
-            response = self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)
-            if response.status == 200 and self._possible_states(response)[point["id"]] == [point]:
-                hits = response.body["result"]["points"]
-                if point["id"] not in [hit["id"] for hit in hits if hit["score"] == 0]:
-                    raise Failure(f"an exact search for point {point['id']} found {hits}")
+        query = self._rng.choice(self._certain[-6:])["vector"] if self._certain else self._vector()
+        body = {"query": query, "limit": 5, "params": {"exact": True}}
+        response = self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)
+        if response.status != 200:
+            return False
+        hits = [(hit["id"], hit["score"]) for hit in response.body["result"]["points"]]
+        distances = {
+            point_id: [math.dist(query, p["vector"]) if p else math.inf for p in states]
+            for point_id, states in enumerate(self._possible_states(response))
+        }
+        if problem := _check_nearest(hits, distances, body["limit"]):
+            raise Failure(f"an exact search for {query} found {hits}, but {problem}")
+        return True
 
     def _index(self, node):
         """Adds or drops a payload index, which must not change any result."""
         if self._rng.random() < 0.7:
             body = {"field_name": "color", "field_schema": "keyword"}
-            self._cluster.request(node, "PUT", f"{self.PATH}/index", body)
-        else:
-            self._cluster.request(node, "DELETE", f"{self.PATH}/index/color")
+            return self._cluster.request(node, "PUT", f"{self.PATH}/index", body).status == 200
+        return self._cluster.request(node, "DELETE", f"{self.PATH}/index/color").status == 200
+
+
+def _check_nearest(hits, distances, limit):
+    """Returns what is wrong with the (id, score) `hits`, given each point's possible distances."""
+    tolerance = 0.01
+    found, scores = dict(hits), [score for _, score in hits]
+    if len(found) < len(hits) or len(hits) > limit or scores != sorted(scores):
+        return "they are repeated, too many or out of order"
+    for point_id, score in hits:
+        if not any(abs(score - d) < tolerance for d in distances.get(point_id, [])):
+            return f"point {point_id} is not at that distance"
+    farthest = scores[-1] - tolerance if len(hits) == limit else math.inf
+    for point_id, possible in distances.items():
+        if point_id not in found and max(possible) < farthest:
+            return f"point {point_id} is nearer"
+    return None
 
 
 def _has(point, color):
@@ -248,9 +286,25 @@ class Metadata(MetadataWorkload):
 
     def __init__(self, cluster, history, stop):
         self.incorrect = []
+        self._alias_value = None
         self._cluster = cluster
         seed = cluster.world.rng.getrandbits(32)
         super().__init__(cluster.nodes, seed, history.append, self.incorrect, stop)
+
+    def _point_alias_at(self, node, name, value):
+        """Switches the alias behind a paused node, which then gets a query with its old map."""
+        world = self._cluster.world
+        paused = world.rng.choice([other for other in self._nodes if other is not node])
+        old_value, self._alias_value = self._alias_value, value
+        if old_value is None or not paused.process:
+            return super()._point_alias_at(node, name, value)
+        with paused.process.paused():
+            world.wait(SECOND)  # for elections
+            is_switched = super()._point_alias_at(node, name, value)
+            query = world.spawn(self._query_field, paused, ALIAS, str(old_value))
+            world.wait(50 * MS)
+        world.wait_until("a query to end", lambda: query.dead)
+        return is_switched
 
     def _send(self, node, method, path, body=None):
         if self._stop.is_set:

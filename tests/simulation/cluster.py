@@ -76,6 +76,7 @@ class Cluster:
         self.world = world
         self.network = Network(world)
         self.directory = directory
+        self.may_lose_data = False  # whether a disk may fail, which excuses internal errors
         # Links with the same names in every run, because a path's length can change addresses.
         (directory / "vectron").symlink_to(build / "vectron")
         (directory / "os.so").symlink_to(build / "tests/libsimulated_os.so")
@@ -112,7 +113,7 @@ class Cluster:
         """Sends a REST request on a new connection."""
         begin, end, status, result = self.world.now, _HttpEnd(), None, None
         timeout_s = self.world.rng.choice([1, 1, REQUEST_TIMEOUT_S])
-        content = b"" if body is None else json.dumps(body).encode()
+        content = b"" if body is None else json.dumps(body, separators=(",", ":")).encode()
         if self.network.connect(end, node, HTTP_PORT):
             end.output.send(
                 f"{method} {path}?timeout={timeout_s} HTTP/1.1\r\nHost: {node.ip}\r\n"
@@ -127,9 +128,11 @@ class Cluster:
             status, result = int(head.split()[1]), json.loads(text)
         self.world.log(
             "client",
-            f"{node.name} {method} {path} {content[:120].decode()}, sent at {begin / SECOND:.6f}: "
-            f"{status} {text[:200].decode(errors='replace')}",
+            f"{node.name} {method} {path} {content.decode()}, sent at {begin / SECOND:.6f}: "
+            f"{status} {text[:500].decode(errors='replace')}",
         )
+        if not self.may_lose_data and status == 500 and b"OUTCOME_" not in text:
+            raise Failure(f"{node.name} answered {method} {path} with {text.decode()}")
         return Response(status, result, begin, self.world.now)
 
     def status(self):

@@ -32,7 +32,7 @@ class Faults:
         if self.is_destructive:
             self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
         self._victim = self._rng.choice(cluster.nodes)
-        self._victim.may_exit = self.is_destructive
+        self._victim.may_exit = cluster.may_lose_data = self.is_destructive
         # By node and attribute of its disk: the normal value, then those of the faults in progress.
         self._disk_values = defaultdict(list)
 

@@ -12,6 +12,7 @@ import signal
 import sys
 import tempfile
 import time
+import traceback
 
 from simulation import scenario
 from simulation.cluster import Cluster
@@ -40,6 +41,8 @@ def run_seeds(build, seeds, job_count, traces, planted_bug=""):
         print("cannot turn off address randomization; seeds may not repeat", file=sys.stderr)
     _, file_count_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (file_count_max, file_count_max))
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda number, _: sys.exit(128 + number))  # so that all is cleaned up
     cores = multiprocessing.SimpleQueue()
     for core in itertools.islice(itertools.cycle(os.sched_getaffinity(0)), job_count):
         cores.put(core if job_count > 1 else ctypes.CDLL(None).sched_getcpu())
@@ -57,7 +60,6 @@ def _start_worker(cores):
     # Only one thread of a cluster runs at a time, and switching is fastest within a core.
     os.sched_setaffinity(0, {cores.get()})
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # so that the cluster is closed
 
 
 def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
@@ -69,6 +71,8 @@ def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
             world.run(lambda: scenario.run(cluster, build / "tests/check_history"))
         except Failure as error:
             failure = str(error)
+        except Exception:  # often a response that the clients did not expect
+            failure = traceback.format_exc()
         finally:
             cluster.close()
     if failure or keeps_trace:

@@ -24,7 +24,7 @@ def run(cluster, check_history):
         node = cluster.any_node()
         while not stop.wait(pause_s):
             node = cluster.any_node() if world.rng.random() < 0.15 else node
-            workload.step(node)
+            world.rng.choice(workload.operations)(node)
 
     faults = Faults(cluster, [registers.NAME, documents.NAME])
     metadata = Metadata(cluster, registers.history, stop)
@@ -44,7 +44,7 @@ def run(cluster, check_history):
     world.log("fault", "all faults have ended")
 
     try:
-        _await_recovery(cluster, registers, documents, faults)
+        _await_recovery(cluster, registers, documents)
     except Failure:
         for command in ("status", "shards"):  # for the trace
             cluster.admin(command)
@@ -88,7 +88,13 @@ def _start_faults(cluster, faults):
     return tasks
 
 
-def _await_recovery(cluster, registers, documents, faults):
+def _await_recovery(cluster, registers, documents):
+    # A run proves little if its requests fail, so each kind must work in the end.
+    for operation in dict.fromkeys(documents.operations + registers.operations):
+        cluster.world.wait_until(
+            f"{operation.__name__.strip('_')} to succeed",
+            lambda operation=operation: operation(cluster.any_node()),
+        )
     for node in cluster.nodes:
         cluster.world.wait_until(
             f"{node.name} to serve every shard",
@@ -96,17 +102,15 @@ def _await_recovery(cluster, registers, documents, faults):
                 documents.insert(node) and registers.read_all(node) and documents.read_all(node)
             ),
         )
-    cluster.world.wait_until(
-        "a comparison of the replicas", lambda: _are_replicas_equal(cluster, faults)
-    )
+    cluster.world.wait_until("a comparison of the replicas", lambda: _are_replicas_equal(cluster))
     cluster.world.wait_until(
         "a healthy cluster", lambda: cluster.admin("status", "--check")[0] == 0
     )
 
 
-def _are_replicas_equal(cluster, faults):
+def _are_replicas_equal(cluster):
     code, output = cluster.admin("verify")
     # The comparison may be the first to notice a corrupt file, which is then repaired.
-    if "DIFFERENT" in output and not (faults.is_destructive and "CORRUPTION" in output):
+    if "DIFFERENT" in output and not (cluster.may_lose_data and "CORRUPTION" in output):
         raise Failure(output)
     return code == 0
