@@ -149,13 +149,15 @@ class Faults:
 
     def move_replica(self):
         if shard := self._any_shard():
-            source, target = self._rng.sample(range(1, len(self._cluster.nodes) + 1), 2)
-            self._cluster.admin("move", "--shard", shard, "--from", source, "--to", target, NO_WAIT)
+            hosts = [replica["node_id"] for replica in shard["replicas"]]
+            others = [i for i in range(1, len(self._cluster.nodes) + 1) if i not in hosts]
+            route = ["--from", self._rng.choice(hosts), "--to", self._rng.choice(others or hosts)]
+            self._cluster.admin("move", "--shard", shard["shard_id"], *route, NO_WAIT)
 
     def transfer_leader(self):
         if shard := self._any_shard():
-            target = self._rng.randint(1, len(self._cluster.nodes))
-            self._cluster.admin("transfer-leader", "--shard", shard, "--to", target)
+            target = self._rng.choice(shard["replicas"])["node_id"]
+            self._cluster.admin("transfer-leader", "--shard", shard["shard_id"], "--to", target)
 
     def change_replication(self):
         name = self._rng.choice(self._collections)
@@ -167,8 +169,8 @@ class Faults:
         self._cluster.admin("compact", "--collection", self._rng.choice(self._collections))
 
     def _any_shard(self):
-        workers = (self._cluster.status() or {}).get("workers", [])
-        shards = [replica["shard_id"] for worker in workers for replica in worker["replicas"]]
+        status = self._cluster.status()
+        shards = status["groups"][1:] if status else []  # the first is the placement group
         return self._rng.choice(shards or [None])
 
     def _some_nodes(self):
