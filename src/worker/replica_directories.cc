@@ -118,7 +118,9 @@ bool ReplicaDirectories::HasSpaceForTwoCopies(const ReplicaKey& key) const {
 }
 
 Status ReplicaDirectories::Remove(const ReplicaKey& key) const {
-  return storage::RemoveTree(PathOf(key));
+  VECTRON_RETURN_IF_ERROR(storage::RemoveTree(PathOf(key)));
+  // The tombstone is dropped after this, so nothing would delete a directory that came back.
+  return storage::SyncDirectory(dir_);
 }
 
 Status ReplicaDirectories::Probe() const {
