@@ -50,9 +50,9 @@ Status CheckCanChangeMembership(const Group& group) {
         fmt::format("a membership change of {} is in progress; retry when it has finished",
                     NameOf(group)));
   }
-  if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) {
+  if (!group.is_ready_for_change()) {
     return MakeError(Reason::kUnavailable,
-                     fmt::format("{} currently has no leader", NameOf(group)));
+                     fmt::format("{} currently has no leader, or is starting", NameOf(group)));
   }
   return OkStatus();
 }

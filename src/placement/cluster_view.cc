@@ -20,6 +20,15 @@ bool ClusterView::Group::is_changing() const {
                      [](const Replica& replica) { return !replica.is_stable_voter(); });
 }
 
+bool ClusterView::Group::is_ready_for_change() const {
+  if (!leader.has_value() || leader->conf_version < conf_version) return false;
+  return is_placement() || conf_version > 1 ||
+         std::all_of(replicas.begin(), replicas.end(), [](const Replica& replica) {
+           return replica.needs_replacement ||
+                  (replica.report != nullptr && replica.report->failure.empty());
+         });
+}
+
 size_t ClusterView::Group::voter_count() const {
   return static_cast<size_t>(
       std::count_if(replicas.begin(), replicas.end(), [](const Replica& replica) {

@@ -89,6 +89,10 @@ class ClusterView {
 
     bool is_placement() const { return collection == nullptr; }
     bool is_changing() const;
+    // Whether a membership change may begin. The leader must have applied the previous one. Before
+    // a shard's first change, each replica must exist or be lost: only at conf_version 1 does a
+    // worker take a member without data for a new one (ShardLifecycle::CheckLocalState).
+    bool is_ready_for_change() const;
     // The number of current voters, as far as the catalog shows, and how many of them are live.
     size_t voter_count() const;
     size_t live_voter_count() const;

@@ -128,10 +128,7 @@ class Planner {
   void ForEachIdleGroup(size_t changes_max, void (Planner::*step)(const Group&)) {
     for (const Group& group : view_.groups()) {
       if (changing_count_ >= changes_max) return;
-      if (changing_groups_.contains(group.group)) continue;
-      // Skip a group without a leader: it may not have started yet, and its members must not change
-      // before it starts. Also skip a group whose leader has not applied the previous change.
-      if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
+      if (changing_groups_.contains(group.group) || !group.is_ready_for_change()) continue;
       (this->*step)(group);
     }
   }
@@ -250,8 +247,7 @@ class Planner {
             pinned_.contains(group.group)) {
           continue;
         }
-        if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
-        if (AllReplicasLive(group)) FindBalancingMove(group, &best);
+        if (group.is_ready_for_change() && AllReplicasLive(group)) FindBalancingMove(group, &best);
       }
       if (!best.has_value()) return;
       Move(*best->group, *best->replica, best->to);

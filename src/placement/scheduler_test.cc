@@ -287,6 +287,21 @@ TEST_F(SchedulerTest, DrainEmptiesNodeOrWaitsForAnotherNode) {
   EXPECT_EQ(ReplicaCounts()[first], 8u);
 }
 
+TEST_F(SchedulerTest, MembersOfNewShardStayUntilAllHaveStarted) {
+  const NodeId first = AddWorkers(3);
+  cluster_->Create(Config("a", 1, 3));
+  cluster_->Kill(first);
+  cluster_->AddNode();
+  ASSERT_TRUE(cluster_->RunAdminCommand(admin_request::DrainNode(NodeId(first.value() + 1))).ok());
+  cluster_->Run(seconds(10));
+  const std::vector<cluster::ShardReplica> replicas = Shards()[0].replicas;
+  EXPECT_TRUE(cluster_->LeaderOf(Shards()[0].id).has_value());
+  EXPECT_EQ(cluster_->View().groups().back().conf_version, 1u);
+  cluster_->Start(first);
+  ExpectSettled();
+  EXPECT_NE(Shards()[0].replicas, replicas);
+}
+
 TEST_F(SchedulerTest, ReplicasSpreadAcrossFailureDomains) {
   AddWorkers(3, {{"zone", "a"}});
   cluster_->Create(Config("a", 4, 3));
