@@ -3,11 +3,14 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <ucontext.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <csignal>
 #include <cstdarg>
 #include <cstdio>
 #include <cstdlib>
@@ -17,6 +20,7 @@
 #include <string_view>
 #include <thread>
 
+#include "scheduler.h"
 #include "simulator.h"
 
 using namespace vectron::simulation;
@@ -43,6 +47,31 @@ int OpenKernelFile(std::string_view path) {
   if (fd >= 0 && pwrite(fd, content.data(), content.size(), 0) < 0) _exit(EXIT_FAILURE);
   return fd;
 }
+
+#if defined(__x86_64__)
+// Abseil reads the processor's time stamp counter, and asks for the time whenever the counter has
+// advanced far enough. With PR_TSC_SIGSEGV, the instruction traps and this function stands in.
+void EmulateTimeStampCounter(int, siginfo_t*, void* context) {
+  constexpr std::string_view kRdtsc = "\x0f\x31";
+  greg_t* const registers = static_cast<ucontext_t*>(context)->uc_mcontext.gregs;
+  if (std::string_view(reinterpret_cast<const char*>(registers[REG_RIP]), 2) != kRdtsc) {
+    signal(SIGSEGV, SIG_DFL);  // A real fault, which now repeats and ends the process.
+    return;
+  }
+  const auto cycles = static_cast<uint64_t>(NowNs());
+  registers[REG_RAX] = static_cast<greg_t>(cycles & UINT32_MAX);
+  registers[REG_RDX] = static_cast<greg_t>(cycles >> 32);
+  registers[REG_RIP] += kRdtsc.size();
+}
+
+[[gnu::constructor]] void TrapTimeStampCounter() {
+  struct sigaction action = {};
+  action.sa_sigaction = EmulateTimeStampCounter;
+  action.sa_flags = SA_SIGINFO;
+  sigaction(SIGSEGV, &action, nullptr);
+  prctl(PR_SET_TSC, PR_TSC_SIGSEGV);
+}
+#endif
 
 }  // namespace
 
@@ -82,6 +111,13 @@ char* realpath(const char* path, char* resolved) noexcept {
 }
 
 pid_t getpid() noexcept { return 1000; }
+
+// RocksDB derives its cache keys from this, and so the cache's evictions depend on it.
+pid_t gettid() noexcept {
+  static pid_t next_id = 1000;
+  thread_local const pid_t id = next_id++;
+  return id;
+}
 
 int gethostname(char* name, size_t size) noexcept {
   std::snprintf(name, size, "%s", Setting("SIMULATION_IP"));
