@@ -44,6 +44,18 @@ pub fn confirm(raft: &Raft<impl Storage>, request: &Message) -> Option<Message> 
     Some(response)
 }
 
+/// Call after the leader has stepped a read index request, which has added heartbeats to the
+/// `queued_count` messages that it had queued. Drops those to learners, whose responses do not
+/// count, and the earlier heartbeats that the new ones supersede.
+pub fn trim_heartbeats(raft: &mut Raft<impl Storage>, queued_count: usize) {
+    let is_heartbeat = |m: &Message| m.get_msg_type() == MessageType::MsgHeartbeat;
+    let mut added = raft.msgs.split_off(queued_count);
+    added.retain(|m| !is_heartbeat(m) || raft.prs().conf().voters().contains(m.to));
+    let is_superseded = |old: &Message| added.iter().any(|m| is_heartbeat(m) && m.to == old.to);
+    raft.msgs.retain(|m| !is_heartbeat(m) || !is_superseded(m));
+    raft.msgs.append(&mut added);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,10 +137,10 @@ mod tests {
     }
 
     #[test]
-    fn learner_needs_heartbeats() {
+    fn learner_needs_heartbeats_to_the_voters() {
         let mut node = established_leader();
         change_members(&mut node, &[1, 2, 3], &[4]);
-        assert_eq!(send_request(&mut node, 4, 2), [MsgHeartbeat; 3]);
+        assert_eq!(send_request(&mut node, 4, 2), [MsgHeartbeat; 2]);
     }
 
     #[test]
