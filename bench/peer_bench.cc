@@ -50,6 +50,9 @@ class NoopWorker final : public cluster::WorkerApi {
   void Count(cluster::CountRequest, Callback<cluster::CountResponse>) override {}
   void Aggregate(cluster::AggregationRequest, Callback<cluster::AggregationResponse>) override {}
   void AppendMarker(cluster::AppendMarkerRequest, Callback<cluster::AppendMarkerResult>) override {}
+  void Feed(cluster::FeedRequest, Callback<cluster::FeedResponse> done) override {
+    done(MakeError(Reason::kUnsupported, "there are no feeds"));
+  }
   void TransferFiles(cluster::FileTransferRequest,
                      Callback<cluster::FileTransferResponse>) override {}
   void Compact(cluster::CompactRequest, Callback<cluster::CompactResult>) override {}

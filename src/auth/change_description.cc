@@ -54,6 +54,13 @@ std::string DescribeRequest(const v1::ChangeClusterRequest& request) {
                          request.remove_placement_member().node_id());
     case Request::kRecoverShard:
       return fmt::format("recover shard {}", request.recover_shard().shard_id());
+    case Request::kReshard:
+      if (request.reshard().shard_count() == 0)
+        return fmt::format("cancel resharding of {}", request.reshard().collection());
+      return fmt::format("reshard {} to {} shards", request.reshard().collection(),
+                         request.reshard().shard_count());
+    case Request::kSetReadReplicas:
+      return fmt::format("set read replicas of {}", request.set_read_replicas().collection());
     case Request::CHANGE_NOT_SET:
       break;
   }

@@ -11,7 +11,6 @@ vectron_library(vectron_backup
     manifest.cc
     object_store.cc
     repository.cc
-    reshard.cc
     restore_backup.cc
     retention.cc
     s3_store.cc
@@ -21,7 +20,7 @@ vectron_library(vectron_backup
     target_lock.cc
   DEPS vectron_model
   PRIVATE_DEPS vectron_archive vectron_net_http vectron_pugixml
-               vectron_catalog_proto vectron_cluster vectron_gateway vectron_proto_internal
+               vectron_catalog_proto vectron_cluster vectron_proto_internal
                vectron_shard vectron_storage)
 
 vectron_test(backup_test

@@ -163,9 +163,6 @@ class BackupEngineImpl final : public BackupEngine {
 
   void Start(ClusterAccess cluster) override {
     cluster_ = std::move(cluster);
-    // Delete temporary files from earlier restores. Errors are ignored here: if the directory is
-    // unusable, the next restore reports that.
-    storage::RemoveTree(cluster_.scratch_dir).IgnoreError();
     // A restore holds a lease on the temporary (staging) collection that it fills. The reaper drops
     // staging collections whose lease has expired.
     reaper_task_.emplace(

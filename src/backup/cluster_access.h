@@ -10,11 +10,6 @@
 #include "base/runtime.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
-#include "model/limits.h"
-
-namespace vectron::gateway {
-class Gateway;
-}
 
 namespace vectron::backup {
 
@@ -31,14 +26,6 @@ struct ClusterAccess {
   std::function<cluster::WorkerApi*(NodeId)> find_worker;  // Returns null for an unknown node.
   // Returns this node's latest cluster map without blocking, or null if it has none.
   std::function<cluster::ClusterMapPtr()> cached_map;
-
-  // The remaining fields are for restores that change the shard count.
-  gateway::Gateway* gateway = nullptr;
-  Limits limits;  // The gateway's request limits.
-  // A temporary directory into which a restore downloads one shard's RocksDB files at a time. It is
-  // deleted at startup and after each use.
-  std::string scratch_dir;
-  uint64_t disk_reserve_bytes = 0;  // Free space that a download must leave on the disk.
 
   Deadline CallDeadline() const { return runtime->Now() + kCallTimeout; }
   // Reads the cluster map linearizably. Returns UNSUPPORTED until all nodes support backups.

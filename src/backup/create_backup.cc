@@ -50,6 +50,7 @@ class ExportedFile final : public ByteSource {
 struct ShardExport {
   std::unique_ptr<ShardTransfer> transfer;
   cluster::FileTransferResponse snapshot;
+  HashRange range;
 };
 
 // Always tries the replicas in the same order. Each replica has different files, so a backup can
@@ -62,7 +63,7 @@ StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
     if (replica.state == cluster::ReplicaState::kJoining) continue;
     auto transfer = std::make_unique<ShardTransfer>(&cluster, job, replica.node, shard.id);
     StatusOr<cluster::FileTransferResponse> snapshot = transfer->Export(config);
-    if (snapshot.ok()) return ShardExport{std::move(transfer), *std::move(snapshot)};
+    if (snapshot.ok()) return ShardExport{std::move(transfer), *std::move(snapshot), shard.range};
     error = snapshot.status();
   }
   return error;
@@ -87,22 +88,24 @@ Status CheckVectorFieldsUnchanged(const ClusterAccess& cluster, const cluster::C
                   info.config.name));
 }
 
-// Returns COLLECTION_NOT_FOUND if the collection has been dropped.
+// Exports the shard that now has `hash`. Returns COLLECTION_NOT_FOUND if the collection has been
+// dropped.
 StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
-                                  const cluster::CollectionInfo& collection, size_t position,
+                                  const cluster::CollectionInfo& collection, uint64_t hash,
                                   Job* job) {
   const TransferBackoff backoff(cluster.runtime, job);
-  cluster::ShardInfo shard = collection.shards[position];
   while (true) {
-    StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, shard, job);
-    VECTRON_RETURN_IF_ERROR(CheckVectorFieldsUnchanged(cluster, collection, job));
-    if (exported.ok()) return exported;
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
     const auto current = map->collections.find(collection.config.name);
     if (current == map->collections.end() || current->second.id != collection.id) {
       return CollectionNotFound(collection.config.name);
     }
-    shard = current->second.shards[position];
+    const std::vector<cluster::ShardInfo>& shards = current->second.shards;
+    const auto shard = std::partition_point(
+        shards.begin(), shards.end(), [hash](const auto& info) { return info.range.last < hash; });
+    StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, *shard, job);
+    VECTRON_RETURN_IF_ERROR(CheckVectorFieldsUnchanged(cluster, collection, job));
+    if (exported.ok()) return exported;
     VECTRON_RETURN_IF_ERROR(backoff.BackOffOrFail(exported.status()));
   }
 }
@@ -128,7 +131,9 @@ Status UploadShard(const ShardExport& exported, Repository::Writer* writer, Job*
     if (!source.has_failed() && ReasonOf(added) != Reason::kCorruption) *target_error = added;
     VECTRON_RETURN_IF_ERROR(added);
   }
-  job->Update([](JobInfo& info) { ++info.done_shard_count; });
+  job->Update([](JobInfo& info) {
+    info.total_shard_count = std::max(info.total_shard_count, ++info.done_shard_count);
+  });
   return OkStatus();
 }
 
@@ -138,15 +143,22 @@ StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
                                             Status* target_error) {
   CollectionBackup backup{
       {info.config, info.attributes}, info.payload_schema, info.aliases, {}, info.id};
-  for (size_t i = 0; i < info.shards.size(); ++i) {
+  // Go by hash, because shards may split and merge meanwhile.
+  std::vector<ShardBackup>& shards = backup.shards;
+  while (shards.empty() || shards.back().range.last != UINT64_MAX) {
+    const uint64_t hash = shards.empty() ? 0 : shards.back().range.last + 1;
     const std::string shard_label =
-        fmt::format("shard {} of {} of '{}'", i + 1, info.shards.size(), info.config.name);
+        fmt::format("shard {} of {} of '{}'", shards.size() + 1,
+                    std::max(info.shards.size(), shards.size() + 1), info.config.name);
     job->SetPhase("taking a snapshot of " + shard_label);
-    VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, i, job));
+    VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, hash, job));
+    if (exported.range.first != hash) {
+      shards.pop_back();  // The shard has taken over some of the previous one's hashes.
+      continue;
+    }
     job->SetPhase("uploading " + shard_label);
     VECTRON_RETURN_IF_ERROR(UploadShard(exported, writer, job, target_error));
-    backup.shards.push_back(
-        {info.shards[i].range, exported.snapshot.point_count, exported.snapshot.files});
+    shards.push_back({exported.range, exported.snapshot.point_count, exported.snapshot.files});
   }
   return backup;
 }
@@ -213,7 +225,8 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
   if (selected.empty()) job->Warn("the cluster has no collections, so the backup is empty");
   job->Update([&](JobInfo& info) {
     for (const auto& entry : selected) {
-      if (entry.second != nullptr) info.total_shard_count += entry.second->config.shard_count;
+      if (entry.second != nullptr)
+        info.total_shard_count += static_cast<uint32_t>(entry.second->shards.size());
     }
   });
   if (options.api_keys) {

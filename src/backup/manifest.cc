@@ -105,8 +105,8 @@ StatusOr<CollectionBackup> DecodeCollection(const manifest_pb::Collection& in, S
     VECTRON_ASSIGN_OR_RETURN(collection.shards.emplace_back(), DecodeShard(shard, sizes));
     ranges.push_back(collection.shards.back().range);
   }
-  if (ranges != SplitHashSpace(collection.settings.config.shard_count)) {
-    return InvalidArgument("a collection's shards do not divide the hash space evenly");
+  if (ranges.size() > kShardCountMax || !IsPartitionOf(ranges, {})) {
+    return InvalidArgument("a collection's shards do not cover the hash space");
   }
   return collection;
 }

@@ -163,7 +163,7 @@ StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
   for (const CollectionBackup& collection : manifest.collections) {
     BackupInfo::Collection& summary = info.collections.emplace_back();
     summary.name = collection.settings.config.name;
-    summary.shard_count = collection.settings.config.shard_count;
+    summary.shard_count = static_cast<uint32_t>(collection.shards.size());
     summary.point_count = collection.point_count();
   }
   return info;

@@ -9,10 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "backup/reshard.h"
 #include "backup/staging_collection.h"
 #include "backup/streams.h"
-#include "gateway/gateway.h"
 #include "shard/snapshot_store.h"
 
 namespace vectron::backup {
@@ -30,7 +28,8 @@ struct RestorePlan {
   // The number of voting replicas that each shard must have before the collection is published. It
   // is less than the replication factor if there are too few workers.
   size_t voter_count = 0;
-  bool replaces = false;  // Whether a collection with that name exists.
+  bool replaces = false;     // Whether a collection with that name exists.
+  uint32_t shard_count = 0;  // To which the backup's shards are split or merged, unless it is 0.
 };
 
 // Detects a name conflict early. Otherwise, the restore would fail only in its last step, Publish.
@@ -73,6 +72,7 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
   CollectionConfig config = source.settings.config;
   if (!options.new_name.empty()) config.name = options.new_name;
   if (options.shard_count != 0) config.shard_count = options.shard_count;
+  if (options.replication_factor != 0) config.is_replication_provisional = false;
   config.replication_factor = options.replication_factor != 0
                                   ? options.replication_factor
                                   : std::min(config.replication_factor, worker_count);
@@ -87,7 +87,7 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
   const size_t voter_count = config.replication_factor <= worker_count
                                  ? config.replication_factor
                                  : worker_count - 1 + worker_count % 2;
-  return RestorePlan{&source, std::move(config), voter_count, replaces};
+  return RestorePlan{&source, std::move(config), voter_count, replaces, options.shard_count};
 }
 
 Status SendFile(const BackupFile& file, Repository* repository, ShardTransfer* transfer, Job* job) {
@@ -127,23 +127,23 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
                                                              Job* job) {
   const CollectionBackup& source = *plan.source;
   const std::string& name = plan.config.name;
-  const bool keeps_shard_count = plan.config.shard_count == source.shards.size();
-  CollectionConfig initial = plan.config;
+  cluster::CollectionSettings initial{plan.config};
+  for (const ShardBackup& shard : source.shards) initial.initial_ranges.push_back(shard.range);
   // Import the files into a single replica. The others are added later and receive Raft snapshots.
-  if (keeps_shard_count) initial.replication_factor = 1;
+  initial.config.replication_factor = 1;
   job->SetPhase(fmt::format("creating the shards of '{}'", name));
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<StagingCollection> staging,
                            StagingCollection::Create(&cluster, job, std::move(initial), lease));
   const cluster::CollectionInfo& info = staging->info();
-  if (keeps_shard_count) {
-    for (size_t i = 0; i < source.shards.size(); ++i) {
-      job->SetPhase(
-          fmt::format("installing shard {} of {} of '{}'", i + 1, info.shards.size(), name));
-      VECTRON_RETURN_IF_ERROR(
-          ImportShard(source.shards[i], info.shards[i], cluster, repository, job));
-    }
-  } else {
-    VECTRON_RETURN_IF_ERROR(Reshard(source, info.config.name, cluster, repository, job));
+  for (size_t i = 0; i < source.shards.size(); ++i) {
+    job->SetPhase(
+        fmt::format("installing shard {} of {} of '{}'", i + 1, info.shards.size(), name));
+    VECTRON_RETURN_IF_ERROR(
+        ImportShard(source.shards[i], info.shards[i], cluster, repository, job));
+  }
+  if (plan.shard_count != 0 && plan.shard_count != source.shards.size()) {
+    job->SetPhase(fmt::format("resharding '{}'", name));
+    VECTRON_RETURN_IF_ERROR(staging->ReshardAndWait(plan.shard_count));
   }
   job->SetPhase(fmt::format("replicating '{}'", name));
   VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
@@ -210,8 +210,8 @@ Status RestoreApiKeys(const std::vector<ApiKey>& keys, const ClusterAccess& clus
   job->SetPhase("restoring the API keys");
   for (const ApiKey& key : keys) {
     const StatusOr<uint64_t> version = job->Await<uint64_t>([&](auto done) {
-      cluster.gateway->ChangeCluster(cluster::CreateApiKey{key}, cluster.CallDeadline(),
-                                     std::move(done));
+      cluster.placement->ChangeCluster(cluster::CreateApiKey{key}, cluster.CallDeadline(),
+                                       std::move(done));
     });
     if (ReasonOf(version.status()) == Reason::kInvalidArgument) {
       job->Warn(fmt::format("API key '{}' was not restored: {}", key.name,
@@ -250,7 +250,7 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
     if (!options.collection.empty() && options.collection != source.settings.config.name) continue;
     VECTRON_ASSIGN_OR_RETURN(plans.emplace_back(), PlanRestore(source, options, *map));
     job->Update([&](JobInfo& info) {
-      info.total_shard_count += source.settings.config.shard_count;
+      info.total_shard_count += static_cast<uint32_t>(source.shards.size());
       for (const ShardBackup& shard : source.shards) info.total_bytes += shard.size_bytes();
     });
   }

@@ -18,7 +18,7 @@ namespace {
 constexpr std::chrono::milliseconds kReplicationPollPeriod{200};
 // The restore fails if a required replica or worker is down for longer than this.
 constexpr std::chrono::seconds kUnhealthyTimeout{15};
-// The restore fails if this much time passes without any new replica becoming a voter.
+// The restore fails if this much time passes without progress.
 constexpr std::chrono::hours kReplicationStallTimeout{1};
 // Cluster changes are idempotent, so they are retried if their outcome is unknown.
 constexpr int kChangeAttemptsMax = 3;
@@ -63,14 +63,12 @@ StatusOr<size_t> CountMissingVoters(const cluster::ClusterStatus& status, const 
 StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job)
     : cluster_(*cluster), job_(*job), name_(MakeStagingName(cluster->runtime->NewSeed())) {}
 
-StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const ClusterAccess* cluster,
-                                                                       Job* job,
-                                                                       CollectionConfig config,
-                                                                       Duration lease) {
+StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(
+    const ClusterAccess* cluster, Job* job, cluster::CollectionSettings settings, Duration lease) {
   std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job));
-  config.name = staging->name_;
+  settings.config.name = staging->name_;
   VECTRON_ASSIGN_OR_RETURN(staging->info_, job->Await<cluster::CollectionInfo>([&](auto done) {
-    cluster->placement->CreateCollection({std::move(config)}, cluster->CallDeadline(),
+    cluster->placement->CreateCollection(std::move(settings), cluster->CallDeadline(),
                                          std::move(done));
   }));
   staging->renewal_.emplace(
@@ -121,26 +119,48 @@ Status StagingCollection::ReplicateAndWait(uint32_t replication_factor, size_t v
   request.mutable_set_replication_factor()->set_collection(name_);
   request.mutable_set_replication_factor()->set_replication_factor(replication_factor);
   VECTRON_RETURN_IF_ERROR(ApplyChange(request));
+  return WaitFor([&](const cluster::ClusterStatus& status) {
+    return CountMissingVoters(status, name_, voter_count);
+  });
+}
+
+Status StagingCollection::ReshardAndWait(uint32_t shard_count) {
+  v1::ChangeClusterRequest request;
+  request.mutable_reshard()->set_collection(name_);
+  request.mutable_reshard()->set_shard_count(shard_count);
+  VECTRON_RETURN_IF_ERROR(ApplyChange(request));
+  return WaitFor([&](const cluster::ClusterStatus& status) -> StatusOr<size_t> {
+    for (const v1::ReshardingStatus& resharding : status.reshardings()) {
+      if (resharding.collection() != name_) continue;
+      if (resharding.blocked_reason().empty())
+        return 1 + resharding.point_count() - resharding.copied_point_count();
+      return MakeError(Reason::kUnavailable, resharding.blocked_reason());
+    }
+    return size_t{0};
+  });
+}
+
+Status StagingCollection::WaitFor(
+    const std::function<StatusOr<size_t>(const cluster::ClusterStatus&)>& count_left) {
   TimePoint last_healthy_at = cluster_.runtime->Now();
   TimePoint last_progress_at = last_healthy_at;
-  size_t fewest_missing = SIZE_MAX;
+  size_t last_missing = SIZE_MAX;
   while (true) {
     const auto status = job_.Await<cluster::ClusterStatus>([this](auto done) {
       cluster_.placement->GetStatus(cluster_.CallDeadline(), std::move(done));
     });
-    const StatusOr<size_t> missing =
-        status.ok() ? CountMissingVoters(*status, name_, voter_count) : status.status();
+    const StatusOr<size_t> missing = status.ok() ? count_left(*status) : status.status();
     const TimePoint now = cluster_.runtime->Now();
     if (missing.ok()) {
       if (*missing == 0) return OkStatus();
       last_healthy_at = now;
-      if (*missing < fewest_missing) last_progress_at = now;
-      fewest_missing = std::min(fewest_missing, *missing);
+      if (*missing < std::exchange(last_missing, *missing)) last_progress_at = now;
     }
     if (now > last_healthy_at + kUnhealthyTimeout) return missing.status();
     if (now > last_progress_at + kReplicationStallTimeout) {
-      return MakeError(Reason::kUnavailable,
-                       "no replica was added for an hour: check the workers' free disk and memory");
+      return MakeError(
+          Reason::kUnavailable,
+          "there was no progress for an hour: check the workers' free disk and memory");
     }
     VECTRON_RETURN_IF_ERROR(job_.Sleep(kReplicationPollPeriod));
   }

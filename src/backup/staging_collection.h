@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,9 +20,9 @@ namespace vectron::backup {
 // collection. The methods block. Not thread-safe.
 class StagingCollection {
  public:
-  // Ignores `config.name`. `cluster` and `job` must outlive the result.
+  // Ignores the name in `settings`. `cluster` and `job` must outlive the result.
   static StatusOr<std::unique_ptr<StagingCollection>> Create(const ClusterAccess* cluster, Job* job,
-                                                             CollectionConfig config,
+                                                             cluster::CollectionSettings settings,
                                                              Duration lease);
   // Drops the collection, without waiting, unless it was published.
   ~StagingCollection();
@@ -30,6 +31,8 @@ class StagingCollection {
   const cluster::CollectionInfo& info() const { return info_; }
 
   Status SetPayloadIndexes(const PayloadSchema& schema);
+  // Splits or merges the shards, and waits for that. Returns UNAVAILABLE if it stays blocked.
+  Status ReshardAndWait(uint32_t shard_count);
   // Sets the replication factor, and waits until every shard has `voter_count` voters. Returns
   // UNAVAILABLE if a required replica or worker stays down.
   Status ReplicateAndWait(uint32_t replication_factor, size_t voter_count);
@@ -41,6 +44,9 @@ class StagingCollection {
   StagingCollection(const ClusterAccess* cluster, Job* job);
   Status ApplyChange(const cluster::ClusterChange& change);
   Status RenewLease();
+  // Polls the cluster's status until `count_left` returns 0. Fails if it keeps returning errors, or
+  // its result does not fall for long.
+  Status WaitFor(const std::function<StatusOr<size_t>(const cluster::ClusterStatus&)>& count_left);
 
   const ClusterAccess& cluster_;
   Job& job_;

@@ -4,6 +4,7 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/check.h"
@@ -34,6 +35,49 @@ StatusOr<std::vector<ShardReplica>> ReplicasFromProto(
     VECTRON_ASSIGN_OR_RETURN(replicas.emplace_back(), FromProto(replica));
   }
   return replicas;
+}
+
+void ShardToProto(const ShardInfo& shard, pb::Shard* out) {
+  out->set_id(shard.id.value());
+  out->set_first(shard.range.first);
+  out->set_last(shard.range.last);
+  out->set_version(shard.epoch.version);
+  out->set_conf_version(shard.epoch.conf_version);
+  for (const ShardReplica& replica : shard.replicas) ToProto(replica, out->add_replicas());
+  for (const ShardReplica& replica : shard.read_replicas)
+    ToProto(replica, out->add_read_replicas());
+  out->set_fence_by_name(shard.fence.min_version_by_name);
+  out->set_fence_by_alias(shard.fence.min_version_by_alias);
+  out->set_start_index(shard.start_index.value());
+}
+
+StatusOr<std::vector<ShardInfo>> ShardsFromProto(
+    const google::protobuf::RepeatedPtrField<pb::Shard>& messages, CollectionId collection) {
+  if (messages.empty()) return Malformed("list of shards");
+  std::vector<ShardInfo> shards;
+  for (const pb::Shard& in : messages) {
+    ShardInfo& shard = shards.emplace_back();
+    shard.id = ShardId(in.id());
+    shard.collection = collection;
+    shard.range = {in.first(), in.last()};
+    shard.epoch = {in.version(), in.conf_version()};
+    shard.fence = {in.fence_by_name(), in.fence_by_alias()};
+    shard.start_index = LogIndex(in.start_index());
+    VECTRON_ASSIGN_OR_RETURN(shard.replicas, ReplicasFromProto(in.replicas()));
+    VECTRON_ASSIGN_OR_RETURN(shard.read_replicas, ReplicasFromProto(in.read_replicas()));
+  }
+  return shards;
+}
+
+StatusOr<Resharding> ReshardingFromProto(const pb::Resharding& in, const CollectionInfo& info) {
+  Resharding resharding{.is_switching = in.is_switching()};
+  VECTRON_ASSIGN_OR_RETURN(resharding.targets, ShardsFromProto(in.targets(), info.id));
+  for (const uint64_t source : in.sources()) resharding.sources.emplace_back(source);
+  const auto first = std::search(
+      info.shards.begin(), info.shards.end(), in.sources().begin(), in.sources().end(),
+      [](const ShardInfo& shard, uint64_t source) { return shard.id.value() == source; });
+  if (in.sources().empty() || first == info.shards.end()) return Malformed("resharding");
+  return resharding;
 }
 
 StatusOr<Access> AccessOf(uint32_t value) {
@@ -69,6 +113,21 @@ StatusOr<NodeState> NodeStateOf(uint32_t value) {
   return static_cast<NodeState>(value);
 }
 
+void ToProto(const std::vector<HashRange>& ranges,
+             google::protobuf::RepeatedPtrField<pb::HashRange>* out) {
+  for (const HashRange& range : ranges) {
+    pb::HashRange* message = out->Add();
+    message->set_first(range.first);
+    message->set_last(range.last);
+  }
+}
+
+std::vector<HashRange> FromProto(const google::protobuf::RepeatedPtrField<pb::HashRange>& in) {
+  std::vector<HashRange> ranges;
+  for (const pb::HashRange& range : in) ranges.push_back({range.first(), range.last()});
+  return ranges;
+}
+
 void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
   const CollectionConfig& config = settings.config;
   out->set_name(config.name);
@@ -90,6 +149,10 @@ void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
   }
   out->set_shard_count(config.shard_count);
   out->set_replication_factor(config.replication_factor);
+  out->set_is_replication_provisional(config.is_replication_provisional);
+  out->set_read_replica_count(config.read_replicas.count);
+  out->set_read_replica_label(config.read_replicas.label);
+  ToProto(settings.initial_ranges, out->mutable_initial_ranges());
   out->set_metadata(settings.attributes.metadata);
   *out->mutable_strict_mode() = settings.attributes.strict_mode;
   *out->mutable_declared() = settings.attributes.declared;
@@ -120,7 +183,11 @@ StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
   }
   config.shard_count = in.shard_count();
   config.replication_factor = in.replication_factor();
-  return CollectionSettings{std::move(config), {in.metadata(), in.strict_mode(), in.declared()}};
+  config.is_replication_provisional = in.is_replication_provisional();
+  config.read_replicas = {in.read_replica_count(), in.read_replica_label()};
+  return CollectionSettings{std::move(config),
+                            {in.metadata(), in.strict_mode(), in.declared()},
+                            FromProto(in.initial_ranges())};
 }
 
 void ToProto(const ShardReplica& replica, pb::Replica* out) {
@@ -141,17 +208,7 @@ StatusOr<ShardReplica> FromProto(const pb::Replica& in) {
 void ToProto(const CollectionInfo& info, pb::Collection* out) {
   out->set_id(info.id.value());
   ToProto(CollectionSettings{info.config, info.attributes}, out->mutable_settings());
-  for (const ShardInfo& shard : info.shards) {
-    pb::Shard* s = out->add_shards();
-    s->set_id(shard.id.value());
-    s->set_first(shard.range.first);
-    s->set_last(shard.range.last);
-    s->set_version(shard.epoch.version);
-    s->set_conf_version(shard.epoch.conf_version);
-    for (const ShardReplica& replica : shard.replicas) ToProto(replica, s->add_replicas());
-    s->set_fence_by_name(shard.fence.min_version_by_name);
-    s->set_fence_by_alias(shard.fence.min_version_by_alias);
-  }
+  for (const ShardInfo& shard : info.shards) ShardToProto(shard, out->add_shards());
   out->set_created_at_ms(info.created_at_ms);
   for (const auto& [field, index] : info.payload_schema) {
     pb::PayloadField* entry = out->add_payload_schema();
@@ -160,6 +217,13 @@ void ToProto(const CollectionInfo& info, pb::Collection* out) {
   }
   for (const std::string& alias : info.aliases) out->add_aliases(alias);
   out->set_changing(static_cast<uint32_t>(info.pending_change_scope));
+  out->set_requested_shard_count(info.requested_shard_count);
+  if (!info.resharding.has_value()) return;
+  pb::Resharding* resharding = out->mutable_resharding();
+  for (const ShardId source : info.resharding->sources) resharding->add_sources(source.value());
+  for (const ShardInfo& target : info.resharding->targets)
+    ShardToProto(target, resharding->add_targets());
+  resharding->set_is_switching(info.resharding->is_switching);
 }
 
 StatusOr<CollectionInfo> FromProto(const pb::Collection& in) {
@@ -175,16 +239,11 @@ StatusOr<CollectionInfo> FromProto(const pb::Collection& in) {
     VECTRON_ASSIGN_OR_RETURN(info.payload_schema[entry.field()],
                              PayloadIndexFromProto(entry.index()));
   }
-  for (const pb::Shard& s : in.shards()) {
-    ShardInfo& shard = info.shards.emplace_back();
-    shard.id = ShardId(s.id());
-    shard.collection = info.id;
-    shard.range = {s.first(), s.last()};
-    shard.epoch = {s.version(), s.conf_version()};
-    shard.fence = {s.fence_by_name(), s.fence_by_alias()};
-    VECTRON_ASSIGN_OR_RETURN(shard.replicas, ReplicasFromProto(s.replicas()));
+  VECTRON_ASSIGN_OR_RETURN(info.shards, ShardsFromProto(in.shards(), info.id));
+  info.requested_shard_count = in.requested_shard_count();
+  if (in.has_resharding()) {
+    VECTRON_ASSIGN_OR_RETURN(info.resharding, ReshardingFromProto(in.resharding(), info));
   }
-  if (info.shards.empty()) return Malformed("list of shards");
   return info;
 }
 

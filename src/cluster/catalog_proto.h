@@ -29,6 +29,10 @@ std::string Serialize(const google::protobuf::MessageLite& message);
 StatusOr<FenceScope> FenceScopeOf(uint32_t value);
 StatusOr<NodeState> NodeStateOf(uint32_t value);
 
+void ToProto(const std::vector<HashRange>& ranges,
+             google::protobuf::RepeatedPtrField<pb::HashRange>* out);
+std::vector<HashRange> FromProto(const google::protobuf::RepeatedPtrField<pb::HashRange>& in);
+
 void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out);
 StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in);
 

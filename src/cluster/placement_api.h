@@ -20,6 +20,8 @@
 #include "model/data_ops.h"
 #include "model/fence.h"
 #include "model/payload/index.h"
+#include "model/payload/json_writer.h"
+#include "model/resharding.h"
 #include "model/settings.h"
 #include "vectron/v1/vectron.pb.h"
 
@@ -57,8 +59,40 @@ struct ShardInfo {
   // older map, because that map has outdated collection metadata. The shard's leader commits the
   // fence to the Raft log. All shards of a collection have the same fence.
   Fence fence = {};
+  // Raft learners. One is kJoining until it has caught up, and then kMember. None is kLeaving.
+  std::vector<ShardReplica> read_replicas = {};
+  // The log starts after this index. It is nonzero exactly if a resharding has created the shard.
+  LogIndex start_index = {};
+
+  // The copies of a shard are `replicas`, followed by `read_replicas`.
+  size_t copy_count() const { return replicas.size() + read_replicas.size(); }
+  const ShardReplica& copy(size_t i) const {
+    return i < replicas.size() ? replicas[i] : read_replicas[i - replicas.size()];
+  }
+  std::vector<ShardReplica> Copies() const {
+    std::vector<ShardReplica> copies = replicas;
+    copies.insert(copies.end(), read_replicas.begin(), read_replicas.end());
+    return copies;
+  }
 
   bool operator==(const ShardInfo&) const = default;
+};
+
+// A split or a merge in progress. See model/resharding.h.
+struct Resharding {
+  std::vector<ShardId> sources;    // Adjacent elements of CollectionInfo::shards.
+  std::vector<ShardInfo> targets;  // Sorted by range. They cover the same hashes as the sources.
+  bool is_switching = false;
+
+  bool HasSource(ShardId shard) const {
+    return std::find(sources.begin(), sources.end(), shard) != sources.end();
+  }
+  // Ids are allocated in order.
+  bool HasTarget(ShardId shard) const {
+    return targets.front().id <= shard && shard <= targets.back().id;
+  }
+
+  bool operator==(const Resharding&) const = default;
 };
 
 // Collection attributes that do not affect shards.
@@ -92,8 +126,36 @@ struct CollectionInfo {
   // modify, or kNone if no change is pending. If this value comes from a cached cluster map, the
   // change may already have been committed.
   FenceScope pending_change_scope = FenceScope::kNone;
+  std::optional<Resharding> resharding = {};
+  uint32_t requested_shard_count = 0;  // What an operator has asked for, until it is reached.
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
+  bool IsSource(ShardId shard) const { return resharding && resharding->HasSource(shard); }
+  bool IsTarget(ShardId shard) const { return resharding && resharding->HasTarget(shard); }
+
+  // Returns `shards`, followed by the targets of the resharding.
+  std::vector<const ShardInfo*> AllShards() const {
+    std::vector<const ShardInfo*> all;
+    for (const ShardInfo& shard : shards) all.push_back(&shard);
+    if (!resharding.has_value()) return all;
+    for (const ShardInfo& target : resharding->targets) all.push_back(&target);
+    return all;
+  }
+  // Searches AllShards. Returns null if there is no such shard.
+  const ShardInfo* FindShard(ShardId id) const {
+    for (const ShardInfo* shard : AllShards()) {
+      if (shard->id == id) return shard;
+    }
+    return nullptr;
+  }
+  // Ends the resharding, which must exist: its targets take the place of its sources.
+  void ReplaceSourcesWithTargets() {
+    const auto first = std::find_if(shards.begin(), shards.end(),
+                                    [&](const ShardInfo& shard) { return IsSource(shard.id); });
+    shards.insert(shards.erase(first, first + std::ssize(resharding->sources)),
+                  resharding->targets.begin(), resharding->targets.end());
+    resharding.reset();
+  }
 
   bool operator==(const CollectionInfo&) const = default;
 };
@@ -167,6 +229,15 @@ struct ClusterMap {
 };
 using ClusterMapPtr = std::shared_ptr<const ClusterMap>;
 
+// What the leader of a resharding's source knows about its feeds.
+struct FeedReport {
+  ShardId first_target;  // Identifies the resharding. 0 if there are no feeds.
+  bool has_caught_up = false;
+  bool is_broken = false;      // The feeds cannot continue, so the resharding must start again.
+  uint64_t scanned_count = 0;  // Points of the source that all feeds have passed.
+  std::string error = {};      // Of the last attempt to send a batch, if it failed.
+};
+
 // The status of one replica, as reported by its worker.
 struct ReplicaReport {
   ShardId shard;
@@ -180,6 +251,23 @@ struct ReplicaReport {
   // empty.
   std::string failure = {};
   uint64_t fence_version = 0;  // Version of the last applied fence.
+  bool is_warm = false;        // It has replayed its log and built its payload indexes.
+  bool is_filled = false;      // It was the target of a resharding, and all its feeds have ended.
+  bool is_sealed = false;
+  FeedReport feed = {};
+};
+
+// What a node has for data. All zero if it is unknown.
+struct NodeResources {
+  uint64_t memory_capacity_bytes = 0;  // The usage at which the node rejects writes.
+  uint64_t memory_used_bytes = 0;      // By the whole process.
+  uint64_t disk_free_bytes = 0;        // Beyond the reserve.
+
+  bool is_short_of_memory() const {
+    return memory_capacity_bytes > 0 &&
+           static_cast<double>(memory_used_bytes) >
+               kReshardingMemoryFractionMax * static_cast<double>(memory_capacity_bytes);
+  }
 };
 
 struct HeartbeatRequest {
@@ -192,6 +280,7 @@ struct HeartbeatRequest {
   std::vector<Tombstone> destroyed = {};
   bool has_resource_alarm = false;  // The disk is full or stalled, or the memory limit is reached.
   VersionRange versions = {};
+  NodeResources resources = {};
 };
 
 // Asks a shard's leader to transfer leadership. Ignored unless the current Raft term is `term`.
@@ -263,6 +352,45 @@ inline void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_store_bytes(stats.store_bytes);
 }
 
+// Writes the members "reshardings" and "advice", for the REST API and the command line alike.
+inline void WriteReshardingsAndAdvice(const ClusterStatus& status, JsonWriter* json) {
+  json->Key("reshardings").Begin('[');
+  for (const v1::ReshardingStatus& resharding : status.reshardings()) {
+    json->Begin('{').Key("collection").Value(resharding.collection());
+    json->Key("stage").Value(resharding.stage() == v1::ReshardingStatus::STAGE_WAITING ? "waiting"
+                             : resharding.stage() == v1::ReshardingStatus::STAGE_COPYING
+                                 ? "copying"
+                                 : "switching");
+    json->Key("source_shard_ids").Begin('[');
+    for (const uint64_t shard : resharding.source_shard_ids()) json->Value(shard);
+    json->End(']').Key("target_shard_ids").Begin('[');
+    for (const uint64_t shard : resharding.target_shard_ids()) json->Value(shard);
+    json->End(']').Key("point_count").Value(resharding.point_count());
+    json->Key("copied_point_count").Value(resharding.copied_point_count());
+    if (resharding.requested_shard_count() != 0)
+      json->Key("requested_shard_count").Value(resharding.requested_shard_count());
+    if (!resharding.blocked_reason().empty())
+      json->Key("blocked_reason").Value(resharding.blocked_reason());
+    json->End('}');
+  }
+  json->End(']').Key("advice").Begin('[');
+  for (const std::string& advice : status.advice()) json->Value(advice);
+  json->End(']');
+}
+
+inline v1::ReadReplicas ToMessage(const ReadReplicaConfig& config) {
+  v1::ReadReplicas message;
+  config.count == ReadReplicaConfig::kAll ? message.set_all(true) : message.set_count(config.count);
+  message.set_label(config.label);
+  return message;
+}
+
+inline ReadReplicaConfig FromMessage(const v1::ReadReplicas& message) {
+  // A count that is too high must fail validation, and not turn into kAll.
+  const uint32_t count = std::min(message.count(), ReadReplicaConfig::kAll - 1);
+  return {message.all() ? ReadReplicaConfig::kAll : count, message.label()};
+}
+
 // Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
 // the format of PayloadPath::ToString. Errors: COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
 struct SetPayloadIndex {
@@ -276,6 +404,8 @@ struct SetPayloadIndex {
 struct CollectionSettings {
   CollectionConfig config;
   CollectionAttributes attributes = {};
+  // Only for creation: the ranges of the shards, if they are not `config.shard_count` equal ones.
+  std::vector<HashRange> initial_ranges = {};
 
   bool operator==(const CollectionSettings&) const = default;
 };

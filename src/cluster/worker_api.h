@@ -10,6 +10,7 @@
 #include "base/callback.h"
 #include "base/clock.h"
 #include "base/ids.h"
+#include "model/collection.h"
 #include "model/data_ops.h"
 #include "model/fence.h"
 #include "model/shard_file.h"
@@ -46,6 +47,9 @@ struct WriteRequest {
   Deadline deadline = kNoDeadline;
   // If nonzero, the write skips points that were modified after this log index or no longer exist.
   uint64_t max_mod_index = 0;
+  // The hashes for which this request is the write's part. After a merge, they can be fewer than
+  // the shard's, and the shard can receive several parts of one write.
+  HashRange range = {};
 };
 
 // An immutable, reference-counted list of search queries. The per-shard requests of a search share
@@ -219,6 +223,18 @@ struct FileTransferResponse {
   std::string data;              // For kRead. Empty at the end of the file.
 };
 
+// A batch of a resharding's feed (model/resharding.h), from the leader of a source to that of a
+// target.
+struct FeedRequest {
+  ShardId target;
+  std::string batch;  // An encoded internal::FeedBatch.
+  Deadline deadline = kNoDeadline;
+};
+
+struct FeedResponse {
+  std::string progress;  // An encoded internal::FeedProgress.
+};
+
 // A worker's interface for gateways. worker::Worker implements it in process, and a gRPC stub
 // implements it for remote nodes. Thread-safe. A method may do the work on the caller's thread and
 // invoke the callback inline.
@@ -248,6 +264,9 @@ class WorkerApi {
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
   // kExport and kImport may take minutes. May also fail with CORRUPTION, DISK_FULL or MEMORY_FULL.
   virtual void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) = 0;
+
+  // Leader only. Idempotent.
+  virtual void Feed(FeedRequest request, Callback<FeedResponse> done) = 0;
 };
 
 }  // namespace vectron::cluster

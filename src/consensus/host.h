@@ -48,7 +48,7 @@ struct GroupOptions {
   // Apply threads are shared fairly between scheduling keys, so the groups with one key cannot
   // starve those with another.
   SchedulingKey scheduling_key = kSystemSchedulingKey;
-  // The applied index of a state machine that was loaded from a backup. The new log begins after
+  // The applied index of a state machine that does not start at 0. The new log begins after
   // this index, as if a snapshot had been installed. Used only with `initial_members`.
   LogIndex start_index = {};
 };

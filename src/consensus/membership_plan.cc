@@ -17,24 +17,21 @@ bool IsVoterIn(std::span<const Member> members, ReplicaId replica) {
   return member != nullptr && !member->learner;
 }
 
-std::vector<Member> AsVoters(std::span<const Member> members) {
-  std::vector<Member> voters(members.begin(), members.end());
-  for (Member& member : voters) member.learner = false;
-  return voters;
-}
-
 }  // namespace
 
 bool HasDesiredMembers(const GroupStatus& status, std::span<const Member> desired) {
   return !status.is_joint && status.members.size() == desired.size() &&
          std::all_of(desired.begin(), desired.end(), [&](const Member& member) {
-           return IsVoterIn(status.members, member.replica);
+           const Member* current = Find(status.members, member.replica);
+           return current != nullptr && current->learner == member.learner;
          });
 }
 
 std::optional<std::vector<Member>> NextMembershipStep(const GroupStatus& status,
                                                       std::span<const Member> desired) {
-  if (!status.is_leader || status.is_joint || desired.empty()) return std::nullopt;
+  const bool has_voter = std::any_of(desired.begin(), desired.end(),
+                                     [](const Member& member) { return !member.learner; });
+  if (!status.is_leader || status.is_joint || !has_voter) return std::nullopt;
   if (HasDesiredMembers(status, desired)) return std::nullopt;
 
   const bool all_are_members = std::all_of(
@@ -55,7 +52,7 @@ std::optional<std::vector<Member>> NextMembershipStep(const GroupStatus& status,
     return next;
   }
 
-  std::vector<Member> next = AsVoters(desired);
+  std::vector<Member> next(desired.begin(), desired.end());
   const bool has_transferee =
       std::any_of(desired.begin(), desired.end(),
                   [&](const Member& member) { return IsVoterIn(status.members, member.replica); });

@@ -41,6 +41,14 @@ TEST(MembershipPlanTest, MissingReplicaJoinsAsLearnerFirst) {
   EXPECT_TRUE(HasDesiredMembers(LeaderStatus(1, desired), desired));
 }
 
+TEST(MembershipPlanTest, DesiredLearnerIsNotPromoted) {
+  const Members desired = {Voter(1), Learner(2)};
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1)}), desired), desired);
+  EXPECT_EQ(NextMembershipStep(LeaderStatus(1, desired), desired), std::nullopt);
+  EXPECT_TRUE(HasDesiredMembers(LeaderStatus(1, desired), desired));
+  EXPECT_FALSE(HasDesiredMembers(LeaderStatus(1, desired), Members{Voter(1), Voter(2)}));
+}
+
 TEST(MembershipPlanTest, ReplacedVoterStaysUntilReplacementIsPromoted) {
   const Members desired = {Voter(1), Voter(2), Voter(4)};
   EXPECT_EQ(NextMembershipStep(LeaderStatus(1, {Voter(1), Voter(2), Voter(3)}), desired),

@@ -61,8 +61,16 @@ Status DecodeError(Reader* reader) {
   return MakeError(ReasonFromName(reason_name), message, details);
 }
 
-// Returns nullopt if `bytes` is not the output of EncodeResult.
-std::optional<ApplyResult> DecodeResult(std::string_view bytes) {
+}  // namespace
+
+std::string EncodeApplyResult(const ApplyResult& result) {
+  std::string bytes(1, result.ok() ? kValue : kError);
+  if (result.ok()) return bytes + *result;
+  EncodeError(result.status(), &bytes);
+  return bytes;
+}
+
+std::optional<ApplyResult> DecodeApplyResult(std::string_view bytes) {
   Reader reader(bytes);
   switch (reader.Fixed8()) {
     case kValue:
@@ -81,8 +89,6 @@ std::optional<ApplyResult> DecodeResult(std::string_view bytes) {
       return std::nullopt;
   }
 }
-
-}  // namespace
 
 SessionTable::SessionTable(const Options& options) : options_(options) {
   VECTRON_CHECK(options.session_count_max > 0 && options.result_count_max > 0);
@@ -105,7 +111,7 @@ std::optional<ApplyResult> SessionTable::Find(const WriteSession& write) const {
   if (write.sequence < session.floor) return unknown("its outcome is no longer kept");
   const auto result = session.results.find(write.sequence);
   if (result == session.results.end()) return std::nullopt;
-  std::optional<ApplyResult> decoded = DecodeResult(result->second);
+  std::optional<ApplyResult> decoded = DecodeApplyResult(result->second);
   VECTRON_CHECK(decoded.has_value());  // Validated when it was recorded or loaded.
   return decoded;
 }
@@ -113,18 +119,11 @@ std::optional<ApplyResult> SessionTable::Find(const WriteSession& write) const {
 void SessionTable::Record(const WriteSession& write, LogIndex index, const ApplyResult& result,
                           std::vector<SessionChange>* changes) {
   if (write.session == 0) return;
-  Session& session = sessions_[write.session];
-  VECTRON_CHECK(write.sequence >= session.floor && !session.results.contains(write.sequence));
-  VECTRON_CHECK(index > session.last_index);
-
-  (session.idle ? idle_ : active_).erase(session.last_index);
-  session.idle = false;
-  session.last_index = index;
-  active_.emplace(index, write.session);
-
+  Session& session = Touch(write.session, index);
+  VECTRON_CHECK(write.sequence >= session.floor);
   session.sequence_max = std::max(session.sequence_max, write.sequence);
   const std::string& stored_result =
-      session.results.emplace(write.sequence, EncodeResult(result)).first->second;
+      session.results.insert_or_assign(write.sequence, EncodeResult(result)).first->second;
   changes->push_back({ResultKey(write.session, write.sequence), stored_result});
 
   uint64_t floor = std::max(session.floor, std::min(write.acked_below, write.sequence));
@@ -133,6 +132,41 @@ void SessionTable::Record(const WriteSession& write, LogIndex index, const Apply
   }
   DropResultsBelow(floor, write.session, &session, changes);
   changes->push_back({SessionKey(write.session), EncodeSession(session)});
+  EvictSessions(changes);
+}
+
+SessionTable::Session& SessionTable::Touch(uint64_t id, LogIndex index) {
+  Session& session = sessions_[id];
+  VECTRON_CHECK(index >= session.last_index);
+  (session.idle ? idle_ : active_).erase({session.last_index, id});
+  session.idle = false;
+  session.last_index = index;
+  active_.emplace(index, id);
+  return session;
+}
+
+std::map<uint64_t, SessionTable::ExportedSession> SessionTable::Export() const {
+  std::map<uint64_t, ExportedSession> exported;
+  for (const auto& [id, session] : sessions_) {
+    ExportedSession& out = exported[id];
+    out.floor = session.floor;
+    for (const auto& [sequence, result] : session.results)
+      out.results.emplace(sequence, *DecodeApplyResult(result));
+  }
+  return exported;
+}
+
+void SessionTable::RaiseFloor(uint64_t id, uint64_t floor, LogIndex index,
+                              std::vector<SessionChange>* changes) {
+  Session& session = Touch(id, index);
+  DropResultsBelow(std::max(session.floor, floor), id, &session, changes);
+  if (floor > 0) session.sequence_max = std::max(session.sequence_max, floor - 1);
+  // Without results, it must not displace a session that has some.
+  if (session.results.empty()) {
+    session.idle = true;
+    idle_.insert(active_.extract({index, id}));
+  }
+  changes->push_back({SessionKey(id), EncodeSession(session)});
   EvictSessions(changes);
 }
 
@@ -174,14 +208,7 @@ std::string SessionTable::EncodeSession(const Session& session) {
 }
 
 std::string SessionTable::EncodeResult(const ApplyResult& result) const {
-  std::string bytes;
-  if (result.ok()) {
-    bytes.push_back(kValue);
-    bytes += *result;
-  } else {
-    bytes.push_back(kError);
-    EncodeError(result.status(), &bytes);
-  }
+  std::string bytes = EncodeApplyResult(result);
   if (bytes.size() > options_.result_bytes_max) return std::string(1, kOmitted);
   return bytes;
 }
@@ -200,7 +227,7 @@ Status SessionTable::Load(std::string_view key, std::string_view value) {
     if (fields.Done() && session.last_index != LogIndex()) return OkStatus();
   } else if (tag == kResultTag) {
     const uint64_t sequence = reader.BigEndian64();
-    if (reader.Done() && DecodeResult(value).has_value()) {
+    if (reader.Done() && DecodeApplyResult(value).has_value()) {
       sessions_[id].results.emplace(sequence, value);
       return OkStatus();
     }

@@ -6,8 +6,10 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/error.h"
@@ -22,6 +24,10 @@ struct SessionChange {
   std::string key;
   std::optional<std::string> value;
 };
+
+std::string EncodeApplyResult(const ApplyResult& result);
+// Returns nullopt if `bytes` is malformed.
+std::optional<ApplyResult> DecodeApplyResult(std::string_view bytes);
 
 // Provides exactly-once semantics for a state machine (RIFL: Lee et al., "Implementing
 // linearizability at large scale and low latency", SOSP 2015). Stores the result of each applied
@@ -61,9 +67,17 @@ class SessionTable {
   std::optional<ApplyResult> Find(const WriteSession& write) const;
 
   // Records the result of applying `write` at `index`. Appends to `changes` the updates that the
-  // caller must persist. Find must have returned nullopt for `write`.
+  // caller must persist. Replaces an earlier result. Find must not have returned OUTCOME_FORGOTTEN.
   void Record(const WriteSession& write, LogIndex index, const ApplyResult& result,
               std::vector<SessionChange>* changes);
+
+  // For moving sessions to another table. RaiseFloor drops the results below `floor`.
+  struct ExportedSession {
+    uint64_t floor = 0;
+    std::map<uint64_t, ApplyResult> results;  // By sequence number.
+  };
+  std::map<uint64_t, ExportedSession> Export() const;
+  void RaiseFloor(uint64_t id, uint64_t floor, LogIndex index, std::vector<SessionChange>* changes);
 
   // To restore a persisted table, call Load for each stored pair in any order, then FinishLoad.
   // Both return CORRUPTION for data that Record or Dump did not produce.
@@ -88,8 +102,11 @@ class SessionTable {
     bool idle = false;
     std::map<uint64_t, std::string> results;  // Encoded results by sequence number.
   };
-  // Session IDs keyed by the index of their last entry, oldest first.
-  using SessionsByAge = std::map<LogIndex, uint64_t>;
+  // Each session's last index and ID, oldest first.
+  using SessionsByAge = std::set<std::pair<LogIndex, uint64_t>>;
+
+  // Returns the session, which becomes the most recently used one.
+  Session& Touch(uint64_t id, LogIndex index);
 
   void DropResultsBelow(uint64_t floor, uint64_t id, Session* session,
                         std::vector<SessionChange>* changes);

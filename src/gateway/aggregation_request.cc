@@ -47,9 +47,8 @@ void AggregationOperation::Begin(Core&, const CollectionView& collection) {
 void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part,
                                 Deadline deadline,
                                 Callback<cluster::AggregationResponse> done) const {
-  worker.Aggregate(
-      {part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_query_},
-      std::move(done));
+  worker.Aggregate({part.Route(), ShardReadOptions(part, options, deadline), sent_query_},
+                   std::move(done));
 }
 
 void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOperation>*>& all) {

@@ -48,6 +48,13 @@ Status Normalize(v1::ChangeClusterRequest* request) {
   switch (request->change_case()) {
     case Request::kSetReplicationFactor:
       return CheckReplicationFactor(request->set_replication_factor());
+    case Request::kReshard:
+      if (request->reshard().shard_count() <= kShardCountMax)
+        return ValidateCollectionName(request->reshard().collection());
+      return InvalidArgument(fmt::format("the number of shards is {}, the limit is {}",
+                                         request->reshard().shard_count(), kShardCountMax));
+    case Request::kSetReadReplicas:
+      return ValidateCollectionName(request->set_read_replicas().collection());
     case Request::kMoveReplica:
       return CheckMove(request->move_replica());
     case Request::kTransferLeadership:

@@ -25,7 +25,10 @@ struct Part : ShardCall {
 
   typename Op::Input input;
   StatusOr<typename Op::Response> outcome;  // Final once the request finishes.
-  std::vector<Part> children;  // The parts that replace this one after its shard was split.
+  // If the shard was split or merged: for a write, the parts that replace this one, and for a read,
+  // the collection on which the whole read restarts.
+  std::vector<Part> children;
+  CollectionView resharded;
 };
 
 // Base class of the operations that FanOut executes.
@@ -53,6 +56,8 @@ struct OperationBase {
 //
 // If the metadata turns out to be outdated and nothing has been written, the operation restarts
 // with current metadata, and Validate, Begin and TakeInput are called again.
+// A read also restarts, from Begin, if a shard has been split or merged. Its other parts may
+// overlap the new shards, and how it merges their results may depend on their number.
 //
 // Thread safety: each part is accessed by one thread at a time, the one that delivers the response
 // to its current attempt.
@@ -94,7 +99,7 @@ class FanOut final : public ShardCall::Owner {
     } else if (resolved.is_usable) {
       rejection = Validate(resolved.collection);
       catalog_lookup_ = resolved.catalog_lookup;
-      if (rejection.ok()) return Begin(std::move(resolved.collection));
+      if (rejection.ok()) return Begin(WithLatestShards(std::move(resolved.collection)));
     } else if (resolved.collection) {
       catalog().Invalidate();
       rejection = MetadataChangedError(op_.collection);
@@ -127,7 +132,17 @@ class FanOut final : public ShardCall::Owner {
     return op_.Validate(*collection.info, core_.limits());
   }
 
-  void Begin(CollectionView collection) {
+  // Version 0 means that an earlier step of this client request already confirmed the metadata.
+  // Shards and replicas may have changed since then, so route with the gateway's latest cluster
+  // map.
+  CollectionView WithLatestShards(CollectionView collection) const {
+    if (catalog_lookup_.version != 0) return collection;
+    const CollectionView latest = FindSameCollection(core_.routing().Map(), *collection.info);
+    if (!latest || latest.map->version <= collection.map->version) return collection;
+    return WithShardsOf(collection, latest, /*is_switched=*/false);
+  }
+
+  void Begin(const CollectionView& collection) {
     const TimePoint now = core_.clock().Now();
     context_.deadline = op_.options.deadline;
     if (context_.deadline <= now) {
@@ -144,12 +159,6 @@ class FanOut final : public ShardCall::Owner {
     constexpr size_t kInlineShardsMax = 8;
     if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
     op_.Begin(core_, collection);
-    if (catalog_lookup_.version == 0) {
-      // Version 0 means that an earlier step of this client request already confirmed the metadata.
-      // Replicas may have moved since then, so route with the gateway's latest cluster map.
-      CollectionView latest = FindSameCollection(core_.routing().Map(), *collection.info);
-      if (latest) collection = std::move(latest);
-    }
     ShardPointers shards;
     shards.reserve(collection->shards.size());
     for (const cluster::ShardInfo& shard : collection->shards) shards.push_back(&shard);
@@ -163,7 +172,7 @@ class FanOut final : public ShardCall::Owner {
     VECTRON_RETURN_IF_ERROR(memory_.Add(op_.MemoryBytesToSplit()));
     if (shards.size() == 1) return OkStatus();
     const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
-      return shard.replicas.size() != 1 || shard.replicas[0].node != core_.options().node;
+      return shard.copy_count() != 1 || shard.replicas[0].node != core_.options().node;
     });
     return memory_.Add(shards.size() * op_.MemoryBytesPerShard() +
                        remote_count * op_.MemoryBytesPerRemoteShard());
@@ -177,7 +186,7 @@ class FanOut final : public ShardCall::Owner {
     for (auto& [shard, piece] : pieces) {
       PartType& part = parts->emplace_back(&context_, collection, shard, catalog_lookup_);
       part.input = std::move(piece);
-      if (Op::kIsWrite || shard->replicas.size() <= 1) continue;
+      if (Op::kIsWrite || shard->copy_count() <= 1) continue;
       if (!ranking_seed.has_value()) ranking_seed = core_.replica_selector().NewRankingSeed();
       part.ChooseReadReplica(*ranking_seed);
     }
@@ -212,9 +221,16 @@ class FanOut final : public ShardCall::Owner {
     return response;
   }
 
-  void OnSplit(ShardCall* call, const CollectionView& collection,
-               const ShardPointers& shards) override {
+  void OnResharded(ShardCall* call, const CollectionView& collection) override {
     auto* const part = static_cast<PartType*>(call);
+    if (!Op::kIsWrite) {
+      part->resharded = collection;
+      return OnFinished(call, MetadataChangedError(op_.collection));
+    }
+    ShardPointers shards;
+    for (const cluster::ShardInfo& shard : collection->shards) {
+      if (shard.range.Overlaps(part->range())) shards.push_back(&shard);
+    }
     MakeParts(collection, std::move(part->input), shards, &part->children);
     for (PartType& child : part->children) child.TakeOverFrom(*part);
     pending_parts_.fetch_add(part->children.size() - 1, std::memory_order_acq_rel);
@@ -243,10 +259,12 @@ class FanOut final : public ShardCall::Owner {
     bool any_ok = false;
     bool any_maybe_applied = false;
     bool any_outdated = false;
+    CollectionView resharded;
     for (const PartType* part : leaves) {
       any_ok |= part->outcome.ok();
       any_maybe_applied |= part->maybe_applied();
       any_outdated |= part->stale_reason() != StaleReason::kNone;
+      if (part->resharded) resharded = part->resharded;
     }
     const bool has_effects = Op::kIsWrite && (any_ok || any_maybe_applied);
     if (op_.is_probe && any_ok) {
@@ -254,6 +272,9 @@ class FanOut final : public ShardCall::Owner {
     } else if (any_outdated && !has_effects) {
       catalog().Invalidate();
       if (!catalog().is_pinned()) return Restart(leaves);
+    } else if (resharded) {
+      replaced_parts_.push_back(std::exchange(parts_, {}));
+      return Begin(resharded);
     } else if (any_ok) {
       catalog().Confirm(op_.collection);
       if (any_outdated && ResendFenced(leaves)) return;

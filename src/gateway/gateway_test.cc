@@ -308,11 +308,11 @@ TEST_F(GatewayTest, FollowsShardSplit) {
   cluster_.Split(kName, info.shards[0].id);
   cluster_.Split(kName, info.shards[1].id);
   EXPECT_TRUE(Write(PointsOnLine(100, 100))->status.ok());
-  cluster_.Split(kName, info.shards[0].id);
+  cluster_.Split(kName, cluster_.Info(kName).shards[0].id);
   const auto found = Search({{.vector = {0, 1}, .k = 200}}, {.payload = true});
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_THAT(found->results[0], SizeIs(200));
-  cluster_.Split(kName, info.shards[1].id);
+  cluster_.Split(kName, cluster_.Info(kName).shards[2].id);
   const auto records = Get(Ids(0, 200), {.vectors = true});
   ASSERT_TRUE(records.ok()) << records.status();
   ASSERT_THAT(records->records, SizeIs(200));

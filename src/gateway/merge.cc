@@ -23,19 +23,6 @@ size_t ShardIndexOf(const ShardPointers& shards, const PointId& id) {
   return static_cast<size_t>(it - shards.begin());
 }
 
-const PointId& IdOf(const Point& point) { return point.id; }
-const PointId& IdOf(const PointId& id) { return id; }
-
-// Returns the points or the ids of an operation, whichever it has.
-template <typename Op>
-auto& ItemsOf(Op& op) {
-  if constexpr (requires { op.points; }) {
-    return op.points;
-  } else {
-    return op.ids;
-  }
-}
-
 template <typename Item>
 std::vector<std::vector<Item>> SplitItems(std::vector<Item> items, const ShardPointers& shards) {
   std::vector<size_t> positions(items.size());

@@ -51,7 +51,7 @@ template <typename Op>
 ServingNodeByShard SourcesOf(const std::vector<Part<Op>*>& parts) {
   ServingNodeByShard sources;
   for (const Part<Op>* part : parts) {
-    if (part->shard().replicas.size() > 1) sources.emplace(part->shard().id, part->target());
+    if (part->shard().copy_count() > 1) sources.emplace(part->shard().id, part->target());
   }
   return sources;
 }
@@ -220,7 +220,7 @@ Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
   return OkStatus();
 }
 
-cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options,
+cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOptions& options,
                                       Deadline deadline) {
   cluster::ReadOptions read{.consistency = options.consistency,
                             .deadline = deadline,
@@ -229,15 +229,20 @@ cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& optio
                             .work_max = options.budget->work_left(),
                             .memory_bytes_max = options.budget->memory_bytes_left()};
   if (options.consistency != Consistency::kSession) return read;
-  bool found = false;
+  ShardId newest;
+  for (const cluster::ShardInfo& shard : call.collection()->shards)
+    newest = std::max(newest, shard.id);
+  bool has_shard = options.session.seen.empty();
+  bool has_newer_shard = false;
   for (const auto& [seen, index] : options.session.seen) {
-    if (seen != shard) continue;
+    has_newer_shard |= seen > newest;
+    if (seen != call.shard().id) continue;
     read.min_index = std::max(read.min_index, index);
-    found = true;
+    has_shard = true;
   }
-  // If the token lists only other shards, this shard may have been split from one of them and may
-  // hold data that the client has seen. No minimum index is known, so use a linearizable read.
-  if (!found && !options.session.seen.empty()) read.consistency = Consistency::kLinearizable;
+  // The client may have seen this shard's points in a shard that it has replaced, or in one that
+  // has replaced it. No minimum index is known then, so use a linearizable read.
+  if (!has_shard || has_newer_shard) read.consistency = Consistency::kLinearizable;
   return read;
 }
 
@@ -288,7 +293,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
                            Deadline deadline, Callback<cluster::SearchResponse> done) const {
-  worker.Search({part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_queries_,
+  worker.Search({part.Route(), ShardReadOptions(part, options, deadline), sent_queries_,
                  fetch_top_hits_ ? Select{} : select_, ef_search_},
                 std::move(done));
 }
@@ -451,9 +456,8 @@ std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> GetOpera
 
 void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& part,
                         Deadline deadline, Callback<cluster::GetResponse> done) const {
-  worker.Get(
-      {part.Route(), ShardReadOptions(part.shard().id, options, deadline), part.input, select_},
-      std::move(done));
+  worker.Get({part.Route(), ShardReadOptions(part, options, deadline), part.input, select_},
+             std::move(done));
 }
 
 void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& parts) {
@@ -510,7 +514,7 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
 
 void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
                            Deadline deadline, Callback<cluster::ScrollResponse> done) const {
-  worker.Scroll({part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_query_,
+  worker.Scroll({part.Route(), ShardReadOptions(part, options, deadline), sent_query_,
                  fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
@@ -581,7 +585,7 @@ StatsOperation::StatsOperation(std::string collection, FilterRef filter, Request
 
 void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part,
                           Deadline deadline, Callback<cluster::CountResponse> done) const {
-  worker.Count({part.Route(), ShardReadOptions(part.shard().id, options, deadline), sent_filter_},
+  worker.Count({part.Route(), ShardReadOptions(part, options, deadline), sent_filter_},
                std::move(done));
 }
 

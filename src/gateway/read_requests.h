@@ -49,8 +49,8 @@ std::vector<std::pair<const cluster::ShardInfo*, NoInput>> OnePartPerShard(
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
                          const Limits& limits);
 
-// Returns the options for reading from `shard`.
-cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options,
+// Returns the options for sending `call` to its shard.
+cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOptions& options,
                                       Deadline deadline);
 
 // Searches every shard and merges the top k hits.

@@ -40,10 +40,9 @@ class ReplicaSelector {
   // Returns a seed that defines a random ranking of the nodes, to be used for all shards of one
   // request.
   uint64_t NewRankingSeed();
-  // Returns an index into `replicas`, which must not be empty. Avoids replicas that are still
-  // joining the shard, because they may not have its data yet.
-  size_t Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking_seed,
-                TimePoint now);
+  // Returns an index for ShardInfo::copy. The shard must have a replica. Avoids replicas that are
+  // still joining the shard, because they may not have its data yet.
+  size_t Choose(const cluster::ShardInfo& shard, uint64_t ranking_seed, TimePoint now);
   // Records a read on `node`, whether it succeeded or not.
   void RecordLatency(NodeId node, TimePoint sent, TimePoint now);
 
@@ -54,7 +53,7 @@ class ReplicaSelector {
     bool is_probing = false;  // The next sample replaces the average.
   };
 
-  size_t Preferred(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking_seed) const;
+  size_t Preferred(const cluster::ShardInfo& shard, uint64_t ranking_seed) const;
 
   const NodeId self_;
   Mutex mutex_;

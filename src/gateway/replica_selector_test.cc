@@ -28,7 +28,7 @@ class ReplicaSelectorTest : public ::testing::Test {
     for (int i = 0; i < kReadCount; ++i) {
       now_ += std::chrono::milliseconds(1);
       const NodeId node =
-          replicas[selector_.Choose(replicas, selector_.NewRankingSeed(), now_)].node;
+          replicas[selector_.Choose({.replicas = replicas}, selector_.NewRankingSeed(), now_)].node;
       shares[node.value()] += 1.0 / kReadCount;
       const auto latency = latencies.find(node.value());
       if (latency != latencies.end()) selector_.RecordLatency(node, now_ - latency->second, now_);
@@ -72,8 +72,8 @@ TEST_F(ReplicaSelectorTest, OneRequestReadsAllRemoteShardsFromTheSameNode) {
   const auto second = ReplicasOn({4, 2, 3});
   for (int i = 0; i < 20; ++i) {
     const uint64_t ranking = selector_.NewRankingSeed();
-    EXPECT_EQ(first[selector_.Choose(first, ranking, now_)].node,
-              second[selector_.Choose(second, ranking, now_)].node);
+    EXPECT_EQ(first[selector_.Choose({.replicas = first}, ranking, now_)].node,
+              second[selector_.Choose({.replicas = second}, ranking, now_)].node);
   }
   auto shares = Shares(first, {{2, kFast}, {3, kFast}, {4, kFast}});
   for (const uint64_t node : {2, 3, 4}) EXPECT_NEAR(shares[node], 1.0 / 3, 0.05);

@@ -41,6 +41,18 @@ CollectionView FindSameCollection(cluster::ClusterMapPtr map,
   return view && view->id == collection.id ? view : CollectionView();
 }
 
+CollectionView WithShardsOf(const CollectionView& collection, const CollectionView& newer,
+                            bool is_switched) {
+  auto map = std::make_shared<cluster::ClusterMap>();
+  map->version = newer.map->version;
+  cluster::CollectionInfo& info =
+      map->collections.emplace(collection->config.name, *collection.info).first->second;
+  info.shards = newer->shards;
+  info.resharding = newer->resharding;
+  if (is_switched) info.ReplaceSourcesWithTargets();
+  return {std::move(map), &info};
+}
+
 RoutingTable::RoutingTable(const Options& options)
     : options_(options), watch_backoff_(kBackoffMin) {}
 

@@ -32,6 +32,11 @@ CollectionView FindCollectionInMap(cluster::ClusterMapPtr map, std::string_view 
 CollectionView FindSameCollection(cluster::ClusterMapPtr map,
                                   const cluster::CollectionInfo& collection);
 
+// Returns `collection` with the shards of `newer`, which is the same collection. If
+// `is_switched`, the targets of its resharding replace the sources.
+CollectionView WithShardsOf(const CollectionView& collection, const CollectionView& newer,
+                            bool is_switched);
+
 struct CachedMap {
   cluster::ClusterMapPtr map;  // Null until the first map is received.
   // True if watching the cluster map has failed on every placement driver member, and none of them

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "gateway/retry.h"
+#include "model/resharding.h"
 
 namespace vectron::gateway {
 
@@ -19,17 +20,20 @@ Status MetadataChangedError(std::string_view collection) {
 
 ShardCall::ShardCall(const Context* context, CollectionView collection,
                      const cluster::ShardInfo* shard, CatalogLookup lookup)
-    : context_(context), collection_(std::move(collection)), shard_(shard), lookup_(lookup) {}
+    : context_(context),
+      collection_(std::move(collection)),
+      shard_(shard),
+      lookup_(lookup),
+      range_(shard->range) {}
 
 void ShardCall::ChooseReadReplica(uint64_t ranking_seed) {
   const ServingNodeByShard& sources = *context_->sources;
   if (const auto source = sources.find(shard_->id); source != sources.end()) {
     for (first_replica_ = 0; first_replica_ < replica_count(); ++first_replica_) {
-      if (shard_->replicas[first_replica_].node == source->second) return;
+      if (shard_->copy(first_replica_).node == source->second) return;
     }
   }
-  first_replica_ =
-      core().replica_selector().Choose(shard_->replicas, ranking_seed, core().clock().Now());
+  first_replica_ = core().replica_selector().Choose(*shard_, ranking_seed, core().clock().Now());
 }
 
 void ShardCall::RestartUnfenced() {
@@ -65,7 +69,7 @@ void ShardCall::Send() {
 
 NodeId ShardCall::NextTarget() {
   const auto& replicas = shard_->replicas;
-  if (replicas.size() == 1) return replicas[0].node;
+  if (replica_count() == 1) return replicas[0].node;
   std::optional<NodeId> leader = std::exchange(leader_, std::nullopt);
   if (!leader.has_value() && context_->is_write && attempt_count_ == 0) {
     leader = core().leaders().Find(shard_->id);
@@ -73,7 +77,7 @@ NodeId ShardCall::NextTarget() {
   for (const cluster::ShardReplica& replica : replicas) {
     if (replica.node == leader) return replica.node;
   }
-  return replicas[(first_replica_ + attempt_count_) % replicas.size()].node;
+  return shard_->copy((first_replica_ + attempt_count_) % replica_count()).node;
 }
 
 void ShardCall::OnResponse(Status status) {
@@ -102,7 +106,16 @@ void ShardCall::OnError(Status error) {
   const RetryAction action = ClassifyError(error_, context_->is_write, replica_count());
   if (action == RetryAction::kDoNotRetry) return Fail();
   core().metrics().RecordRetry(error_);
-  action == RetryAction::kRetry ? Retry() : Reroute();
+  if (action == RetryAction::kRetry) return Retry();
+  if (!TurnToTargets(core().routing().Map())) Reroute();
+}
+
+bool ShardCall::TurnToTargets(const cluster::ClusterMapPtr& map) {
+  if (!IsSealed(error_)) return false;
+  const CollectionView latest = FindSameCollection(map, *collection_.info);
+  if (!latest || !latest->IsSource(shard_->id)) return false;
+  owner()->OnResharded(this, WithShardsOf(collection_, latest, /*is_switched=*/true));
+  return true;
 }
 
 void ShardCall::Retry() {
@@ -144,18 +157,15 @@ void ShardCall::OnNewMap(const cluster::ClusterMapPtr& map) {
     error_ = FindCollectionInMap(map, name) ? MetadataChangedError(name) : CollectionNotFound(name);
     return Fail();
   }
-  ShardPointers shards;
-  for (const cluster::ShardInfo& shard : latest->shards) {
-    const bool is_disjoint =
-        shard.range.last < shard_->range.first || shard_->range.last < shard.range.first;
-    if (!is_disjoint) shards.push_back(&shard);
+  if (TurnToTargets(map)) return;
+  const cluster::ShardInfo* const shard = latest->FindShard(shard_->id);
+  if (shard == nullptr) {
+    return owner()->OnResharded(this, WithShardsOf(collection_, latest, /*is_switched=*/false));
   }
-  if (shards.size() != 1 || shards[0]->id != shard_->id) {
-    return owner()->OnSplit(this, latest, shards);
-  }
+
   const bool replicas_changed =
-      shards[0]->epoch != shard_->epoch || shards[0]->replicas != shard_->replicas;
-  shard_ = shards[0];
+      shard->epoch != shard_->epoch || shard->replicas != shard_->replicas;
+  shard_ = shard;
   collection_ = std::move(latest);
   replicas_changed ? Send() : BackOff();
 }

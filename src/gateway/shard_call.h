@@ -36,11 +36,12 @@ Status MetadataChangedError(std::string_view collection);
 //               retryable error, replicas left to try    sending, to the next replica or the leader
 //               retryable error, round complete          backing off
 //               STALE_EPOCH or SHARD_NOT_FOUND           rerouting
+//               sealed, and the map has the targets      replaced (Owner::OnResharded)
 //   backing off the timer fires                          sending
 //               no time is left (see RetryWindow)        finished
 //   rerouting   the shard's replicas have changed        sending
 //               they have not, or there is no new map    backing off
-//               the shard was split                      replaced by a call to each new shard
+//               the shard was split or merged            replaced (Owner::OnResharded)
 //               the collection was dropped               finished
 //
 // Only one event is pending at a time, so a call needs no lock. It must not be moved after Start.
@@ -54,9 +55,8 @@ class ShardCall {
 
     // Sends the part to `worker`, and passes the status of the response to call->OnResponse.
     virtual void SendAttempt(ShardCall* call, cluster::WorkerApi& worker) = 0;
-    // Replaces `call`, which never finishes, with calls to `shards`.
-    virtual void OnSplit(ShardCall* call, const CollectionView& collection,
-                         const ShardPointers& shards) = 0;
+    // Ends `call`, whose shard has been replaced by others in `collection`.
+    virtual void OnResharded(ShardCall* call, const CollectionView& collection) = 0;
     virtual void OnFinished(ShardCall* call, Status status) = 0;
   };
 
@@ -84,8 +84,11 @@ class ShardCall {
 
   // Chooses the replica for the first attempt of a read. See ReplicaSelector::Choose.
   void ChooseReadReplica(uint64_t ranking_seed);
-  // `parent` is the call to the shard that this shard was split from.
-  void TakeOverFrom(const ShardCall& parent) { maybe_applied_ = parent.maybe_applied_; }
+  // `parent` is the call to a shard that this shard replaces.
+  void TakeOverFrom(const ShardCall& parent) {
+    maybe_applied_ = parent.maybe_applied_;
+    range_ = range_.Intersection(parent.range_);
+  }
 
   // Sends the first attempt. The call may finish before this returns.
   void Start() { Send(); }
@@ -96,6 +99,8 @@ class ShardCall {
   Owner* owner() const { return context_->owner; }
   const CollectionView& collection() const { return collection_; }
   const cluster::ShardInfo& shard() const { return *shard_; }
+  // The hashes that the call is for. After a merge, the shard has others too.
+  const HashRange& range() const { return range_; }
   cluster::ShardRoute Route() const { return {shard_->id, shard_->epoch.version, lookup_}; }
   NodeId target() const { return target_; }  // The node of the latest attempt.
   // Writes only: an attempt ended without a response, so the write may have been applied or may
@@ -105,7 +110,10 @@ class ShardCall {
 
  private:
   Core& core() const { return *context_->core; }
-  size_t replica_count() const { return shard_->replicas.size(); }
+  // The number of replicas that can serve the call. They are the first of ShardInfo::copy.
+  size_t replica_count() const {
+    return context_->is_write ? shard_->replicas.size() : shard_->copy_count();
+  }
   std::shared_ptr<ShardCall> KeepAlive() { return {owner()->shared_from_this(), this}; }
   bool ShouldRecordLatency() const;
 
@@ -116,6 +124,8 @@ class ShardCall {
   void BackOff();
   void Reroute();
   void OnNewMap(const cluster::ClusterMapPtr& map);
+  // Ends the call if its shard is sealed and `map` lists the targets. Returns whether it has.
+  bool TurnToTargets(const cluster::ClusterMapPtr& map);
   // Both finish the call with `error_`. GiveUp is for an error that more time might have resolved.
   void Fail();
   void GiveUp();
@@ -124,8 +134,9 @@ class ShardCall {
   CollectionView collection_;
   const cluster::ShardInfo* shard_;
   CatalogLookup lookup_;
+  HashRange range_;
 
-  size_t first_replica_ = 0;  // An index into `shard_->replicas`.
+  size_t first_replica_ = 0;  // An index for ShardInfo::copy.
   uint32_t attempt_count_ = 0;
   uint32_t corruption_count_ = 0;  // Consecutive attempts that failed with corruption.
   NodeId target_;

@@ -80,11 +80,10 @@ void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactRep
     add(removed.replica, removed.node, "the node has not yet deleted this former replica");
   }
   for (const auto& [name, collection] : map.collections) {
-    for (const cluster::ShardInfo& info : collection.shards) {
-      if (info.id != shard) continue;
-      for (const cluster::ShardReplica& replica : info.replicas) {
-        add(replica.replica, replica.node, "the replica was added during the compaction");
-      }
+    const cluster::ShardInfo* const info = collection.FindShard(shard);
+    if (info == nullptr) continue;
+    for (const cluster::ShardReplica& replica : info->Copies()) {
+      add(replica.replica, replica.node, "the replica was added during the compaction");
     }
   }
 }
@@ -101,21 +100,18 @@ VerifyOrCompactOperation::VerifyOrCompactOperation(std::string collection, Shard
 
 Status VerifyOrCompactOperation::Validate(const cluster::CollectionInfo& info,
                                           const Limits&) const {
-  const bool has_shard =
-      std::any_of(info.shards.begin(), info.shards.end(),
-                  [this](const cluster::ShardInfo& shard) { return shard.id == shard_; });
-  if (has_shard) return OkStatus();
+  if (info.FindShard(shard_) != nullptr) return OkStatus();
   return InvalidArgument(
       fmt::format("collection '{}' has no shard {}", info.config.name, shard_.value()));
 }
 
-// Routes the operation to shard `shard_id`. If that shard no longer exists because it was split,
-// routes it to one of the resulting shards.
+// If the shard has been split or merged, routes the operation to another one. Finish then fails.
 std::vector<std::pair<const cluster::ShardInfo*, ShardId>> VerifyOrCompactOperation::Split(
     ShardId shard_id, const ShardPointers& shards) const {
-  const auto it = std::find_if(shards.begin(), shards.end(),
-                               [shard_id](const auto* shard) { return shard->id == shard_id; });
-  return {{it == shards.end() ? shards.front() : *it, shard_id}};
+  // The shard may be the target of a resharding, which `shards` does not list.
+  const bool is_rerouted = shards.front() != &collection_->shards.front();
+  const cluster::ShardInfo* const shard = is_rerouted ? nullptr : collection_->FindShard(shard_id);
+  return {{shard == nullptr ? shards.front() : shard, shard_id}};
 }
 
 void VerifyOrCompactOperation::Send(cluster::WorkerApi& worker,
@@ -130,12 +126,16 @@ void VerifyOrCompactOperation::Finish(Core& core,
                                       const std::vector<Part<VerifyOrCompactOperation>*>& parts) {
   const Part<VerifyOrCompactOperation>& part = *parts.front();
   if (!part.outcome.ok()) return Fail(core, part.outcome.status());
+  if (part.shard().id != shard_) {
+    return Fail(core, MakeError(Reason::kUnavailable,
+                                fmt::format("shard {} has been split or merged", shard_.value())));
+  }
   cluster::ReadOptions read;
   read.deadline = replica_deadline_;
   read.cancelled = options.cancelled;
   const LogIndex marker_index = part.outcome->index;
   if (auto* verify_reply = std::get_if<InstrumentedCallback<VerifyReport>>(&reply_)) {
-    return CallAllReplicas<VerifyReport>(core, part.shard().replicas, &cluster::WorkerApi::Verify,
+    return CallAllReplicas<VerifyReport>(core, part.shard().Copies(), &cluster::WorkerApi::Verify,
                                          {part.Route(), read, marker_index},
                                          std::move(*verify_reply));
   }
@@ -153,7 +153,7 @@ void VerifyOrCompactOperation::Finish(Core& core,
           reply(std::move(report));
         });
   };
-  CallAllReplicas<CompactReport>(core, part.shard().replicas, &cluster::WorkerApi::Compact,
+  CallAllReplicas<CompactReport>(core, part.shard().Copies(), &cluster::WorkerApi::Compact,
                                  {part.Route(), read, marker_index}, std::move(on_compacted));
 }
 

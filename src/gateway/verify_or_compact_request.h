@@ -31,7 +31,7 @@ class VerifyOrCompactOperation : public OperationBase {
 
   Status CheckStrictMode(const StrictModeChecker&) const { return OkStatus(); }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
-  void Begin(Core&, const CollectionView&) {}
+  void Begin(Core&, const CollectionView& collection) { collection_ = collection; }
   ShardId TakeInput() const { return shard_; }
   std::vector<std::pair<const cluster::ShardInfo*, ShardId>> Split(
       ShardId shard_id, const ShardPointers& shards) const;
@@ -46,6 +46,7 @@ class VerifyOrCompactOperation : public OperationBase {
   const ShardId shard_;
   const Deadline replica_deadline_;
   AnyReply reply_;
+  CollectionView collection_;
 };
 
 }  // namespace vectron::gateway

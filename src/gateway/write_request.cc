@@ -129,7 +129,8 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
   // Send a copy, because the part may be retried.
   WriteOp op = part.input;
   RoundVectorsToDatatype(part.collection()->config, &op);
-  worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index}, std::move(done));
+  worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index, part.range()},
+               std::move(done));
 }
 
 size_t WriteOperation::MemoryBytesPerShard() const {

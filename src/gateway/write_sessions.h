@@ -15,10 +15,8 @@ namespace vectron::gateway {
 // session with a lower sequence number have finished, so shards may forget their outcomes.
 // Thread-safe.
 //
-// A write to several shards uses the same session and sequence on all of them. This is unambiguous
-// because each shard has its own session table and receives one part of the write. If a shard
-// splits during the write, both new shards inherit its table. Each can therefore detect whether the
-// original shard already applied the write. If it did not, each new shard applies its own points.
+// A write to several shards uses the same session and sequence on all of them. A shard
+// remembers which hashes each part was for (shard/write_outcome.h).
 //
 // One write that is retried for a long time keeps acked_below from advancing, but a shard retains
 // only a bounded number of outcomes per session. To stay within that bound, a session is replaced

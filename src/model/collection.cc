@@ -239,6 +239,17 @@ Status ValidateCollectionConfig(const CollectionConfig& config) {
   VECTRON_RETURN_IF_ERROR(ValidateCollectionName(config.name));
   VECTRON_RETURN_IF_ERROR(ValidateVectorConfigs(config.vectors));
   VECTRON_RETURN_IF_ERROR(CheckRange("shard_count", config.shard_count, 0, kShardCountMax));
+  const ReadReplicaConfig& read_replicas = config.read_replicas;
+  if (read_replicas.count != ReadReplicaConfig::kAll) {
+    VECTRON_RETURN_IF_ERROR(
+        CheckRange("read_replicas", read_replicas.count, 0, kReadReplicaCountMax));
+  }
+  constexpr size_t kLabelBytesMax = 511;
+  const std::string& label = read_replicas.label;
+  if (!label.empty() && (label.front() == '=' || label.find('=') == std::string::npos ||
+                         label.size() > kLabelBytesMax || !simdjson::validate_utf8(label))) {
+    return InvalidArgument("read_replica_label must have the form KEY=VALUE, like a node's label");
+  }
   return CheckRange("replication_factor", config.replication_factor, 0, kReplicationFactorMax);
 }
 
@@ -296,15 +307,26 @@ void RemoveVectorField(std::string_view name, CollectionConfig* config) {
   std::erase_if(config->vectors, [&](const VectorConfig& vector) { return vector.name == name; });
 }
 
-std::vector<HashRange> SplitHashSpace(uint32_t count) {
+std::vector<HashRange> SplitHashSpace(uint32_t count) { return SplitHashRange({}, count); }
+
+std::vector<HashRange> SplitHashRange(const HashRange& range, uint32_t count) {
   VECTRON_CHECK(count >= 1);
-  std::vector<HashRange> ranges(count);
-  const unsigned __int128 space = static_cast<unsigned __int128>(1) << 64;
-  for (uint32_t i = 0; i < count; ++i) {
-    ranges[i].first = static_cast<uint64_t>(space * i / count);
-    ranges[i].last = static_cast<uint64_t>(space * (i + 1) / count - 1);
-  }
+  const __uint128_t size = __uint128_t{range.last - range.first} + 1;
+  const auto start_of = [&](uint32_t i) {
+    return range.first + static_cast<uint64_t>(size * i / count);
+  };
+  std::vector<HashRange> ranges;
+  for (uint32_t i = 0; i < count; ++i) ranges.push_back({start_of(i), start_of(i + 1) - 1});
   return ranges;
+}
+
+bool IsPartitionOf(const std::vector<HashRange>& parts, const HashRange& whole) {
+  __uint128_t next = whole.first;
+  for (const HashRange& part : parts) {
+    if (part.first != next || part.last < part.first) return false;
+    next = __uint128_t{part.last} + 1;
+  }
+  return next == __uint128_t{whole.last} + 1;
 }
 
 }  // namespace vectron

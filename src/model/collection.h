@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -116,12 +117,27 @@ VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired
 const VectorConfig* FindVectorField(const std::vector<VectorConfig>& vectors,
                                     std::string_view name);
 
+// Replicas that serve reads but do not vote, so that commits do not wait for them.
+struct ReadReplicaConfig {
+  static constexpr uint32_t kAll = UINT32_MAX;  // One on every worker that has no voter.
+
+  uint32_t count = 0;      // Per shard.
+  std::string label = {};  // KEY=VALUE. If not empty, only nodes with this label host them.
+
+  bool operator==(const ReadReplicaConfig&) const = default;
+};
+
 // The settings that a user specifies when creating a collection.
 struct CollectionConfig {
   std::string name;
   std::vector<VectorConfig> vectors;
-  uint32_t shard_count = 0;         // 0 means one shard per worker.
+  // The initial and the minimum number of shards; 0 means 1. More appear as the data grows.
+  uint32_t shard_count = 0;
   uint32_t replication_factor = 0;  // 0 means 3 if the cluster has at least 3 workers, otherwise 1.
+  // The replication factor was chosen for a cluster of fewer than 3 workers, and becomes 3 when the
+  // cluster has that many. Set by the placement driver.
+  bool is_replication_provisional = false;
+  ReadReplicaConfig read_replicas = {};
 
   bool operator==(const CollectionConfig&) const = default;
 };
@@ -131,6 +147,7 @@ inline constexpr size_t kCollectionNameBytesMax = 255;
 inline constexpr size_t kVectorFieldsMax = 16;
 inline constexpr uint32_t kShardCountMax = 1024;
 inline constexpr uint32_t kReplicationFactorMax = 7;
+inline constexpr uint32_t kReadReplicaCountMax = 1024;
 
 // Checks the name of a collection or vector field. A valid name has 1 to 255 bytes of UTF-8, is not
 // "." or "..", and contains no '/', '\', control characters, line separators or text direction
@@ -174,10 +191,21 @@ struct HashRange {
   uint64_t last = ~uint64_t{0};
 
   bool Contains(uint64_t hash) const { return first <= hash && hash <= last; }
+  bool Overlaps(const HashRange& other) const { return first <= other.last && other.first <= last; }
+  // Requires Overlaps(other).
+  HashRange Intersection(const HashRange& other) const {
+    return {std::max(first, other.first), std::min(last, other.last)};
+  }
+  // The share of the hash space, in (0, 1].
+  double Fraction() const { return (static_cast<double>(last - first) + 1) * 0x1p-64; }
   bool operator==(const HashRange&) const = default;
 };
 
 // Splits the hash space into `count` (>= 1) ranges of equal size, in ascending order.
 std::vector<HashRange> SplitHashSpace(uint32_t count);
+// Splits `range`, which has at least `count` hashes, in the same way.
+std::vector<HashRange> SplitHashRange(const HashRange& range, uint32_t count);
+// Returns whether `parts` are in ascending order and cover `whole` exactly once.
+bool IsPartitionOf(const std::vector<HashRange>& parts, const HashRange& whole);
 
 }  // namespace vectron

@@ -94,6 +94,18 @@ using WriteOp =
     std::variant<UpsertPoints, DeletePoints, SetPayload, OverwritePayload, DeletePayloadKeys,
                  ClearPayload, UpdateVectors, DeleteVectors, ChangeIdSet>;
 
+// Returns the points or the ids of one of the operations above, whichever it has.
+template <typename Op>
+auto& ItemsOf(Op& op) {
+  if constexpr (requires { op.points; }) {
+    return op.points;
+  } else {
+    return op.ids;
+  }
+}
+inline const PointId& IdOf(const Point& point) { return point.id; }
+inline const PointId& IdOf(const PointId& id) { return id; }
+
 struct WriteResult {
   LogIndex index;  // Index of the write's Raft log entry.
   // Number of points inserted, replaced, deleted or modified. For an id set, the number of ids
@@ -307,6 +319,9 @@ struct ShardStats {
   uint64_t unindexed_payload_count = 0;  // Points not yet added to the payload indexes.
   // The size of the points' vectors in their datatypes, without indexes or deleted points.
   uint64_t vector_bytes = 0;
+  // Recent averages. A write is one log entry.
+  uint64_t searches_per_second = 0;
+  uint64_t writes_per_second = 0;
 };
 
 }  // namespace vectron

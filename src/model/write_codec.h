@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "model/collection.h"
 #include "model/data_ops.h"
 #include "vectron/internal/shard.pb.h"
 
@@ -30,6 +31,14 @@ void EncodePointId(const PointId& id, Message* out) {
   } else {
     out->set_text(id.text());
   }
+}
+
+inline void EncodeRange(const HashRange& range, internal::HashRange* out) {
+  out->set_first(range.first);
+  out->set_last(range.last);
+}
+inline HashRange DecodeRange(const internal::HashRange& message) {
+  return {message.first(), message.last()};
 }
 
 static_assert(std::endian::native == std::endian::little, "vectors are sent in native byte order");

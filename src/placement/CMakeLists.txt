@@ -21,7 +21,9 @@ vectron_library(vectron_placement
     pin_table.cc
     placement.cc
     placement_metrics.cc
+    read_replica_planner.cc
     recovery.cc
+    resharding_planner.cc
     salvage.cc
     scheduler.cc
   DEPS vectron_model vectron_consensus vectron_proto_v1
@@ -44,6 +46,8 @@ if(VECTRON_BUILD_TESTS)
       placement_group_test.cc
       placement_test.cc
       recovery_test.cc
+
+      resharding_planner_test.cc
       scheduler_simulation_test.cc
       scheduler_test.cc
       testing/simulated_cluster.cc

@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "model/payload/path.h"
+#include "placement/node_selector.h"
+#include "placement/resharding_planner.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::placement {
@@ -80,6 +82,28 @@ StatusOr<AdminPlan> PlanReplicationFactor(const v1::SetReplicationFactor& change
     return CollectionNotFound(change.collection());
   }
   return AdminPlan{SetReplicationFactor{change.collection(), change.replication_factor()}, {}};
+}
+
+StatusOr<const cluster::CollectionInfo*> FindCollection(const ClusterView& view,
+                                                        const std::string& name) {
+  const auto found = view.catalog().collections.find(name);
+  if (found == view.catalog().collections.end()) return CollectionNotFound(name);
+  return &found->second;
+}
+
+StatusOr<AdminPlan> PlanReshard(const v1::Reshard& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::CollectionInfo* info,
+                           FindCollection(view, change.collection()));
+  VECTRON_RETURN_IF_ERROR(CheckShardCountFits(view, *info, change.shard_count()));
+  return AdminPlan{RequestShardCount{change.collection(), change.shard_count()}, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const v1::SetReadReplicas& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::CollectionInfo* info,
+                           FindCollection(view, change.collection()));
+  ChangeSettings command{{info->config, info->attributes}, {info->config, info->attributes}};
+  command.to.config.read_replicas = cluster::FromMessage(change.read_replicas());
+  return AdminPlan{std::move(command), {}};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const ClusterView& view) {
@@ -183,7 +207,10 @@ StatusOr<AdminPlan> PlanRemoveNode(NodeId id, const ClusterView& view) {
   const Node* node = view.Find(id);
   if (node != nullptr && node->info->state == cluster::NodeState::kRemoved) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(FindNode(view, id).status());
-  const auto is_on_node = [&](const Group& group) { return ReplicaOn(group, id) != nullptr; };
+  const auto is_on_node = [&](const Group& group) {
+    return ReplicaOn(group, id) != nullptr ||
+           group.ReadReplicaOn(static_cast<size_t>(node - view.nodes().data())) != nullptr;
+  };
   const auto hosted_group = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
   if (node->alive && hosted_group != view.groups().end()) {
     return InvalidArgument(fmt::format(
@@ -194,14 +221,16 @@ StatusOr<AdminPlan> PlanRemoveNode(NodeId id, const ClusterView& view) {
   return AdminPlan{SetNodeState{id, cluster::NodeState::kRemoved, view.catalog().map_version}, {}};
 }
 
-// The live voter with the highest applied index, or null if there is none.
+// The live voter or read replica with the highest applied index, or null if there is none.
 const Replica* FindSurvivor(const Group& group) {
   const Replica* best = nullptr;
-  for (const Replica& replica : group.replicas) {
-    if (!replica.live || replica.info.state == cluster::ReplicaState::kJoining) continue;
-    if (replica.report == nullptr) continue;
-    const auto applied = [](const Replica& r) { return r.report->stats.applied; };
-    if (best == nullptr || applied(*best) < applied(replica)) best = &replica;
+  for (const auto* replicas : {&group.replicas, &group.read_replicas}) {
+    for (const Replica& replica : *replicas) {
+      if (!replica.live || replica.info.state == cluster::ReplicaState::kJoining) continue;
+      if (replica.report == nullptr) continue;
+      const auto applied = [](const Replica& r) { return r.report->stats.applied; };
+      if (best == nullptr || applied(*best) < applied(replica)) best = &replica;
+    }
   }
   return best;
 }
@@ -243,8 +272,27 @@ std::string DataLossWarning(const Group& group, const Replica& survivor) {
       "acknowledged, and the replicas on nodes {} are deleted when those nodes return. If enough "
       "nodes for a quorum can be restarted with their data directories, do that instead. "
       "Otherwise, repeat the command with --accept-data-loss",
-      NameOf(group), group.replicas.size(), survivor.info.node.value(),
+      NameOf(group), group.shard->copy_count(), survivor.info.node.value(),
       survivor.report->stats.point_count, others);
+}
+
+StatusOr<AdminPlan> PlanRefill(const Group& target, bool accepts_data_loss,
+                               const ClusterView& view) {
+  const std::optional<size_t> node =
+      NodeSelector(view, {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX}).Select(target, {});
+  if (!node.has_value()) {
+    return InvalidArgument(fmt::format("no other worker has room for {}: add one", NameOf(target)));
+  }
+  if (!accepts_data_loss) {
+    return InvalidArgument(fmt::format(
+        "{} has no surviving replica, and would be copied again from the shards that it replaces. "
+        "This loses any writes that it has acknowledged since it took over from them. If its nodes "
+        "can be restarted with their data directories, do that instead. Otherwise, repeat the "
+        "command with --accept-data-loss",
+        NameOf(target)));
+  }
+  return AdminPlan{
+      RecoverShard{target.shard->id, target.conf_version, {}, view.nodes()[*node].info->node}, {}};
 }
 
 StatusOr<AdminPlan> PlanShardRecovery(const v1::RecoverShard& change, const ClusterView& view) {
@@ -252,6 +300,8 @@ StatusOr<AdminPlan> PlanShardRecovery(const v1::RecoverShard& change, const Clus
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, shard));
   VECTRON_RETURN_IF_ERROR(CheckQuorumLost(*group, view));
   const Replica* survivor = FindSurvivor(*group);
+  if (survivor == nullptr && group->is_target())
+    return PlanRefill(*group, change.accept_data_loss(), view);
   if (survivor == nullptr) {
     return InvalidArgument(
         fmt::format("{} has no surviving replica: restart one of its nodes with its data "
@@ -330,6 +380,10 @@ StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const Cl
       return PlanRemoveMember(NodeId(request.remove_placement_member().node_id()), view);
     case Request::kRecoverShard:
       return PlanShardRecovery(request.recover_shard(), view);
+    case Request::kReshard:
+      return PlanReshard(request.reshard(), view);
+    case Request::kSetReadReplicas:
+      return PlanChange(request.set_read_replicas(), view);
     case Request::CHANGE_NOT_SET:
       break;
   }

@@ -45,6 +45,44 @@ void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) 
   }
 }
 
+void AddTombstones(const cluster::ShardInfo& shard, Catalog* catalog) {
+  for (const ShardReplica& replica : shard.Copies())
+    AddTombstone(GroupOf(shard.id), replica, catalog);
+}
+
+// Returns a new shard of `collection` with a replica on each of `nodes`.
+cluster::ShardInfo AllocateShard(CollectionId collection, const HashRange& range,
+                                 const std::vector<NodeId>& nodes, Catalog* catalog) {
+  cluster::ShardInfo shard{catalog->next_shard, collection, range, Epoch{1, 1}, {}};
+  catalog->next_shard = ShardId(shard.id.value() + 1);
+  for (const NodeId node : nodes) shard.replicas.push_back({AllocateReplicaId(catalog), node});
+  return shard;
+}
+
+// Calls `visit` with each shard of the collection, and each target of its resharding.
+template <typename Visit>
+void ForEachShard(cluster::CollectionInfo* info, const Visit& visit) {
+  for (cluster::ShardInfo& shard : info->shards) visit(shard);
+  if (!info->resharding.has_value()) return;
+  for (cluster::ShardInfo& target : info->resharding->targets) visit(target);
+}
+
+// Does nothing unless the collection has a resharding that is not switching yet.
+void AbortResharding(cluster::CollectionInfo* info, Catalog* catalog) {
+  if (!info->resharding.has_value() || info->resharding->is_switching) return;
+  for (const cluster::ShardInfo& target : info->resharding->targets) AddTombstones(target, catalog);
+  info->resharding.reset();
+}
+
+void SettleProvisionalReplication(Catalog* catalog) {
+  const uint32_t factor = DefaultReplicationFactor(*catalog);
+  for (auto& [name, info] : catalog->collections) {
+    if (factor == 1 || !info.config.is_replication_provisional || IsStagingName(name)) continue;
+    info.config.replication_factor = factor;
+    info.config.is_replication_provisional = false;
+  }
+}
+
 // Raises the cluster version to the highest version that all non-removed nodes support. Builds of
 // different versions apply the same log, so this rule must never change.
 void RaiseClusterVersion(Catalog* catalog) {
@@ -199,6 +237,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   // A node that re-registers with unchanged information does not need a new map version.
   if (existing == nullptr || displaced != nullptr || info != *existing) {
     catalog->nodes[info.node] = info;
+    SettleProvisionalReplication(catalog);
     RaiseClusterVersion(catalog);
     ++catalog->map_version;
   }
@@ -230,13 +269,14 @@ Status ZeroReplicationFactorError() {
 
 // Checks the workers that the scheduler chose for each shard. It chose them before the command was
 // committed, so some may have left since.
-Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) {
-  const size_t shard_count = command.placements.size();
+Status CheckPlacements(const std::vector<std::vector<NodeId>>& placements,
+                       const CollectionConfig& config, const Catalog& catalog) {
+  const size_t shard_count = placements.size();
   if (shard_count == 0 || shard_count > kShardCountMax) {
     return InvalidArgument(fmt::format("a collection cannot have {} shards", shard_count));
   }
-  for (const std::vector<NodeId>& nodes : command.placements) {
-    if (nodes.empty() || nodes.size() > command.config.replication_factor) {
+  for (const std::vector<NodeId>& nodes : placements) {
+    if (nodes.empty() || nodes.size() > config.replication_factor) {
       return InvalidArgument("a shard's placement does not match the replication_factor");
     }
     absl::flat_hash_set<NodeId> seen;
@@ -325,7 +365,13 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
     return InvalidArgument(
         fmt::format("'{}' is an alias of collection '{}'", alias->first, alias->second));
   }
-  VECTRON_RETURN_IF_ERROR(CheckPlacements(command, *catalog));
+  VECTRON_RETURN_IF_ERROR(CheckPlacements(command.placements, command.config, *catalog));
+  const auto shard_count = static_cast<uint32_t>(command.placements.size());
+  const std::vector<HashRange> ranges =
+      command.ranges.empty() ? SplitHashSpace(shard_count) : command.ranges;
+  if (ranges.size() != shard_count || !IsPartitionOf(ranges, {})) {
+    return InvalidArgument("the shards must cover the hash space");
+  }
 
   cluster::CollectionInfo info;
   info.id = catalog->next_collection;
@@ -335,33 +381,21 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   // original collection, so reset them.
   for (VectorConfig& vector : info.config.vectors) vector.added_version = 0;
   info.attributes = command.attributes;
-  info.config.shard_count = static_cast<uint32_t>(command.placements.size());
+  if (info.config.shard_count == 0) info.config.shard_count = shard_count;
   info.created_at_ms = time_ms;
-  const std::vector<HashRange> ranges = SplitHashSpace(info.config.shard_count);
   for (size_t i = 0; i < ranges.size(); ++i) {
-    cluster::ShardInfo shard;
-    shard.id = catalog->next_shard;
-    catalog->next_shard = ShardId(shard.id.value() + 1);
-    shard.collection = info.id;
-    shard.range = ranges[i];
-    shard.epoch = Epoch{1, 1};
-    for (const NodeId node : command.placements[i]) {
-      shard.replicas.push_back({AllocateReplicaId(catalog), node});
-    }
-    info.shards.push_back(std::move(shard));
+    info.shards.push_back(AllocateShard(info.id, ranges[i], command.placements[i], catalog));
   }
   const CommandResult result{info.id.value(), ++catalog->map_version};
   catalog->collections.emplace(info.config.name, std::move(info));
+  SettleProvisionalReplication(catalog);
   return result;
 }
 
 StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* catalog) {
   const auto found = catalog->collections.find(command.name);
   if (found == catalog->collections.end()) return CommandResult{0, catalog->map_version};
-  for (const cluster::ShardInfo& shard : found->second.shards) {
-    for (const ShardReplica& replica : shard.replicas)
-      AddTombstone(GroupOf(shard.id), replica, catalog);
-  }
+  for (const cluster::ShardInfo* shard : found->second.AllShards()) AddTombstones(*shard, catalog);
   const CommandResult result{found->second.id.value(), ++catalog->map_version};
   catalog->collections.erase(found);
   return result;
@@ -407,6 +441,7 @@ StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms,
   VECTRON_CHECK_OK(Apply(DropCollection{command.name}, time_ms, catalog));
   const auto published = catalog->collections.emplace(command.name, std::move(info)).first;
   AddAvailableAliases(command.aliases, *catalog, &published->second);
+  SettleProvisionalReplication(catalog);
   return CommandResult{command.id.value(), ++catalog->map_version};
 }
 
@@ -415,6 +450,8 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
   if (found == catalog->collections.end()) return CollectionNotFound(command.collection);
   CollectionConfig config = found->second.config;
   config.replication_factor = command.replication_factor;
+  // A restore sets the factor that its backup had, which may be provisional.
+  if (!IsStagingName(config.name)) config.is_replication_provisional = false;
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
   if (config.replication_factor == 0) return ZeroReplicationFactorError();
   if (config != found->second.config) {
@@ -427,6 +464,8 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
 Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const CollectionConfig& to) {
   CollectionConfig changed = from;
   changed.replication_factor = to.replication_factor;
+  changed.is_replication_provisional &= to.is_replication_provisional;
+  changed.read_replicas = to.read_replicas;
   changed.vectors = to.vectors;
   bool is_changeable = changed == to;
   for (const VectorConfig& vector : to.vectors) {
@@ -446,6 +485,10 @@ bool AffectsShards(const std::vector<VectorConfig>& from, std::vector<VectorConf
     to[i].hnsw.ef_search = from[i].hnsw.ef_search;
   }
   return from != to;
+}
+
+bool HasSameFields(const std::vector<VectorConfig>& a, const std::vector<VectorConfig>& b) {
+  return std::equal(a.begin(), a.end(), b.begin(), b.end(), IsSameVectorSpace);
 }
 
 StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* catalog) {
@@ -468,8 +511,17 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
       return MakeError(Reason::kUnavailable, "the collection is being dropped");
     }
   }
+  // Sources and targets must have the same vector fields, so the resharding starts again later.
+  if (!HasSameFields(info.config.vectors, command.to.config.vectors)) {
+    if (info.resharding.has_value() && info.resharding->is_switching) {
+      return MakeError(Reason::kStaleEpoch, "the collection's shards are being replaced");
+    }
+    AbortResharding(&info, catalog);
+  }
   if (current != command.to) {
     info.config = command.to.config;
+    info.config.is_replication_provisional &=
+        info.config.replication_factor == current.config.replication_factor;
     for (VectorConfig& vector : info.config.vectors) {
       const VectorConfig* const old = FindVectorField(current.config.vectors, vector.name);
       vector.added_version = old != nullptr ? old->added_version : catalog->map_version + 1;
@@ -501,18 +553,23 @@ StatusOr<CommandResult> Apply(const SetPayloadIndex& command, int64_t, Catalog* 
 struct GroupMembers {
   uint64_t* conf_version = nullptr;
   std::vector<ShardReplica>* replicas = nullptr;  // null: no such group
+  // Null for the placement group.
+  std::vector<ShardReplica>* read_replicas = nullptr;
+  cluster::CollectionInfo* collection = nullptr;
 };
 
 GroupMembers FindGroup(GroupId group, Catalog* catalog) {
   if (group == kPlacementGroup) {
     return {&catalog->placement.conf_version, &catalog->placement.replicas};
   }
-  for (auto& [name, collection] : catalog->collections) {
-    for (cluster::ShardInfo& shard : collection.shards) {
-      if (GroupOf(shard.id) == group) return {&shard.epoch.conf_version, &shard.replicas};
-    }
+  GroupMembers found;
+  for (auto& entry : catalog->collections) {
+    ForEachShard(&entry.second, [&](cluster::ShardInfo& shard) {
+      if (GroupOf(shard.id) != group) return;
+      found = {&shard.epoch.conf_version, &shard.replicas, &shard.read_replicas, &entry.second};
+    });
   }
-  return {};
+  return found;
 }
 
 // Promotes the group's joining replicas and tombstones its leaving ones. Returns false if
@@ -554,7 +611,9 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
 bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
   const GroupMembers group = FindGroup(change.group, catalog);
   if (group.replicas == nullptr || *group.conf_version != change.conf_version) return false;
-  if (change.add.empty() && change.remove.empty() && change.keep.empty()) return false;
+  if (change.empty() || (group.read_replicas == nullptr && !change.add_read.empty())) return false;
+  std::vector<ShardReplica> read_replicas;
+  if (group.read_replicas != nullptr) read_replicas = *group.read_replicas;
   std::vector<ShardReplica> replicas = *group.replicas;
   // Returns false if the replica does not exist or is already in that state.
   const auto set_leaving = [&](ReplicaId id, bool is_leaving) {
@@ -575,10 +634,28 @@ bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
   for (const ShardReplica& replica : replicas) {
     next = std::max(next, ReplicaId(replica.replica.value() + 1));
   }
+  const auto allocate = [&](NodeId node) {
+    return ShardReplica{std::exchange(next, ReplicaId(next.value() + 1)), node,
+                        ReplicaState::kJoining};
+  };
   for (const NodeId node : change.add) {
     if (!CanHost(change.group, node, replicas, *catalog)) return false;
-    replicas.push_back({next, node, ReplicaState::kJoining});
-    next = ReplicaId(next.value() + 1);
+    const auto promoted =
+        std::find_if(read_replicas.begin(), read_replicas.end(),
+                     [node](const auto& replica) { return replica.node == node; });
+    if (promoted == read_replicas.end()) {
+      replicas.push_back(allocate(node));
+      continue;
+    }
+    replicas.push_back({promoted->replica, node, ReplicaState::kJoining});
+    read_replicas.erase(promoted);
+  }
+  for (const NodeId node : change.add_read) {
+    if (!CanHost(change.group, node, replicas, *catalog) ||
+        !CanHost(change.group, node, read_replicas, *catalog)) {
+      return false;
+    }
+    read_replicas.push_back(allocate(node));
   }
   const auto remaining_count =
       std::count_if(replicas.begin(), replicas.end(),
@@ -588,6 +665,15 @@ bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
     return false;
   }
   *group.replicas = std::move(replicas);
+  if (group.read_replicas != nullptr) group.read_replicas->clear();
+  for (ShardReplica& replica : read_replicas) {
+    const auto is_in = [&](const std::vector<ReplicaId>& ids) {
+      return std::find(ids.begin(), ids.end(), replica.replica) != ids.end();
+    };
+    if (is_in(change.caught_up_read)) replica.state = ReplicaState::kMember;
+    is_in(change.remove_read) ? AddTombstone(change.group, replica, catalog)
+                              : group.read_replicas->push_back(replica);
+  }
   ++*group.conf_version;
   catalog->next_replica = next;
   return true;
@@ -604,6 +690,80 @@ StatusOr<CommandResult> Apply(const ChangePlacementGroup& command, int64_t, Cata
   return CommandResult{0, ++catalog->map_version};
 }
 
+// Returns false, and changes nothing, if `command` is stale or invalid.
+bool ApplyResharding(const BeginResharding& command, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection);
+  if (found == catalog->collections.end()) return false;
+  cluster::CollectionInfo& info = found->second;
+  const auto first = std::search(info.shards.begin(), info.shards.end(), command.sources.begin(),
+                                 command.sources.end(),
+                                 [](const auto& shard, ShardId id) { return shard.id == id; });
+  if (info.resharding.has_value() || info.pending_change_scope != FenceScope::kNone ||
+      info.fence_version() != command.fence_version ||
+      info.requested_shard_count != command.requested_shard_count || command.sources.empty() ||
+      first == info.shards.end() || command.start_index == LogIndex()) {
+    return false;
+  }
+  const HashRange range{first->range.first, first[std::ssize(command.sources) - 1].range.last};
+  if (!IsPartitionOf(command.ranges, range) || command.placements.size() != command.ranges.size() ||
+      !CheckPlacements(command.placements, info.config, *catalog).ok()) {
+    return false;
+  }
+  info.resharding = cluster::Resharding{command.sources, {}};
+  for (size_t i = 0; i < command.ranges.size(); ++i) {
+    cluster::ShardInfo& target = info.resharding->targets.emplace_back(
+        AllocateShard(info.id, command.ranges[i], command.placements[i], catalog));
+    target.fence = first->fence;
+    target.start_index = command.start_index;
+  }
+  return true;
+}
+
+// Once the collection has the requested shards, makes their number its minimum.
+void SettleShardCount(cluster::CollectionInfo* info) {
+  if (info->resharding.has_value() || info->shards.size() != info->requested_shard_count) return;
+  const std::vector<HashRange> ranges = SplitHashSpace(info->requested_shard_count);
+  for (size_t i = 0; i < ranges.size(); ++i) {
+    if (info->shards[i].range != ranges[i]) return;
+  }
+  info->config.shard_count = std::exchange(info->requested_shard_count, 0);
+}
+
+bool ApplyResharding(const AdvanceResharding& command, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection);
+  if (found == catalog->collections.end()) return false;
+  cluster::CollectionInfo& info = found->second;
+  using Step = AdvanceResharding::Step;
+  if (!info.IsTarget(command.first_target) ||
+      info.resharding->is_switching != (command.step == Step::kPublish)) {
+    return false;
+  }
+  if (command.step == Step::kSwitch) {
+    info.resharding->is_switching = true;
+  } else if (command.step == Step::kAbort) {
+    AbortResharding(&info, catalog);
+  } else {
+    for (const ShardId source : info.resharding->sources)
+      AddTombstones(*info.FindShard(source), catalog);
+    info.ReplaceSourcesWithTargets();
+  }
+  SettleShardCount(&info);
+  return true;
+}
+
+StatusOr<CommandResult> Apply(const RequestShardCount& command, int64_t, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection);
+  if (found == catalog->collections.end()) return CollectionNotFound(command.collection);
+  if (command.shard_count > kShardCountMax) return InvalidArgument("too many shards");
+  cluster::CollectionInfo& info = found->second;
+  if (std::exchange(info.requested_shard_count, command.shard_count) != command.shard_count) {
+    AbortResharding(&info, catalog);
+    SettleShardCount(&info);
+    ++catalog->map_version;
+  }
+  return CommandResult{info.id.value(), catalog->map_version};
+}
+
 StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* catalog) {
   bool has_updates = false;
   for (const CompletedChange& completion : command.completed)
@@ -614,6 +774,9 @@ StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* c
   uint64_t applied_count = 0;
   for (const ReplicaChange& change : command.changes)
     applied_count += ApplyReplicaChange(change, catalog) ? 1 : 0;
+  for (const BeginResharding& begun : command.begun) has_updates |= ApplyResharding(begun, catalog);
+  for (const AdvanceResharding& step : command.advanced)
+    has_updates |= ApplyResharding(step, catalog);
   if (has_updates || applied_count > 0) ++catalog->map_version;
   return CommandResult{applied_count, catalog->map_version};
 }
@@ -625,21 +788,37 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
     return MakeError(Reason::kStaleEpoch,
                      fmt::format("shard {} changed concurrently", command.shard.value()));
   }
-  const auto survivor =
-      std::find_if(group.replicas->begin(), group.replicas->end(),
-                   [&](const auto& replica) { return replica.replica == command.survivor; });
-  if (id == kPlacementGroup || survivor == group.replicas->end()) {
+  std::vector<ShardReplica> copies;
+  if (group.collection != nullptr) copies = group.collection->FindShard(command.shard)->Copies();
+  if (command.refill_node != NodeId()) {
+    if (copies.empty() || !group.collection->IsTarget(command.shard) ||
+        !CanHost(id, command.refill_node, copies, *catalog)) {
+      return MakeError(Reason::kStaleEpoch, "the resharding changed concurrently");
+    }
+    for (const ShardReplica& replica : copies) AddTombstone(id, replica, catalog);
+    *group.replicas = {{AllocateReplicaId(catalog), command.refill_node}};
+    group.read_replicas->clear();
+    *group.conf_version = 1;  // That of a new group.
+    return CommandResult{group.replicas->front().replica.value(), ++catalog->map_version};
+  }
+  const auto survivor = std::find_if(copies.begin(), copies.end(), [&](const auto& replica) {
+    return replica.replica == command.survivor;
+  });
+  if (survivor == copies.end()) {
     return InvalidArgument(
         fmt::format("shard {} has no replica {}", command.shard.value(), command.survivor.value()));
   }
   // Use a new replica id, so that messages from the old group's other members are ignored.
   const ShardReplica replacement{AllocateReplicaId(catalog), survivor->node, ReplicaState::kMember,
                                  survivor->replica};
-  for (const ShardReplica& replica : *group.replicas) {
+  for (const ShardReplica& replica : copies) {
     if (replica.replica != command.survivor) AddTombstone(id, replica, catalog);
   }
   *group.replicas = {replacement};
+  group.read_replicas->clear();
   ++*group.conf_version;
+  // The targets may have changes that the survivor lacks.
+  if (group.collection->IsSource(command.shard)) AbortResharding(group.collection, catalog);
   return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
@@ -664,9 +843,9 @@ void AdvanceIdCounters(Catalog* catalog) {
   }
   for (const auto& [name, info] : catalog->collections) {
     raise(&catalog->next_collection, info.id);
-    for (const cluster::ShardInfo& shard : info.shards) {
-      raise(&catalog->next_shard, shard.id);
-      for (const ShardReplica& replica : shard.replicas) {
+    for (const cluster::ShardInfo* shard : info.AllShards()) {
+      raise(&catalog->next_shard, shard->id);
+      for (const ShardReplica& replica : shard->Copies()) {
         raise(&catalog->next_replica, replica.replica);
       }
     }
@@ -707,7 +886,7 @@ StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog*
 }
 
 void RaiseShardFences(const Fence& fence, cluster::CollectionInfo* info) {
-  for (cluster::ShardInfo& shard : info->shards) shard.fence.RaiseTo(fence);
+  ForEachShard(info, [&](cluster::ShardInfo& shard) { shard.fence.RaiseTo(fence); });
 }
 
 StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* catalog) {
@@ -802,9 +981,18 @@ Status CollectionExistsError(const CollectionConfig& config, const CollectionCon
   CollectionConfig desired = config;
   if (desired.shard_count == 0) desired.shard_count = existing.shard_count;
   if (desired.replication_factor == 0) desired.replication_factor = existing.replication_factor;
+  desired.is_replication_provisional = existing.is_replication_provisional;
   return MakeError(Reason::kCollectionExists,
                    fmt::format("collection '{}' already exists with {} settings", config.name,
                                desired == existing ? "the same" : "different"));
+}
+
+uint32_t DefaultReplicationFactor(const Catalog& catalog) {
+  const auto workers =
+      std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
+        return node.second.roles.worker && node.second.state != NodeState::kRemoved;
+      });
+  return workers >= 3 ? 3 : 1;
 }
 
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {

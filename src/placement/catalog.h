@@ -92,6 +92,7 @@ struct CreateCollection {
   // the replication factor if there are too few workers.
   std::vector<std::vector<NodeId>> placements;
   cluster::CollectionAttributes attributes = {};
+  std::vector<HashRange> ranges = {};  // One per shard, or empty for ranges of equal size.
 
   bool operator==(const CreateCollection&) const = default;
 };
@@ -113,9 +114,18 @@ struct SetReplicationFactor {
 struct ReplicaChange {
   GroupId group;
   uint64_t conf_version = 0;  // the version that the change is based on
-  std::vector<NodeId> add;    // each gets a new replica
+  std::vector<NodeId> add;    // each gets a new replica, or has its read replica promoted
   std::vector<ReplicaId> remove;
   std::vector<ReplicaId> keep = {};  // replicas whose pending removal is cancelled
+  // Read replicas. One that is removed is deleted at once, because no quorum depends on it.
+  std::vector<NodeId> add_read = {};
+  std::vector<ReplicaId> remove_read = {};
+  std::vector<ReplicaId> caught_up_read = {};
+
+  bool empty() const {
+    return add.empty() && remove.empty() && keep.empty() && add_read.empty() &&
+           remove_read.empty() && caught_up_read.empty();
+  }
 
   bool operator==(const ReplicaChange&) const = default;
 };
@@ -137,23 +147,67 @@ struct CompletedChange {
   bool operator==(const CompletedChange&) const = default;
 };
 
+// Step 1 of a resharding (model/resharding.h).
+struct BeginResharding {
+  std::string collection;
+  // The values in CollectionInfo that the decision is based on.
+  uint64_t fence_version = 0;
+  uint32_t requested_shard_count = 0;
+  std::vector<ShardId> sources;
+  // One element per target.
+  std::vector<HashRange> ranges;
+  std::vector<std::vector<NodeId>> placements;
+  LogIndex start_index;
+
+  bool operator==(const BeginResharding&) const = default;
+};
+
+// A later step of a resharding.
+struct AdvanceResharding {
+  enum class Step : uint8_t { kSwitch = 1, kPublish = 2, kAbort = 3 };
+
+  std::string collection;
+  ShardId first_target;  // Identifies the resharding.
+  Step step = Step::kAbort;
+
+  bool operator==(const AdvanceResharding&) const = default;
+};
+
+// Sets CollectionInfo::requested_shard_count. If that changes it, aborts a resharding that is not
+// switching yet.
+struct RequestShardCount {
+  std::string collection;
+  uint32_t shard_count = 0;
+
+  bool operator==(const RequestShardCount&) const = default;
+};
+
 // A batch of the scheduler's decisions and observations. Each part is applied only if it is still
 // valid, so a late or duplicate command has no effect.
 struct UpdateReplicas {
   std::vector<CompletedChange> completed;
   std::vector<cluster::Tombstone> destroyed;  // tombstones whose replicas have been deleted
   std::vector<ReplicaChange> changes;
+  std::vector<BeginResharding> begun = {};
+  std::vector<AdvanceResharding> advanced = {};
 
-  bool empty() const { return completed.empty() && destroyed.empty() && changes.empty(); }
+  bool empty() const {
+    return completed.empty() && destroyed.empty() && changes.empty() && begun.empty() &&
+           advanced.empty();
+  }
   bool operator==(const UpdateReplicas&) const = default;
 };
 
-// Unsafe recovery from quorum loss: the replica `survivor` is converted into a new replica that is
-// the shard's only member. All other replicas are removed, regardless of the data on their nodes.
+// Unsafe recovery from quorum loss: the replica or read replica `survivor` is converted into a new
+// replica that is the shard's only member. All other replicas are removed, regardless of the data
+// on their nodes.
 struct RecoverShard {
   ShardId shard;
   uint64_t conf_version = 0;  // the version that the decision is based on
   ReplicaId survivor;
+  // Set instead of `survivor` for a target of a resharding that has lost all replicas. It starts
+  // again, empty, on this node. Its sources still have their data, and feed it once more.
+  NodeId refill_node = {};
 
   bool operator==(const RecoverShard&) const = default;
 };
@@ -216,7 +270,7 @@ struct Command {
   std::variant<InitCluster, RegisterNode, SetNodeState, CreateCollection, DropCollection,
                SetReplicationFactor, ChangePlacementGroup, UpdateReplicas, SetPayloadIndex,
                RecoverShard, ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey,
-               RevokeApiKey, PublishCollection, RecoverPlacement>
+               RevokeApiKey, PublishCollection, RecoverPlacement, RequestShardCount>
       body;
   // The fence versions that the shards have applied. If set, the command fails with STALE_EPOCH
   // unless these are the current fence versions of the affected collections. On success, the
@@ -248,6 +302,10 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog);
 // Builds the COLLECTION_EXISTS error for creating `config` when `existing` has the same name. When
 // comparing the settings, a shard_count or replication_factor of 0 matches any value.
 Status CollectionExistsError(const CollectionConfig& config, const CollectionConfig& existing);
+
+// The replication factor of a collection that does not specify one. Draining workers count, because
+// a drain is usually temporary.
+uint32_t DefaultReplicationFactor(const Catalog& catalog);
 
 // Extracts the part of the catalog that gateways and workers need.
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);

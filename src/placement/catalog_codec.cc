@@ -14,13 +14,9 @@ StatusOr<cluster::CollectionInfo> DecodeStoredCollection(const pb::Collection& i
   for (auto& [field, index] : info.payload_schema) {
     VECTRON_RETURN_IF_ERROR(NormalizeStoredIndex(&index));
   }
-  uint64_t expected_first = 0;
-  for (const cluster::ShardInfo& shard : info.shards) {
-    const HashRange& range = shard.range;
-    if (range.first != expected_first || range.last < range.first) return Malformed("shard range");
-    expected_first = range.last + 1;  // wraps to 0 after the last shard
-  }
-  if (expected_first != 0) return Malformed("list of shards");
+  std::vector<HashRange> ranges;
+  for (const cluster::ShardInfo& shard : info.shards) ranges.push_back(shard.range);
+  if (!IsPartitionOf(ranges, {})) return Malformed("list of shards");
   return info;
 }
 
@@ -90,8 +86,8 @@ StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
   }
   VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(catalog.placement.replicas, catalog));
   for (const auto& [name, info] : catalog.collections) {
-    for (const cluster::ShardInfo& shard : info.shards) {
-      VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(shard.replicas, catalog));
+    for (const cluster::ShardInfo* shard : info.AllShards()) {
+      VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(shard->Copies(), catalog));
     }
   }
   return catalog;

@@ -191,11 +191,12 @@ TEST(ClusterStatusTest, DescribesNodesShardsAndReplicas) {
   v1::GroupStatus group;
   FillShardStatus({.config = Config("c")}, {.id = ShardId(17), .range = {8, 15}, .epoch = {2, 5}},
                   &group);
-  AddReplicaStatus({ReplicaId(4), NodeId(3), ReplicaState::kJoining}, &group);
-  EXPECT_EQ(group.ShortDebugString(),
-            "collection: \"c\" shard_id: 17 hash_first: 8 hash_last: 15 "
-            "epoch { version: 2 conf_version: 5 } "
-            "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING }");
+  FillReplicaStatus({ReplicaId(4), NodeId(3), ReplicaState::kJoining}, group.add_replicas());
+  EXPECT_EQ(
+      group.ShortDebugString(),
+      "collection: \"c\" shard_id: 17 hash_first: 8 hash_last: 15 "
+      "epoch { version: 2 conf_version: 5 } "
+      "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING } read_replica_config { }");
 }
 
 TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {

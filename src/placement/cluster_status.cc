@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 
 namespace vectron::placement {
@@ -56,7 +57,60 @@ void DescribeGroup(const ClusterView::Group& group, v1::GroupStatus* out) {
         "nodes, or see `vectron admin recover-shard`");
   }
   for (const ClusterView::Replica& replica : group.replicas) {
-    DescribeReplica(group, replica, AddReplicaStatus(replica.info, out));
+    DescribeReplica(group, replica, FillReplicaStatus(replica.info, out->add_replicas()));
+  }
+  for (const ClusterView::Replica& replica : group.read_replicas) {
+    DescribeReplica(group, replica, FillReplicaStatus(replica.info, out->add_read_replicas()));
+  }
+}
+
+// Says which settings would let a busy collection use the workers that it leaves idle.
+void AddAdvice(const ClusterView& view, cluster::ClusterStatus* status) {
+  constexpr uint64_t kBusyRequestsPerSecond = 50;
+  struct Usage {
+    std::set<size_t> voter_nodes;
+    std::set<size_t> nodes;
+    uint64_t searches_per_second = 0;  // Summed over the shards.
+    uint64_t writes_per_second = 0;
+  };
+  std::map<std::string, Usage> usages;
+  for (const ClusterView::Group& group : view.groups()) {
+    if (group.leader_report() == nullptr || group.is_placement() || group.is_target()) continue;
+    Usage& usage = usages[group.collection->config.name];
+    usage.writes_per_second += group.leader_report()->stats.writes_per_second;
+    for (const ClusterView::Replica& replica : group.replicas)
+      usage.voter_nodes.insert(replica.node);
+    for (const auto* replicas : {&group.replicas, &group.read_replicas}) {
+      for (const ClusterView::Replica& replica : *replicas) {
+        usage.nodes.insert(replica.node);
+        if (replica.report != nullptr)
+          usage.searches_per_second += replica.report->stats.searches_per_second;
+      }
+    }
+  }
+  const auto worker_count = static_cast<size_t>(std::count_if(
+      view.nodes().begin(), view.nodes().end(),
+      [](const auto& node) { return node.AcceptsReplicas(/*for_placement=*/false); }));
+  for (const auto& [name, usage] : usages) {
+    const cluster::CollectionInfo& info = view.catalog().collections.at(name);
+    const uint64_t searches_per_second = usage.searches_per_second / info.shards.size();
+    if (searches_per_second >= kBusyRequestsPerSecond && usage.nodes.size() < worker_count &&
+        info.config.read_replicas.count != ReadReplicaConfig::kAll) {
+      status->add_advice(fmt::format(
+          "Collection '{0}' serves {1} searches a second on {2} of {3} workers. To use them all, "
+          "run `vectron admin read-replicas --collection {0} --count all`.",
+          name, searches_per_second, usage.nodes.size(), worker_count));
+    }
+    const size_t factor = info.config.replication_factor;
+    const size_t shard_count = (worker_count + factor - 1) / factor;
+    if (usage.writes_per_second >= kBusyRequestsPerSecond &&
+        usage.voter_nodes.size() < worker_count &&
+        shard_count > std::max<size_t>(info.shards.size(), info.requested_shard_count)) {
+      status->add_advice(fmt::format(
+          "Collection '{0}' takes {1} writes a second on {2} of {3} workers. To use them all, run "
+          "`vectron admin reshard --collection {0} --shards {4}`.",
+          name, usage.writes_per_second, usage.voter_nodes.size(), worker_count, shard_count));
+    }
   }
 }
 
@@ -124,6 +178,12 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
       status.set_placement_leader_node_id(out->leader_node_id());
     }
   }
+  for (const v1::ReshardingStatus& resharding : plan.reshardings) {
+    v1::ReshardingStatus* out = status.add_reshardings();
+    *out = resharding;
+    out->set_blocked_reason(EscapeUnlessUtf8(resharding.blocked_reason()));
+  }
+  AddAdvice(view, &status);
   return status;
 }
 
@@ -164,11 +224,12 @@ void FillShardStatus(const cluster::CollectionInfo& collection, const cluster::S
   out->set_hash_last(shard.range.last);
   out->mutable_epoch()->set_version(shard.epoch.version);
   out->mutable_epoch()->set_conf_version(shard.epoch.conf_version);
+  out->set_is_resharding_target(collection.IsTarget(shard.id));
+  *out->mutable_read_replica_config() = cluster::ToMessage(collection.config.read_replicas);
 }
 
-v1::GroupStatus::Replica* AddReplicaStatus(const cluster::ShardReplica& info,
-                                           v1::GroupStatus* group) {
-  v1::GroupStatus::Replica* out = group->add_replicas();
+v1::GroupStatus::Replica* FillReplicaStatus(const cluster::ShardReplica& info,
+                                            v1::GroupStatus::Replica* out) {
   out->set_replica_id(info.replica.value());
   out->set_node_id(info.node.value());
   out->set_state(static_cast<v1::MemberState>(info.state));

@@ -25,7 +25,7 @@ v1::WorkerStatus* AddNodeStatus(const cluster::NodeInfo& info,
                                 cluster::ClusterStatus* status);
 void FillShardStatus(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
                      v1::GroupStatus* out);
-v1::GroupStatus::Replica* AddReplicaStatus(const cluster::ShardReplica& info,
-                                           v1::GroupStatus* group);
+v1::GroupStatus::Replica* FillReplicaStatus(const cluster::ShardReplica& info,
+                                            v1::GroupStatus::Replica* out);
 
 }  // namespace vectron::placement

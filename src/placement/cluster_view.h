@@ -30,6 +30,22 @@ struct ClusterViewOptions {
   std::chrono::milliseconds replace_failed_after{5'000};
 };
 
+// What one replica of a shard takes.
+struct Footprint {
+  uint64_t memory_bytes = 0;  // Of its vector and payload indexes.
+  uint64_t disk_bytes = 0;
+
+  Footprint& operator+=(const Footprint& other) {
+    memory_bytes += other.memory_bytes;
+    disk_bytes += other.disk_bytes;
+    return *this;
+  }
+  Footprint Times(double factor) const {
+    return {static_cast<uint64_t>(factor * static_cast<double>(memory_bytes)),
+            static_cast<uint64_t>(factor * static_cast<double>(disk_bytes))};
+  }
+};
+
 // A snapshot that combines the desired state (the catalog) with the observed state (heartbeats),
 // used by the scheduler, admin commands and the cluster status. Holds pointers into the Catalog and
 // Liveness that it was built from, which must stay alive and unchanged.
@@ -43,10 +59,14 @@ class ClusterView {
     bool stable = false;           // continuously alive for a while; see Liveness::IsStable
     // Has a full, stalled or failing disk, or is out of memory. It gets no new replicas or leaders.
     bool has_resource_alarm = false;
-    // The number of shard replicas, excluding leaving ones.
+    bool was_short_of_memory = false;  // See Liveness::WasShortOfMemory.
+    // The number of shard replicas and read replicas, excluding leaving ones.
     size_t replica_count = 0;
     size_t joining_count = 0;  // how many of those are joining
     size_t leader_count = 0;
+    cluster::NodeResources resources;
+    uint64_t load = 0;   // The sum of LoadOf over the replicas that are going to stay.
+    Footprint incoming;  // What its new replicas have yet to receive.
 
     // Whether the node is neither draining nor removed, and has the required role: `placement` for
     // a replica of the placement group, or `worker` for a shard replica. It need not be alive.
@@ -86,8 +106,26 @@ class ClusterView {
     uint32_t target_size = 0;  // desired replica count
     std::vector<Replica> replicas;
     std::optional<Leader> leader;
+    std::vector<Replica> read_replicas;
+    // That of the largest replica. For the target of a resharding, at least the expected one.
+    Footprint footprint;
 
     bool is_placement() const { return collection == nullptr; }
+    bool is_source() const { return shard != nullptr && collection->IsSource(shard->id); }
+    bool is_target() const { return shard != nullptr && collection->IsTarget(shard->id); }
+    // Null if there is no leader, or this is the placement group.
+    const cluster::ReplicaReport* leader_report() const {
+      return leader.has_value() ? replicas[leader->replica].report : nullptr;
+    }
+    // Whether `node` has the label of the collection's read replicas. Voters avoid such a node.
+    bool Reserves(const Node& node) const;
+    const Replica* ReadReplicaOn(size_t node) const;
+    // Whether the live `replica` has applied what the leader had applied one heartbeat ago, but for
+    // `tolerance` entries. The leader's latest heartbeat is not used, because it may be newer than
+    // the replica's, which would make an up-to-date replica appear to lag. Requires a leader.
+    bool IsUpToDate(const Replica& replica, uint64_t tolerance) const;
+    // Whether `replica` is about as fit to serve reads as the leader, which must exist.
+    bool IsReadyToServe(const Replica& replica) const;
     bool is_changing() const;
     // Whether a membership change may begin. The leader must have applied the previous one. Before
     // a shard's first change, each replica must exist or be lost: only at conf_version 1 does a
@@ -113,6 +151,12 @@ class ClusterView {
   // Returns null if not found.
   const Node* Find(NodeId node) const;
   const Group* Find(GroupId group) const;
+  // The share of a node that a replica with `footprint` takes, in billionths: of its memory or of
+  // its disk, whichever is higher.
+  uint64_t LoadOf(const Footprint& footprint, size_t node) const;
+  // The median memory capacity of the live workers, or 0 if none has reported it.
+  uint64_t typical_memory_bytes() const { return typical_memory_bytes_; }
+
   // The number of labels that the nodes at indexes `a` and `b` in nodes() have in common. Each such
   // label is a shared failure domain.
   size_t SharedLabelCount(size_t a, size_t b) const {
@@ -123,15 +167,19 @@ class ClusterView {
   size_t IndexOf(NodeId node) const;
   void AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
                 const ClusterViewOptions& options);
-  // Adds a replica to `group`, with the state that its node has reported.
-  Replica& AddReplica(const cluster::ShardReplica& info, const Liveness& liveness, TimePoint now,
-                      const ClusterViewOptions& options, Group* group) const;
+  // Returns a replica of `group` with the state that its node has reported.
+  Replica MakeReplica(const cluster::ShardReplica& info, const Liveness& liveness, TimePoint now,
+                      const ClusterViewOptions& options, GroupId group) const;
   void AddPlacementGroup(const PlacementLeadership& leadership, const Liveness& liveness,
                          TimePoint now, const ClusterViewOptions& options);
   void AddShard(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
                 const Liveness& liveness, TimePoint now, const ClusterViewOptions& options);
+  // Counts the replicas of `group` toward their nodes.
+  void AddLoads(const Group& group);
 
   const Catalog* catalog_;
+  uint64_t typical_memory_bytes_ = 0;
+  std::vector<uint64_t> disk_capacities_;  // By node: free space plus that of its replicas.
   std::vector<Node> nodes_;
   std::vector<size_t> shared_labels_;
   std::vector<Group> groups_;

@@ -37,9 +37,8 @@ class CollectionPlanTest : public ::testing::Test {
   std::set<NodeId> dead_;
 };
 
-TEST_F(CollectionPlanTest, DefaultsToOneShardPerLiveWorker) {
-  Kill(3);
-  EXPECT_EQ(Plan(Config("a", /*shard_count=*/0, /*replication_factor=*/1))->size(), 4u);
+TEST_F(CollectionPlanTest, DefaultsToOneShard) {
+  EXPECT_EQ(Plan(Config("a", /*shard_count=*/0, /*replication_factor=*/1))->size(), 1u);
   EXPECT_EQ(Plan(Config("a", 7, 1))->size(), 7u);
 }
 
@@ -135,7 +134,7 @@ TEST_F(CollectionPlanTest, RandomPlacementsSatisfyInvariants) {
     const auto plan = Plan(config);
     ASSERT_EQ(plan.ok(), alive > 0) << "seed " << seed;
     if (!plan.ok()) continue;
-    ASSERT_EQ(plan->size(), config.shard_count == 0 ? alive : config.shard_count);
+    ASSERT_EQ(plan->size(), std::max(config.shard_count, 1u));
     std::map<NodeId, size_t> load;
     for (const std::vector<NodeId>& nodes : *plan) {
       ASSERT_GE(nodes.size(), AchievableReplicaCount(config.replication_factor, alive));

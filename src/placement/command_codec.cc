@@ -54,24 +54,40 @@ StatusOr<Body> Decode(const pb::SetNodeState& in) {
   return SetNodeState{NodeId(in.node()), state, in.map_version()};
 }
 
-void Encode(const CreateCollection& command, pb::Command* out) {
-  pb::CreateCollection* body = out->mutable_create_collection();
-  ToProto(cluster::CollectionSettings{command.config, command.attributes},
-          body->mutable_settings());
-  for (const std::vector<NodeId>& nodes : command.placements) {
-    pb::ShardPlacement* placement = body->add_placements();
+using Placements = std::vector<std::vector<NodeId>>;
+
+void ToProto(const Placements& placements,
+             google::protobuf::RepeatedPtrField<pb::ShardPlacement>* out) {
+  for (const std::vector<NodeId>& nodes : placements) {
+    pb::ShardPlacement* placement = out->Add();
     for (const NodeId node : nodes) placement->add_nodes(node.value());
   }
 }
 
+Placements FromProto(const google::protobuf::RepeatedPtrField<pb::ShardPlacement>& in) {
+  Placements placements;
+  for (const pb::ShardPlacement& placement : in) {
+    placements.emplace_back(placement.nodes().begin(), placement.nodes().end());
+  }
+  return placements;
+}
+
+void Encode(const CreateCollection& command, pb::Command* out) {
+  pb::CreateCollection* body = out->mutable_create_collection();
+  ToProto(cluster::CollectionSettings{command.config, command.attributes, command.ranges},
+          body->mutable_settings());
+  ToProto(command.placements, body->mutable_placements());
+}
+
 StatusOr<Body> Decode(const pb::CreateCollection& in) {
   VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings, FromProto(in.settings()));
-  CreateCollection command{std::move(settings.config), {}, std::move(settings.attributes)};
-  for (const pb::ShardPlacement& placement : in.placements()) {
-    std::vector<NodeId>& nodes = command.placements.emplace_back();
-    for (const uint64_t node : placement.nodes()) nodes.push_back(NodeId(node));
-  }
-  return command;
+  return CreateCollection{std::move(settings.config), FromProto(in.placements()),
+                          std::move(settings.attributes), std::move(settings.initial_ranges)};
+}
+
+void Encode(const RequestShardCount& command, pb::Command* out) {
+  out->mutable_request_shard_count()->set_collection(command.collection);
+  out->mutable_request_shard_count()->set_shard_count(command.shard_count);
 }
 
 void Encode(const DropCollection& command, pb::Command* out) {
@@ -89,6 +105,10 @@ void ToProto(const ReplicaChange& change, pb::ReplicaChange* out) {
   for (const NodeId node : change.add) out->add_add_nodes(node.value());
   for (const ReplicaId replica : change.remove) out->add_remove_replicas(replica.value());
   for (const ReplicaId replica : change.keep) out->add_keep_replicas(replica.value());
+  for (const NodeId node : change.add_read) out->add_add_read_nodes(node.value());
+  for (const ReplicaId replica : change.remove_read) out->add_remove_read_replicas(replica.value());
+  for (const ReplicaId replica : change.caught_up_read)
+    out->add_caught_up_read_replicas(replica.value());
 }
 
 ReplicaChange FromProto(const pb::ReplicaChange& in) {
@@ -96,6 +116,10 @@ ReplicaChange FromProto(const pb::ReplicaChange& in) {
   for (const uint64_t node : in.add_nodes()) change.add.push_back(NodeId(node));
   for (const uint64_t replica : in.remove_replicas()) change.remove.push_back(ReplicaId(replica));
   for (const uint64_t replica : in.keep_replicas()) change.keep.push_back(ReplicaId(replica));
+  for (const uint64_t node : in.add_read_nodes()) change.add_read.emplace_back(node);
+  for (const uint64_t replica : in.remove_read_replicas()) change.remove_read.emplace_back(replica);
+  for (const uint64_t replica : in.caught_up_read_replicas())
+    change.caught_up_read.emplace_back(replica);
   return change;
 }
 
@@ -121,6 +145,22 @@ void Encode(const UpdateReplicas& command, pb::Command* out) {
   for (const ReplicaChange& change : command.changes) {
     ToProto(change, body->add_changes());
   }
+  for (const BeginResharding& begun : command.begun) {
+    pb::BeginResharding* message = body->add_begun();
+    message->set_collection(begun.collection);
+    message->set_fence_version(begun.fence_version);
+    message->set_requested_shard_count(begun.requested_shard_count);
+    for (const ShardId source : begun.sources) message->add_sources(source.value());
+    ToProto(begun.ranges, message->mutable_ranges());
+    ToProto(begun.placements, message->mutable_placements());
+    message->set_start_index(begun.start_index.value());
+  }
+  for (const AdvanceResharding& advanced : command.advanced) {
+    pb::AdvanceResharding* message = body->add_advanced();
+    message->set_collection(advanced.collection);
+    message->set_first_target(advanced.first_target.value());
+    message->set_step(static_cast<uint32_t>(advanced.step));
+  }
 }
 
 StatusOr<Body> Decode(const pb::UpdateReplicas& in) {
@@ -133,6 +173,20 @@ StatusOr<Body> Decode(const pb::UpdateReplicas& in) {
   }
   for (const pb::ReplicaChange& c : in.changes()) {
     command.changes.push_back(FromProto(c));
+  }
+  for (const pb::BeginResharding& begun : in.begun()) {
+    command.begun.push_back(
+        {begun.collection(), begun.fence_version(), begun.requested_shard_count(),
+         std::vector<ShardId>(begun.sources().begin(), begun.sources().end()),
+         FromProto(begun.ranges()), FromProto(begun.placements()), LogIndex(begun.start_index())});
+  }
+  using Step = AdvanceResharding::Step;
+  for (const pb::AdvanceResharding& advanced : in.advanced()) {
+    if (advanced.step() == 0 || advanced.step() > static_cast<uint32_t>(Step::kAbort)) {
+      return Malformed("resharding step");
+    }
+    command.advanced.push_back({advanced.collection(), ShardId(advanced.first_target()),
+                                static_cast<Step>(advanced.step())});
   }
   return command;
 }
@@ -152,6 +206,8 @@ void Encode(const RecoverShard& command, pb::Command* out) {
   body->set_shard(command.shard.value());
   body->set_conf_version(command.conf_version);
   body->set_survivor(command.survivor.value());
+
+  body->set_refill_node(command.refill_node.value());
 }
 
 void Encode(const RecoverPlacement& command, pb::Command* out) {
@@ -254,7 +310,8 @@ StatusOr<Body> DecodeBody(const pb::Command& in) {
       return Decode(in.set_payload_index());
     case pb::Command::kRecoverShard:
       return RecoverShard{ShardId(in.recover_shard().shard()), in.recover_shard().conf_version(),
-                          ReplicaId(in.recover_shard().survivor())};
+                          ReplicaId(in.recover_shard().survivor()),
+                          NodeId(in.recover_shard().refill_node())};
     case pb::Command::kRecoverPlacement:
       return Decode(in.recover_placement());
     case pb::Command::kChangeSettings:
@@ -271,6 +328,9 @@ StatusOr<Body> DecodeBody(const pb::Command& in) {
       return RevokeApiKey{in.revoke_api_key()};
     case pb::Command::kPublishCollection:
       return FromProto(in.publish_collection());
+    case pb::Command::kRequestShardCount:
+      return RequestShardCount{in.request_shard_count().collection(),
+                               in.request_shard_count().shard_count()};
     case pb::Command::COMMAND_NOT_SET:
       break;
   }

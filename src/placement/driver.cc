@@ -74,16 +74,6 @@ Status ValidateRegistration(const cluster::RegisterRequest& request) {
   return ValidateLabels(request.labels);
 }
 
-// The replication factor of a collection that does not specify one. Draining workers count, because
-// a drain is usually temporary and the factor is permanent.
-uint32_t DefaultReplicationFactor(const Catalog& catalog) {
-  const auto workers =
-      std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
-        return node.second.roles.worker && node.second.state != cluster::NodeState::kRemoved;
-      });
-  return workers >= 3 ? 3 : 1;
-}
-
 // A new leader initially presumes that workers are alive, although some may have failed together
 // with the previous leader. Returns whether most of those workers have sent it a heartbeat.
 bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
@@ -95,6 +85,23 @@ bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
     confirmed_count += node.confirmed_alive ? 1 : 0;
   }
   return 2 * confirmed_count > alive || alive == 0;
+}
+
+void LogReshardings(const UpdateReplicas& update) {
+  for (const BeginResharding& begun : update.begun) {
+    VECTRON_LOG_INFO("placement: collection '{}': replacing {} shards, from shard {} on, with {}",
+                     begun.collection, begun.sources.size(), begun.sources.front().value(),
+                     begun.ranges.size());
+  }
+  for (const AdvanceResharding& advanced : update.advanced) {
+    using Step = AdvanceResharding::Step;
+    VECTRON_LOG_INFO("placement: collection '{}': {} the new shards, from shard {} on",
+                     advanced.collection,
+                     advanced.step == Step::kSwitch    ? "switching to"
+                     : advanced.step == Step::kPublish ? "publishing"
+                                                       : "giving up",
+                     advanced.first_target.value());
+  }
 }
 
 // Returns the other node that has the request's internal address, or null.
@@ -351,6 +358,7 @@ void Driver::RunScheduler() {
     environment_.host->TransferLeadership(kPlacementGroup, *plan.placement_leader);
   }
   if (plan.update.empty()) return;
+  LogReshardings(plan.update);
   in_flight_.replica_update = true;
   client_->Propose(WithTimestamp(std::move(plan.update)), Now() + kUpdateTimeout,
                    [this, version = catalog->map_version](const auto& result) {
@@ -444,6 +452,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   }
   if (config.replication_factor == 0) {
     config.replication_factor = DefaultReplicationFactor(*catalog);
+    config.is_replication_provisional = config.replication_factor == 1;
   }
   const ClusterView view = MakeView(*catalog);
   if (Now() + kRetryDelay < call->deadline && IsNewLeader() &&
@@ -451,10 +460,13 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
     executor_->RunAfter(kRetryDelay, [this, call] { BeginCreation(call); });
     return;
   }
-  auto placements = PlanCollectionPlacement(config, view, scheduler_options_);
+  const std::vector<HashRange>& ranges = call->settings.initial_ranges;
+  CollectionConfig initial = config;
+  if (!ranges.empty()) initial.shard_count = static_cast<uint32_t>(ranges.size());
+  auto placements = PlanCollectionPlacement(initial, view, scheduler_options_);
   if (!placements.ok()) return call->respond(placements.status());
   auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
-                                                   call->settings.attributes};
+                                                   call->settings.attributes, ranges};
   client_->Propose(
       WithTimestamp(std::move(body)), call->deadline,
       [this, call](const StatusOr<CommandResult>& result) { OnCreated(call, result); });

@@ -10,7 +10,7 @@ namespace {
 
 FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
                          const cluster::CollectionInfo& after) {
-  // Changing the replication factor needs no fence: it does not affect how requests are handled,
+  // Changing the number of replicas needs no fence: it does not affect how requests are handled,
   // and it must be possible while shards are down.
   const bool keeps_settings = before.config.vectors == after.config.vectors &&
                               before.attributes == after.attributes &&
@@ -64,6 +64,9 @@ bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
     ++voter_count;
     const bool has_failed = report != nullptr && !report->failure.empty();
     unwritable_count += has_failed || liveness.HasResourceAlarm(replica.node) ? 1 : 0;
+  }
+  for (const cluster::ShardReplica& replica : shard.read_replicas) {
+    all_have_map &= liveness.MapVersion(replica.node) >= version;
   }
   // If at least half of the voters have failed or cannot write, the shard may be unable to commit
   // the fence. It must still be possible to drop the collection. Nodes also enforce the fences in

@@ -8,7 +8,8 @@ namespace {
 bool HasSameState(const cluster::ReplicaReport& a, const cluster::ReplicaReport& b) {
   return a.shard == b.shard && a.replica == b.replica && a.is_leader == b.is_leader &&
          a.term == b.term && a.conf_version == b.conf_version &&
-         a.failure.empty() == b.failure.empty();
+         a.failure.empty() == b.failure.empty() && a.is_warm == b.is_warm &&
+         a.is_filled == b.is_filled && a.feed.has_caught_up == b.feed.has_caught_up;
 }
 
 const cluster::ReplicaReport* FindReport(const std::vector<cluster::ReplicaReport>& reports,
@@ -50,6 +51,9 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
   if (is_first || has_updates) entry.alive_since = now;
   entry.last_contact = now;
   entry.has_resource_alarm = request.has_resource_alarm;
+  entry.resources = request.resources;
+
+  if (request.resources.is_short_of_memory()) entry.short_of_memory_at = now;
   entry.map_version = request.map_version;
   std::vector<cluster::ReplicaReport> replicas = request.replicas;
   std::sort(replicas.begin(), replicas.end(),
@@ -72,6 +76,12 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
     if (tombstone.node == request.node) entry.destroyed.push_back(tombstone);
   }
   return has_updates || !entry.destroyed.empty();
+}
+
+bool Liveness::WasShortOfMemory(NodeId node, TimePoint now) const {
+  const auto entry = entries_.find(node);
+  return entry != entries_.end() && entry->second.short_of_memory_at.has_value() &&
+         now - *entry->second.short_of_memory_at < std::chrono::minutes(1);
 }
 
 Duration Liveness::TimeSinceContact(NodeId node, TimePoint now) const {
@@ -120,6 +130,11 @@ Duration Liveness::FailureDuration(ShardId shard, const cluster::ShardReplica& r
 bool Liveness::HasResourceAlarm(NodeId node) const {
   const auto entry = entries_.find(node);
   return entry != entries_.end() && entry->second.has_resource_alarm;
+}
+
+cluster::NodeResources Liveness::ResourcesOf(NodeId node) const {
+  const auto entry = entries_.find(node);
+  return entry == entries_.end() ? cluster::NodeResources() : entry->second.resources;
 }
 
 uint64_t Liveness::MapVersion(NodeId node) const {

@@ -45,6 +45,11 @@ class Liveness {
   bool IsStable(NodeId node, TimePoint now) const;
   // Whether the node last reported a full, stalled or failing disk, or that it is out of memory.
   bool HasResourceAlarm(NodeId node) const;
+  cluster::NodeResources ResourcesOf(NodeId node) const;
+
+  // Whether the node was too full for a resharding during the last minute. That delays the next
+  // attempt after an abort, which would probably fail in the same way.
+  bool WasShortOfMemory(NodeId node, TimePoint now) const;
   // The node's latest replica reports; empty if there are none.
   const std::vector<cluster::ReplicaReport>& Replicas(NodeId node) const;
   // The latest report for one replica, or null.
@@ -74,6 +79,9 @@ class Liveness {
     std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // start of each failure
     std::vector<cluster::Tombstone> destroyed = {};
     bool has_resource_alarm = false;
+    cluster::NodeResources resources = {};
+
+    std::optional<TimePoint> short_of_memory_at = {};
   };
 
   const std::chrono::nanoseconds alive_timeout_;

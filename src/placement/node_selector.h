@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -8,7 +9,7 @@
 
 namespace vectron::placement {
 
-// Selects nodes for new replicas. Tracks replica counts, so each selection accounts for the
+// Selects nodes for new replicas. Tracks their loads, so each selection accounts for the
 // previous ones. Nodes are identified by their index in ClusterView::nodes(). Not thread-safe.
 class NodeSelector {
  public:
@@ -23,15 +24,18 @@ class NodeSelector {
 
   NodeSelector(const ClusterView& view, const Limits& limits);
 
-  // Selects a node for a new replica of `group` and, if the group is a shard, increments the node's
-  // replica count. `others` lists the nodes that host or will host the group's other replicas.
+  // Selects a node for a new replica of `group` and, if the group is a shard, calls OnAdded.
+  // `others` lists the nodes that host or will host the group's other replicas.
   // Returns nullopt if no node is available now. Prefers, in order:
   // - nodes confirmed alive, then presumed alive, then unreachable
   // - nodes without disk or memory problems
+  // - nodes with a read replica of the group, which needs no copying
+  // - nodes that are not reserved for read replicas
   // - the fewest labels (failure domains, such as zone or rack) shared with `others`
-  // - the fewest replicas
+  // - the lowest load, with the new replica
   // - the lowest index
-  std::optional<size_t> Select(const ClusterView::Group& group, const std::vector<size_t>& others);
+  std::optional<size_t> Select(const ClusterView::Group& group, const std::vector<size_t>& others,
+                               const std::function<bool(size_t node)>& is_allowed = nullptr);
 
   // Whether the node is a valid target for a new replica of the group, now or after a short wait.
   bool CanHost(const ClusterView::Group& group, size_t node) const;
@@ -45,15 +49,22 @@ class NodeSelector {
   // The total number of labels that `node` shares with `others`. Skips `node` if it is in `others`.
   size_t SharedLabelCount(size_t node, const std::vector<size_t>& others) const;
   size_t replica_count(size_t node) const { return replica_counts_[node]; }
-  // Record that a replica was added to or removed from `node`.
-  void OnAdded(size_t node);
-  void OnRemoved(size_t node) { --replica_counts_[node]; }
+  uint64_t load(size_t node) const { return loads_[node]; }
+  // Whether the node is still receiving so much data that optional copies should wait.
+  bool IsReceiving(size_t node) const;
+  // Record that a replica of `group` was added to or removed from `node`.
+  void OnAdded(const ClusterView::Group& group, size_t node);
+  void OnRemoved(const ClusterView::Group& group, size_t node);
 
  private:
+  bool HasRoom(const Footprint& footprint, size_t node) const;
+
   const ClusterView* view_;
-  const Limits limits_;
+  Limits limits_;
   std::vector<size_t> replica_counts_;
   std::vector<size_t> joining_counts_;
+  std::vector<uint64_t> loads_;
+  std::vector<Footprint> incoming_;
 };
 
 }  // namespace vectron::placement

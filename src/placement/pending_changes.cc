@@ -51,7 +51,8 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, F
   if (!fences.ok()) return fences;
   bool is_complete = true;
   for (const auto& [name, scope] : scopes) {
-    for (const cluster::ShardInfo& shard : catalog.collections.at(name).shards) {
+    for (const cluster::ShardInfo* entry : catalog.collections.at(name).AllShards()) {
+      const cluster::ShardInfo& shard = *entry;
       if (EnforcesFence(shard, liveness)) continue;
       is_complete = false;
       if (now < deadline && (now < leaderless_deadline || liveness.HasLeader(shard, now))) continue;

@@ -36,7 +36,15 @@ PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
                     "leader has applied; 0 on followers")),
       membership_changes_in_progress_(
           MakeGauge(registry, "vectron_placement_changes",
-                    "Groups with a membership change in progress; 0 on followers")) {}
+                    "Groups with a membership change in progress; 0 on followers")),
+      shards_(MakeGauge(registry, "vectron_placement_shards", "Shards in the catalog")),
+      read_replicas_(
+          MakeGauge(registry, "vectron_placement_read_replicas", "Read replicas in the catalog")),
+      reshardings_(
+          MakeGauge(registry, "vectron_placement_reshardings", "Splits and merges in progress")),
+      reshardings_blocked_(
+          MakeGauge(registry, "vectron_placement_reshardings_blocked",
+                    "Splits and merges that cannot begin or proceed; 0 on followers")) {}
 
 void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
                               const Liveness* liveness, TimePoint now) {
@@ -50,7 +58,20 @@ void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
     replicas_missing_.Set(0);
     lag_seconds_.Set(0);
     membership_changes_in_progress_.Set(0);
+    reshardings_blocked_.Set(0);
   }
+  size_t shard_count = 0;
+  size_t read_replica_count = 0;
+  size_t resharding_count = 0;
+  for (const auto& [name, collection] : catalog.collections) {
+    shard_count += collection.shards.size();
+    resharding_count += collection.resharding.has_value() ? 1 : 0;
+    for (const cluster::ShardInfo& shard : collection.shards)
+      read_replica_count += shard.read_replicas.size();
+  }
+  shards_.Set(static_cast<double>(shard_count));
+  read_replicas_.Set(static_cast<double>(read_replica_count));
+  reshardings_.Set(static_cast<double>(resharding_count));
   size_t workers = 0;
   size_t alive = 0;
   for (const auto& [node, info] : catalog.nodes) {
@@ -76,6 +97,9 @@ void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, D
   replicas_missing_.Set(static_cast<double>(missing));
   lag_seconds_.Set(std::chrono::duration<double>(lag).count());
   membership_changes_in_progress_.Set(static_cast<double>(change_count));
+  reshardings_blocked_.Set(static_cast<double>(
+      std::count_if(plan.reshardings.begin(), plan.reshardings.end(),
+                    [](const auto& resharding) { return !resharding.blocked_reason().empty(); })));
 }
 
 }  // namespace vectron::placement

@@ -36,6 +36,10 @@ class PlacementMetrics {
   prometheus::Gauge& replicas_missing_;
   prometheus::Gauge& lag_seconds_;
   prometheus::Gauge& membership_changes_in_progress_;
+  prometheus::Gauge& shards_;
+  prometheus::Gauge& read_replicas_;
+  prometheus::Gauge& reshardings_;
+  prometheus::Gauge& reshardings_blocked_;
 };
 
 }  // namespace vectron::placement

@@ -139,11 +139,11 @@ std::string DescribeRecovery(const RecoveryInput& input) {
   for (const auto& [name, info] : CatalogFromMap(map).collections) {
     for (const cluster::ShardInfo& shard : info.shards) {
       if (KeepsQuorum(shard.replicas, input.lost)) continue;
-      const bool has_copy =
-          std::any_of(shard.replicas.begin(), shard.replicas.end(), [&](const auto& replica) {
-            return replica.state != cluster::ReplicaState::kJoining &&
-                   !input.lost.contains(replica.node);
-          });
+      const std::vector<cluster::ShardReplica> copies = shard.Copies();
+      const bool has_copy = std::any_of(copies.begin(), copies.end(), [&](const auto& replica) {
+        return replica.state != cluster::ReplicaState::kJoining &&
+               !input.lost.contains(replica.node);
+      });
       text += fmt::format("\n  shard {} of collection '{}' {}", shard.id.value(), name,
                           has_copy ? "needs `vectron admin recover-shard`" : "loses all its data");
     }

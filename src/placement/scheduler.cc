@@ -8,6 +8,8 @@
 #include <tuple>
 
 #include "placement/node_selector.h"
+#include "placement/read_replica_planner.h"
+#include "placement/resharding_planner.h"
 
 namespace vectron::placement {
 namespace {
@@ -15,7 +17,7 @@ namespace {
 using Group = ClusterView::Group;
 using Replica = ClusterView::Replica;
 
-// Whether two nodes' replica (or leader) counts differ enough to justify moving one between them.
+// Whether two nodes' leader counts differ enough to justify moving one between them.
 bool IsImbalanced(size_t high_count, size_t low_count) {
   return high_count >= low_count + 2 + low_count / 10;
 }
@@ -58,6 +60,8 @@ class Planner {
     for (const Group& group : view.groups()) {
       if (!group.is_placement() && IsStagingName(group.collection->config.name))
         pinned_.insert(group.group);
+      // A source is about to be deleted, and a target has just been placed.
+      if (group.is_source() || group.is_target()) pinned_.insert(group.group);
     }
   }
 
@@ -70,7 +74,14 @@ class Planner {
     ForEachIdleGroup(options_.repairs_max, &Planner::Resize);
     ForEachIdleGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
     ForEachIdleGroup(options_.rebalance_moves_max, &Planner::SpreadAcrossFailureDomains);
-    Balance();
+    PlanReshardings(view_, options_.reshardings_max, changing_groups_, &selector_, &plan_);
+    for (const BeginResharding& begun : plan_.update.begun) {
+      for (const ShardId source : begun.sources) changing_groups_.insert(GroupOf(source));
+    }
+    ForEachIdleGroup(options_.repairs_max, &Planner::AdjustReadReplicas);
+    // The loads of this plan's sources are out of date.
+    if (plan_.update.begun.empty()) Balance();
+    if (changing_count_ == 0) BalanceVoters();
     return std::move(plan_);
   }
 
@@ -192,7 +203,7 @@ class Planner {
         return std::tuple(!replica->live, node.has_resource_alarm,
                           node.info->state != cluster::NodeState::kUp,
                           selector_.SharedLabelCount(replica->node, change.target_nodes),
-                          selector_.replica_count(replica->node), !is_leader);
+                          selector_.load(replica->node), !is_leader);
       };
       const auto worst = std::max_element(
           victims.begin(), victims.end(),
@@ -221,22 +232,28 @@ class Planner {
     }
   }
 
-  // If a replica's node shares labels (such as a zone) with the nodes of the other replicas, moves
-  // the replica to a node that shares fewer labels with them.
+  // Moves a replica if another node has a lower CrowdingOf.
   void SpreadAcrossFailureDomains(const Group& group) {
     if (pinned_.contains(group.group) || !AllReplicasLive(group)) return;
     for (const Replica& replica : group.replicas) {
       std::optional<size_t> best;
-      std::tuple cost(SharedLabelCount(replica.node, group, replica), size_t{0});
-      for (size_t node = 0; node < view_.nodes().size() && std::get<0>(cost) > 0; ++node) {
-        const std::tuple other(SharedLabelCount(node, group, replica),
-                               selector_.replica_count(node));
+      std::tuple cost(CrowdingOf(replica.node, group, replica), uint64_t{0});
+      for (size_t node = 0; node < view_.nodes().size() && std::get<0>(cost) != Crowding();
+           ++node) {
+        const std::tuple other(CrowdingOf(node, group, replica), selector_.load(node));
         if (other >= cost || !CanReceiveMove(group, node)) continue;
         best = node;
         cost = other;
       }
       if (best.has_value()) return Move(group, replica, *best);
     }
+  }
+
+  void AdjustReadReplicas(const Group& group) {
+    Change change(group);
+    const std::string shortfall = PlanReadReplicas(view_, group, &selector_, &change.body);
+    if (!shortfall.empty()) ReportBlocked(group, shortfall);
+    Submit(std::move(change));
   }
 
   void Balance() {
@@ -254,25 +271,57 @@ class Planner {
     }
   }
 
+  // With read replicas on all workers, the loads are equal wherever the voters are. But only voters
+  // lead, so promote one read replica at a time until the voters are spread too.
+  void BalanceVoters() {
+    std::vector<const Group*> groups;
+    std::vector<size_t> counts(view_.nodes().size());
+    for (const Group& group : view_.groups()) {
+      if (group.is_placement() ||
+          group.collection->config.read_replicas.count != ReadReplicaConfig::kAll)
+        continue;
+      for (const Replica& voter : group.replicas) ++counts[voter.node];
+      if (!pinned_.contains(group.group) && !changing_groups_.contains(group.group) &&
+          group.is_ready_for_change() && AllReplicasLive(group)) {
+        groups.push_back(&group);
+      }
+    }
+    for (const Group* group : groups) {
+      for (const Replica& voter : group->replicas) {
+        for (const Replica& reader : group->read_replicas) {
+          if (IsImbalanced(counts[voter.node], counts[reader.node]) &&
+              group->IsReadyToServe(reader) && CanReceiveMove(*group, reader.node) &&
+              CrowdingOf(reader.node, *group, voter) <= CrowdingOf(voter.node, *group, voter)) {
+            return Move(*group, voter, reader.node);
+          }
+        }
+      }
+    }
+  }
+
   struct BalancingMove {
     const Group* group;
     const Replica* replica;
     size_t to;
-    std::tuple<size_t, bool> gain;
+    // The gap between the nodes' loads, how far the higher load falls, and whether the replica is a
+    // follower.
+    std::tuple<uint64_t, uint64_t, bool> gain;
   };
 
   void FindBalancingMove(const Group& group, std::optional<BalancingMove>* best) const {
     for (const Replica& replica : group.replicas) {
-      const size_t high_count = selector_.replica_count(replica.node);
+      const uint64_t high = selector_.load(replica.node);
+      const uint64_t removed = view_.LoadOf(group.footprint, replica.node);
       const bool is_follower = &replica != &group.replicas[group.leader->replica];
       for (size_t node = 0; node < view_.nodes().size(); ++node) {
-        const size_t low_count = selector_.replica_count(node);
-        if (!IsImbalanced(high_count, low_count)) continue;
-        const std::tuple gain(high_count - low_count, is_follower);
+        const uint64_t low = selector_.load(node);
+        const uint64_t added = view_.LoadOf(group.footprint, node);
+        // The move must lower the higher load by a margin, or sizes that vary would undo it.
+        if (low + low / 10 + added + added / 20 > high) continue;
+        const std::tuple gain(high - low, std::min(removed, high - low - added), is_follower);
         if (best->has_value() && gain <= (*best)->gain) continue;
-        if (!CanReceiveMove(group, node)) continue;
-        if (SharedLabelCount(node, group, replica) > SharedLabelCount(replica.node, group, replica))
-          continue;
+        if (!CanReceiveMove(group, node) || group.ReadReplicaOn(node) != nullptr) continue;
+        if (CrowdingOf(node, group, replica) > CrowdingOf(replica.node, group, replica)) continue;
         *best = BalancingMove{&group, &replica, node, gain};
       }
     }
@@ -281,11 +330,12 @@ class Planner {
   // A membership change that is being planned. `target_nodes` lists the nodes that are members once
   // the change completes.
   struct Change {
-    explicit Change(const Group& group) : body{group.group, group.conf_version, {}, {}} {
+    explicit Change(const Group& of) : group(of), body{group.group, group.conf_version, {}, {}} {
       for (const Replica& replica : group.replicas) {
         if (!replica.is_leaving()) target_nodes.push_back(replica.node);
       }
     }
+    const Group& group;
     ReplicaChange body;
     std::vector<size_t> target_nodes;
   };
@@ -294,12 +344,21 @@ class Planner {
   // must have been alive for a while. A node that has just joined may have been started to replace
   // a failed node that still appears to be alive. Moving a healthy replica at that time could leave
   // its shard with two unusable replicas: the one on the failed node, and the new, empty one.
+  // A node receives one large replica at a time, so that moves take little from its requests.
   bool CanReceiveMove(const Group& group, size_t node) const {
-    return view_.nodes()[node].stable && selector_.CanHostNow(group, node);
+    return view_.nodes()[node].stable && !selector_.IsReceiving(node) &&
+           selector_.CanHostNow(group, node);
   }
 
   static bool AllReplicasLive(const Group& group) {
     return group.live_voter_count() == group.replicas.size();
+  }
+
+  // How unsuitable `node` is for `replica`: whether it is reserved for read replicas, and then how
+  // many labels (such as a zone) it shares with the nodes of the other replicas.
+  using Crowding = std::pair<bool, size_t>;
+  Crowding CrowdingOf(size_t node, const Group& group, const Replica& replica) const {
+    return {group.Reserves(view_.nodes()[node]), SharedLabelCount(node, group, replica)};
   }
 
   // The number of labels that `node` would share with the other replicas if it hosted `replica`.
@@ -336,7 +395,7 @@ class Planner {
     if (best == nullptr) return false;
     change->body.keep.push_back(best->info.replica);
     change->target_nodes.push_back(best->node);
-    if (!group.is_placement()) selector_.OnAdded(best->node);
+    selector_.OnAdded(group, best->node);
     return true;
   }
 
@@ -351,19 +410,19 @@ class Planner {
     change->body.remove.push_back(replica.info.replica);
     change->target_nodes.erase(
         std::find(change->target_nodes.begin(), change->target_nodes.end(), replica.node));
-    if (change->body.group != kPlacementGroup) selector_.OnRemoved(replica.node);
+    selector_.OnRemoved(change->group, replica.node);
   }
 
   void Move(const Group& group, const Replica& replica, size_t to) {
     Change change(group);
-    if (!group.is_placement()) selector_.OnAdded(to);
+    selector_.OnAdded(group, to);
     Add(to, &change);
     Remove(replica, &change);
     Submit(std::move(change));
   }
 
   bool Submit(Change change) {
-    if (change.body.add.empty() && change.body.remove.empty()) return false;
+    if (change.body.empty()) return false;
     changing_groups_.insert(change.body.group);
     ++changing_count_;
     plan_.update.changes.push_back(std::move(change.body));
@@ -400,6 +459,7 @@ class LeaderPlanner {
       for (const Group& group : view_.groups()) {
         if (transfers_.size() >= options_.leader_transfers_max) return std::move(transfers_);
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
+        if (!is_required_pass && (group.is_source() || group.is_target())) continue;
         const auto pin = pinned.find(group.group);
         if (pin == pinned.end() || ShouldReplaceUnhealthyLeader(view_, group)) {
           PlanTransfer(group, is_required_pass);
@@ -412,16 +472,10 @@ class LeaderPlanner {
   }
 
  private:
-  // Whether the replica could lead without a long catch-up, that is, whether it has applied what
-  // the leader had applied one heartbeat ago. The leader's latest heartbeat is not used, because it
-  // may be newer than the replica's, which would make an up-to-date replica appear to lag.
+  // Whether the replica could lead without a long catch-up.
   static bool CanLead(const Group& group, const Replica& replica, bool tolerate_lag) {
     constexpr uint64_t kLagEntriesMax = 1000;
-    if (!replica.live || replica.report == nullptr) return false;
-    const cluster::ReplicaReport* previous = group.replicas[group.leader->replica].previous_report;
-    const LogIndex desired = previous != nullptr ? previous->stats.applied : group.leader->applied;
-    return replica.report->stats.applied.value() + (tolerate_lag ? kLagEntriesMax : 0) >=
-           desired.value();
+    return group.IsUpToDate(replica, tolerate_lag ? kLagEntriesMax : 0);
   }
 
   void ApplyPin(const Group& group, NodeId desired) {
@@ -500,6 +554,21 @@ size_t AchievableReplicaCount(size_t desired, size_t available_count) {
   return available_count % 2 == 0 && available_count > 0 ? available_count - 1 : available_count;
 }
 
+std::vector<NodeId> WithLeaderFirst(const ClusterView& view, std::vector<size_t> nodes,
+                                    std::vector<size_t>* leader_counts) {
+  const auto cost = [&](size_t node) {
+    const ClusterView::Node& entry = view.nodes()[node];
+    return std::tuple(!entry.alive, entry.has_resource_alarm, (*leader_counts)[node]);
+  };
+  std::iter_swap(nodes.begin(), std::min_element(nodes.begin(), nodes.end(), [&](auto a, auto b) {
+                   return cost(a) < cost(b);
+                 }));
+  ++(*leader_counts)[nodes.front()];
+  std::vector<NodeId> ids;
+  for (const size_t node : nodes) ids.push_back(view.nodes()[node].info->node);
+  return ids;
+}
+
 Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins) {
   Plan plan = Planner(view, options, pins).Run();
@@ -521,8 +590,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(
       view.nodes().begin(), view.nodes().end(),
       [](const auto& node) { return node.AcceptsReplicas(/*for_placement=*/false); }));
   if (worker_count == 0) return NoWorkersError(view);
-  size_t shard_count = config.shard_count;
-  if (shard_count == 0) shard_count = std::min<size_t>(worker_count, kShardCountMax);
+  const size_t shard_count = std::max(config.shard_count, 1u);
   const size_t size =
       InitialReplicaCount(config.replication_factor, worker_count, selector.CountCandidates(shard));
   std::vector<std::vector<NodeId>> placements;
@@ -531,18 +599,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(
   for (size_t i = 0; i < shard_count; ++i) {
     std::vector<size_t> selected;
     while (selected.size() < size) selected.push_back(*selector.Select(shard, selected));
-    // The first replica of a new group becomes its first leader.
-    const auto cost = [&](size_t node) {
-      const ClusterView::Node& entry = view.nodes()[node];
-      return std::tuple(!entry.alive, entry.has_resource_alarm, leader_counts[node]);
-    };
-    std::iter_swap(selected.begin(),
-                   std::min_element(selected.begin(), selected.end(),
-                                    [&](auto a, auto b) { return cost(a) < cost(b); }));
-    ++leader_counts[selected.front()];
-    std::vector<NodeId>& nodes = placements.emplace_back();
+    placements.push_back(WithLeaderFirst(view, selected, &leader_counts));
     for (const size_t node : selected) {
-      nodes.push_back(view.nodes()[node].info->node);
       if (selector.replica_count(node) <= options.replicas_per_worker_max) continue;
       return MakeError(
           Reason::kTooManyShards,

@@ -68,9 +68,7 @@ class BackupCluster {
     engine->Start({.runtime = &SystemRuntime(),
                    .placement = placement_.get(),
                    .find_worker = find_worker,
-                   .cached_map = [this] { return Map(); },
-                   .gateway = gateway.get(),
-                   .scratch_dir = temp_.Join("scratch")});
+                   .cached_map = [this] { return Map(); }});
   }
   ~BackupCluster() {
     engine.reset();

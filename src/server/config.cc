@@ -380,7 +380,7 @@ std::vector<Setting> ClusterSettings() {
       IntegerSetting(
           "default-replication-factor",
           "replication factor for collections created without one; set the same value on every "
-          "placement node; 0 uses 3 if the cluster has at least three workers, and 1 otherwise",
+          "placement node; 0 uses 3 if the cluster has at least three workers, and 1 until it has",
           &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
       IntegerSetting(
           "key-staleness-seconds-max",

@@ -19,7 +19,7 @@ namespace vectron::server {
 //   placement/  the placement driver's state
 //   shards/     one directory per replica, with its store and index checkpoints
 //   backups/    the default location for backups
-//   shards-transfers/, restore-scratch/  temporary files of backups and restores
+//   shards-transfers/  temporary files of backups and restores
 //
 // Not thread-safe.
 class DataDir {
@@ -38,7 +38,6 @@ class DataDir {
   std::string shards_path() const { return path_ + "/shards"; }
   std::string backups_path() const { return path_ + "/backups"; }
   std::string quarantine_path() const;
-  std::string restore_scratch_path() const { return path_ + "/restore-scratch"; }
 
   // Whether raft/ has a log segment.
   StatusOr<bool> HasLog() const;

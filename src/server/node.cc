@@ -120,14 +120,6 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   return options;
 }
 
-// Returns a random path in the system's temporary directory. A stateless gateway has no data
-// directory, so it keeps the temporary files of a restore there.
-std::string TemporaryScratchPath(uint64_t seed) {
-  std::error_code error;
-  const std::filesystem::path dir = std::filesystem::temp_directory_path(error);
-  return fmt::format("{}/vectron-restore-{:016x}", error ? "/tmp" : dir.string(), seed);
-}
-
 // Whether a later retry may succeed.
 bool IsTransientError(const Status& status) {
   const Reason reason = ReasonOf(status);
@@ -402,7 +394,8 @@ Status Node::Open() {
            .generation = [this] { return generation_->Current(); },
            .on_generation_acknowledged =
                [this](const auto& acknowledged) { generation_->OnAcknowledged(acknowledged); },
-           .memory = &memory_}));
+           .memory = &memory_,
+           .find_peer = [this](NodeId node) { return network_->workers()->Find(node); }}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }
@@ -550,11 +543,6 @@ void Node::Serve() {
       .placement = network_->placement(),
       .find_worker = std::bind_front(&Node::FindWorker, this),
       .cached_map = [this] { return local_status_->Map(); },
-      .gateway = gateway_.get(),
-      .limits = config_.limits,
-      .scratch_dir =
-          is_stateless_ ? TemporaryScratchPath(runtime_->NewSeed()) : dir_->restore_scratch_path(),
-      .disk_reserve_bytes = is_stateless_ ? 0 : config_.disk_reserve_bytes,
   });
   const auto placement_status = [this] {
     return SyncCall<cluster::ClusterStatus>([this](auto done) {

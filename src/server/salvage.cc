@@ -29,9 +29,9 @@ const cluster::NodeInfo* FindOwner(const cluster::ClusterMap& map, const std::st
   const worker::ReplicaDirectories directories(shards_dir);
   std::set<NodeId> owners;
   for (const auto& [name, collection] : map.collections) {
-    for (const cluster::ShardInfo& shard : collection.shards) {
-      for (const cluster::ShardReplica& replica : shard.replicas) {
-        if (directories.Exists({shard.id, replica.replica})) owners.insert(replica.node);
+    for (const cluster::ShardInfo* shard : collection.AllShards()) {
+      for (const cluster::ShardReplica& replica : shard->Copies()) {
+        if (directories.Exists({shard->id, replica.replica})) owners.insert(replica.node);
       }
     }
   }
@@ -66,7 +66,7 @@ class Salvager {
       : options_(options),
         dir_(dir),
         quarantine_(dir.quarantine_path()),
-        scratch_(dir.restore_scratch_path() + "/salvage") {}
+        scratch_(dir.path() + "/salvage-scratch") {}
 
   StatusOr<std::vector<std::string>> Run() {
     VECTRON_RETURN_IF_ERROR(storage::RemoveTree(scratch_));
@@ -74,8 +74,8 @@ class Salvager {
     VECTRON_RETURN_IF_ERROR(LoadOrRebuildIdentity());
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, SalvagePlacement());
     for (const auto& [name, collection] : map->collections) {
-      for (const cluster::ShardInfo& shard : collection.shards) {
-        VECTRON_RETURN_IF_ERROR(SalvageShard(collection, shard));
+      for (const cluster::ShardInfo* shard : collection.AllShards()) {
+        VECTRON_RETURN_IF_ERROR(SalvageShard(collection, *shard));
       }
     }
     if (log_ != nullptr) {

@@ -2,6 +2,7 @@ vectron_library(vectron_shard
   SOURCES
     background_runner.cc
     batch_wait_policy.cc
+    change_feed.cc
     checkpoint_policy.cc
     checkpointer.cc
     command.cc
@@ -35,14 +36,17 @@ vectron_library(vectron_shard
     store.cc
     stored_vectors.cc
     vector_field_index.cc
+    write_outcome.cc
     write_stage.cc
   DEPS vectron_model vectron_consensus vectron_index vectron_storage roaring::roaring
-  PRIVATE_DEPS vectron_proto_internal)
+       vectron_proto_internal)
 
 vectron_test(shard_test
   OPTIMIZED
   SOURCES
     batch_wait_policy_test.cc
+
+    change_feed_test.cc
     checkpoint_policy_test.cc
     command_test.cc
     compaction_test.cc

@@ -28,6 +28,27 @@ Status Malformed(std::string_view detail) {
   return Corruption(fmt::format("malformed shard command: {}", detail));
 }
 
+pb::ShardCommand CommandWith(const ShardDescriptor& descriptor) {
+  pb::ShardCommand command;
+  command.set_format(kCommandFormat);
+  EncodeDescriptor(descriptor, command.mutable_shard_descriptor());
+  return command;
+}
+
+Status DecodeFeed(pb::FeedBatch* batch, Command* command) {
+  for (const pb::ShardCommand& write : batch->writes()) {
+    StatusOr<WriteOp> op = DecodeWriteOp(write);
+    if (!op.ok()) return Malformed(std::string(op.status().message()));
+    if (std::holds_alternative<ChangeIdSet>(*op) && batch->writes_size() > 1) {
+      return Malformed("a change to an id set shares its batch");
+    }
+    command->feed_writes.push_back(*std::move(op));
+  }
+  batch->clear_writes();
+  command->feed = *batch;
+  return OkStatus();
+}
+
 }  // namespace
 
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
@@ -42,6 +63,7 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   command->set_catalog_version(header.catalog.version);
   command->set_via_alias(header.catalog.via_alias);
   command->set_max_mod_index(header.max_mod_index);
+  if (header.range != HashRange{}) EncodeRange(header.range, command->mutable_range());
   if (header.descriptor != nullptr) {
     EncodeDescriptor(*header.descriptor, command->mutable_shard_descriptor());
   }
@@ -51,24 +73,29 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
 }
 
 std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor) {
-  pb::ShardCommand command;
-  EncodeDescriptor(*descriptor, command.mutable_shard_descriptor());
-  command.set_format(kCommandFormat);
-  std::string encoded;
-  VECTRON_CHECK(command.SerializeToString(&encoded));
-  return encoded;
+  return CommandWith(*descriptor).SerializeAsString();
 }
 
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
                                const std::vector<VectorConfig>* desired_vectors) {
-  pb::ShardCommand command;
-  EncodeDescriptor(descriptor, command.mutable_shard_descriptor());
+  pb::ShardCommand command = CommandWith(descriptor);
   command.mutable_fence()->set_by_name(fence.min_version_by_name);
   command.mutable_fence()->set_by_alias(fence.min_version_by_alias);
   if (desired_vectors != nullptr) {
     EncodeDesiredVectors(*desired_vectors, command.mutable_desired_vectors());
   }
-  command.set_format(kCommandFormat);
+  return command.SerializeAsString();
+}
+
+std::string EncodeHandoverCommand(pb::Handover handover, const ShardDescriptor& descriptor) {
+  pb::ShardCommand command = CommandWith(descriptor);
+  *command.mutable_handover() = std::move(handover);
+  return command.SerializeAsString();
+}
+
+std::string EncodeFeedCommand(pb::FeedBatch batch, const ShardDescriptor& descriptor) {
+  pb::ShardCommand command = CommandWith(descriptor);
+  *command.mutable_feed() = std::move(batch);
   return command.SerializeAsString();
 }
 
@@ -103,6 +130,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   header.range_version = message->range_version();
   header.max_mod_index = message->max_mod_index();
   header.catalog = {message->catalog_version(), message->via_alias()};
+  if (message->has_range()) header.range = DecodeRange(message->range());
+  if (message->has_handover()) decoded.handover = message->handover();
+  if (message->has_feed()) VECTRON_RETURN_IF_ERROR(DecodeFeed(message->mutable_feed(), &decoded));
   if (message->has_fence()) {
     decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};
   }

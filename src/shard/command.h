@@ -11,6 +11,7 @@
 #include "model/fence.h"
 #include "model/limits.h"
 #include "shard/shard_descriptor.h"
+#include "vectron/internal/shard.pb.h"
 
 // Encoding of a shard's Raft log entries and their results (vectron/internal/shard.proto).
 
@@ -37,14 +38,19 @@ struct CommandHeader {
   // Version of the cluster map that was used to route the write. When the entry is applied, this is
   // checked against the shard's fence: the minimum version that the shard accepts (model/fence.h).
   CatalogLookup catalog = {};
+  HashRange range = {};  // See cluster::WriteRequest::range.
 };
 
 struct Command {
-  std::optional<WriteOp> op;  // Unset if the entry only carries a descriptor.
+  std::optional<WriteOp> op;  // Unset unless the entry is a client's write.
   CommandHeader header;
   std::optional<Fence> fence = {};  // Mutually exclusive with `op`.
   // The collection's vector fields as of the cluster map version in `fence`.
   std::optional<std::vector<VectorConfig>> desired_vectors = {};
+  // The steps of a resharding (model/resharding.h). `feed_writes` replaces the batch's `writes`.
+  std::optional<internal::Handover> handover = {};
+  std::optional<internal::FeedBatch> feed = {};
+  std::vector<WriteOp> feed_writes = {};
 };
 
 // Encodes a validated write as a log entry.
@@ -57,6 +63,10 @@ std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
 // `desired_vectors` is not null, the shard also adds and removes vector fields to match that list.
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
                                const std::vector<VectorConfig>* desired_vectors = nullptr);
+
+// These entries carry the descriptor too.
+std::string EncodeHandoverCommand(internal::Handover handover, const ShardDescriptor& descriptor);
+std::string EncodeFeedCommand(internal::FeedBatch batch, const ShardDescriptor& descriptor);
 
 // Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
 // version.

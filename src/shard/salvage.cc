@@ -82,6 +82,8 @@ class StoreSalvager {
 
     VECTRON_ASSIGN_OR_RETURN(const auto check, to_.CheckHash([] { return OkStatus(); }));
     state_.fence = original.fence;
+    // The changes of a feed are not salvaged, so a resharding that is copying starts again.
+    state_.resharding.set_is_filled(original.resharding.is_filled());
     state_.hash = check.computed;
     state_.hash.index = result_.applied;
     result_.point_count = state_.hash.point_count;

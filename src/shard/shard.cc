@@ -16,8 +16,12 @@
 #include "base/budget.h"
 #include "base/check.h"
 #include "base/logging.h"
+#include "base/retry_window.h"
+#include "model/resharding.h"
+#include "shard/change_feed.h"
 #include "shard/command.h"
 #include "shard/shard_state.h"
+#include "shard/write_outcome.h"
 #include "shard/write_stage.h"
 #include "storage/files.h"
 
@@ -128,6 +132,8 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   ShardState::InitialState initial;
   if (!is_new || !options.is_joining) {
     initial.descriptor = std::make_shared<const ShardDescriptor>(options.descriptor);
+    initial.applied = options.start_index;
+    initial.is_filling = options.start_index != LogIndex();
   }
   VECTRON_ASSIGN_OR_RETURN(
       auto state,
@@ -190,6 +196,29 @@ Status Shard::CheckRouteIn(const ShardState& state, uint64_t range_version) cons
       range_version < current_version ? Reason::kStaleEpoch : Reason::kUnavailable,
       fmt::format("shard {} has range version {}, but the request was routed with version {}",
                   options_.shard.value(), current_version, range_version));
+}
+
+Status Shard::CheckOwnsRange() const {
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
+  if (state.is_sealed) return SealedError();
+  if (!state.is_filling) return OkStatus();
+  return RecoveringError("the shard is waiting for the last writes of the shards that it replaces");
+}
+
+internal::ReshardingState Shard::resharding() const {
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  MutexLock lock(state->hash_mutex);
+  return state->published_resharding;
+}
+
+Status Shard::ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) const {
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  VECTRON_RETURN_IF_ERROR(state->CheckServeable());
+  const Status status = shard::ReadFeedBatch(*state->store, range, batch);
+  // A change of the vector fields deletes vectors that the previous state still lists.
+  if (states_.CurrentShared() != state) return RecoveringError("the replica has changed");
+  return state->RecordIfCorrupt(status);
 }
 
 Fence Shard::fence() const {
@@ -316,10 +345,13 @@ void Shard::LogReady(const ShardState& state) const {
 Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries) {
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
-    VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
+    VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
     if (command.header.descriptor != nullptr) state.is_descriptor_in_log = true;
-    if (!command.op.has_value()) continue;
-    VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, TouchedIds(*command.op))));
+    std::vector<WriteOp> writes = std::move(command.feed_writes);
+    if (command.op.has_value()) writes.push_back(*std::move(command.op));
+    for (const WriteOp& op : writes) {
+      VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, TouchedIds(op))));
+    }
   }
   state.index_applied.store(entries.back().index.value(), std::memory_order_release);
   return OkStatus();
@@ -427,8 +459,9 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       results.emplace_back(std::string());
       continue;
     }
-    if (std::optional<ApplyResult> cached = state.sessions.Find(entry.session)) {
-      results.push_back(*std::move(cached));
+    const ApplyResult known = state.sessions.Find(entry.session).value_or(std::string());
+    if (!known.ok()) {
+      results.push_back(known);
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
@@ -439,38 +472,85 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       *required_descriptor = std::move(next);
       return results;
     }
-    if (!command.op.has_value()) {
-      command.fence.has_value() ? stage->RaiseFence(*command.fence)
-                                : stage->RecordHashAt(entry.index);
-      results.emplace_back(EncodeWriteResult(0));
-      continue;
-    }
     // Id sets (named sets of ids that filters can refer to) are read from the store, which does not
-    // yet contain the writes in `stage`. Each id set change therefore needs a batch of its own.
-    const bool is_id_set_change = std::holds_alternative<ChangeIdSet>(*command.op);
-    if (is_id_set_change && !results.empty()) break;
-    const uint64_t range_version = command.header.range_version;
-    Status routed = range_version == 0 ? OkStatus() : CheckRouteIn(state, range_version);
-    if (!stage->state().fence.Admits(command.header.catalog)) routed = FencedError();
-    if (!routed.ok()) {
-      // Do not save this error in the session table. The gateway will route the write again and
-      // retry it with the same sequence number, and the retry must not get the saved error.
-      results.emplace_back(std::move(routed));
-      continue;
+    // yet contain the writes in `stage`. Entries that use them therefore need a batch of their own.
+    const bool needs_own_batch = command.op.has_value()
+                                     ? std::holds_alternative<ChangeIdSet>(*command.op)
+                                     : command.handover.has_value() || command.feed.has_value();
+    if (needs_own_batch && !results.empty()) break;
+
+    ApplyResult result = EncodeWriteResult(0);
+    Status status;
+    if (command.op.has_value()) {
+      VECTRON_ASSIGN_OR_RETURN(WriteOutcome outcome, WriteOutcome::Decode(*known));
+      status = StageWrite(state, entry, std::move(command), std::move(outcome), stage,
+                          &session_changes, &result);
+    } else if (command.feed.has_value()) {
+      VECTRON_RETURN_IF_ERROR(state.store->database().CreateMissingFamilies());
+      status = stage->ApplyFeed(entry.index, std::move(command), &state.sessions, &session_changes,
+                                &result);
+    } else if (command.handover.has_value()) {
+      status = stage->ApplyHandover(entry.index, *command.handover);
+    } else if (command.fence.has_value()) {
+      stage->RaiseFence(*command.fence);
+    } else {
+      stage->RecordHashAt(entry.index);
     }
-    // Column families are created lazily, on the first write.
-    VECTRON_RETURN_IF_ERROR(state.store->database().CreateMissingFamilies());
-    ApplyResult result;
-    VECTRON_RETURN_IF_ERROR(
-        state.RecordIfCorrupt(stage->Apply(entry.index, std::move(command), &result)));
-    state.sessions.Record(entry.session, entry.index, result, &session_changes);
+    VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(std::move(status)));
     results.push_back(std::move(result));
-    if (is_id_set_change) break;
+    if (needs_own_batch) break;
   }
   stage->SetApplied(entries[results.size() - 1].index);
   Store::PutState(stage->state(), &stage->batch());
   Store::PutSessionChanges(session_changes, &stage->batch());
   return results;
+}
+
+Status Shard::StageWrite(ShardState& state, const CommittedEntry& entry, Command command,
+                         WriteOutcome outcome, WriteStage* stage,
+                         std::vector<consensus::SessionChange>* session_changes,
+                         ApplyResult* result) {
+  const CommandHeader& header = command.header;
+  const HashRange shard_range = state.store->descriptor()->range;
+  const HashRange range = header.range.Intersection(shard_range);
+  const StatusOr<uint64_t> earlier_count = outcome.RemoveApplied(range, &*command.op);
+  if (!earlier_count.ok() || outcome.Covers(range)) {
+    *result = earlier_count.ok() ? ApplyResult(EncodeWriteResult(*earlier_count))
+                                 : earlier_count.status();
+    return OkStatus();
+  }
+
+  Status routed =
+      header.range_version == 0 ? OkStatus() : CheckRouteIn(state, header.range_version);
+  if (!stage->state().fence.Admits(header.catalog)) routed = FencedError();
+  if (stage->state().resharding.handover().is_sealed()) routed = SealedError();
+  if (stage->state().resharding.is_filling()) routed = RecoveringError("the shard is filling");
+  if (!routed.ok()) {
+    // Do not save this error in the session table. The gateway will route the write again and
+    // retry it with the same sequence number, and the retry must not get the saved error.
+    *result = std::move(routed);
+    return OkStatus();
+  }
+
+  IdScope scope;
+  if (range != shard_range || !outcome.empty()) {
+    scope = [range, outcome](const PointId& id) {
+      return range.Contains(id.ShardingHash()) && !outcome.Contains(id.ShardingHash());
+    };
+  }
+  const size_t item_count =
+      std::visit([](const auto& op) { return ItemsOf(op).size(); }, *command.op);
+  // Column families are created lazily, on the first write.
+  VECTRON_RETURN_IF_ERROR(state.store->database().CreateMissingFamilies());
+  VECTRON_RETURN_IF_ERROR(stage->Apply(entry.index, std::move(command), result, std::move(scope)));
+  writes_.Add(1);
+  outcome.Add(range, item_count, *result);
+  state.sessions.Record(entry.session, entry.index, outcome.message().SerializeAsString(),
+                        session_changes);
+  if (result->ok() && *earlier_count > 0) {
+    *result = EncodeWriteResult(*earlier_count + *DecodeWriteResult(**result));
+  }
+  return OkStatus();
 }
 
 Status Shard::RetainVectors(ShardState& state, const WriteStage& stage) {
@@ -693,6 +773,7 @@ Status Shard::ReplaceState(const StateFactory& make) {
 StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation) const {
+  searches_.Add(1);
   return reader_.Search(query, select, limits, explanation);
 }
 
@@ -728,7 +809,12 @@ ShardStats Shard::Stats() const {
     stats.vector_bytes +=
         index.value_count * BytesPerValue(state.store->schema().vector(field_number));
   }
+  if (const auto payload_indexes = state.GetPayloadIndexes()) {
+    stats.index_bytes += payload_indexes->declared_bytes();
+  }
   stats.store_bytes = state.store->database().Stats().disk_bytes;
+  stats.searches_per_second = searches_.per_second();
+  stats.writes_per_second = writes_.per_second();
   return stats;
 }
 
@@ -833,6 +919,8 @@ bool Shard::IsWaitingForBatch() {
 void Shard::Tick() {
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
   const TimePoint now = environment_.runtime->Now();
+  searches_.Update(now);
+  writes_.Update(now);
   if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
   if (ReasonOf(store_error) == Reason::kCorruption || storage::IsDiskFault(store_error)) {

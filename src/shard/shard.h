@@ -17,6 +17,7 @@
 #include "base/mutex.h"
 #include "base/runtime.h"
 #include "base/thread_pool.h"
+#include "consensus/session_table.h"
 #include "consensus/state_machine.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
@@ -28,6 +29,7 @@
 #include "shard/garbage_stats.h"
 #include "shard/index_rebuilder.h"
 #include "shard/payload_indexer.h"
+#include "shard/rate_meter.h"
 #include "shard/shard_descriptor.h"
 #include "shard/shard_options.h"
 #include "shard/shard_reader.h"
@@ -36,12 +38,14 @@
 #include "shard/state_holder.h"
 #include "storage/database.h"
 #include "storage/shared_resources.h"
+#include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
 
 struct Command;
 struct ShardState;
 class WriteStage;
+class WriteOutcome;
 
 // One shard of a collection, as a replicated state machine. Points are kept in a RocksDB database
 // ("the store"), whose write-ahead log is disabled because the Raft log serves as one. Each vector
@@ -140,6 +144,13 @@ class Shard : public consensus::StateMachine {
   // Checks the version of the hash range that a request was routed with. Returns STALE_EPOCH if it
   // is older than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
+  // Returns SealedError for a sealed source, UNAVAILABLE for a target that is filling, and
+  // otherwise OK: the shard serves its hash range (model/resharding.h).
+  Status CheckOwnsRange() const;
+  internal::ReshardingState resharding() const;
+  // See ReadFeedBatch in change_feed.h. Reads up to a few megabytes.
+  Status ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) const;
+
   // The highest fence applied so far. A fence is the minimum cluster map version that a request
   // must be based on (model/fence.h).
   Fence fence() const;
@@ -272,6 +283,13 @@ class Shard : public consensus::StateMachine {
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
       ShardDescriptorPtr* required_descriptor) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
+  // Stages what remains of a client's write, given the `outcome` of its earlier attempts, and
+  // records the new outcome in the session table.
+  Status StageWrite(ShardState& state, const consensus::CommittedEntry& entry, Command command,
+                    WriteOutcome outcome, WriteStage* stage,
+                    std::vector<consensus::SessionChange>* session_changes,
+                    consensus::ApplyResult* result)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Searches read the vectors of `on_disk` vector fields from the store. If `stage` overwrites such
   // vectors, this keeps the old values readable for concurrent searches.
   static Status RetainVectors(ShardState& state, const WriteStage& stage);
@@ -304,6 +322,8 @@ class Shard : public consensus::StateMachine {
   IndexRebuilder rebuilder_;
   const ShardReader reader_;
   BatchWaitPolicy batch_wait_policy_;
+  mutable RateMeter searches_;
+  RateMeter writes_;
 
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.

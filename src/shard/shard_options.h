@@ -27,6 +27,9 @@ struct ShardOptions {
   // Set for a replica that joins an existing group. It starts uninitialized and reads its
   // descriptor from the log or a snapshot.
   bool is_joining = false;
+  // Nonzero for the target of a resharding (model/resharding.h). A new shard is then filling, and
+  // has applied its log up to this index.
+  LogIndex start_index;
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
   std::chrono::microseconds unindexed_scan_max{5000};

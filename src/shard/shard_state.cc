@@ -31,6 +31,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   store_options.dir = path + "/store";
   store_options.descriptor = initial.descriptor;
   store_options.applied = initial.applied;
+  store_options.is_filling = initial.is_filling;
   store_options.write_buffer_bytes = options.write_buffer_bytes;
   OpenTimes times;
   times.start = environment.runtime->Now();
@@ -136,12 +137,15 @@ void ShardState::Publish(const StoreState& state, std::span<const StateHash> new
   store_state = state;
   fence_by_name = state.fence.min_version_by_name;
   fence_by_alias = state.fence.min_version_by_alias;
+  is_filling = state.resharding.is_filling();
+  is_sealed = state.resharding.handover().is_sealed();
   point_count.store(state.hash.point_count, std::memory_order_relaxed);
   store_visible_max.store(state.applied().value(), std::memory_order_release);
   store_applied.store(state.applied().value(), std::memory_order_release);
   MutexLock lock(hash_mutex);
   published_hash = state.hash;
   published_garbage = state.garbage;
+  published_resharding = state.resharding;
   recorded_hashes.insert(recorded_hashes.end(), new_hashes.begin(), new_hashes.end());
   while (recorded_hashes.size() > kRecordedHashesMax) recorded_hashes.pop_front();
 }

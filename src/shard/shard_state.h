@@ -52,6 +52,7 @@ struct ShardState {
   struct InitialState {
     ShardDescriptorPtr descriptor;
     LogIndex applied;
+    bool is_filling = false;
   };
   static StatusOr<std::shared_ptr<ShardState>> Open(const std::string& path, Mode mode,
                                                     const InitialState& initial,
@@ -148,6 +149,9 @@ struct ShardState {
   std::atomic<uint64_t> fence_by_name{0};
   std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
+  // From StoreState::resharding.
+  std::atomic<bool> is_filling{false};
+  std::atomic<bool> is_sealed{false};
   // Compaction moves vectors to other slots of the vector index in batches, without advancing the
   // log index. These two members count the batches that have begun and ended.
   // To detect a concurrent move, a search reads `relocations_ended` before it starts and
@@ -161,6 +165,7 @@ struct ShardState {
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
   GarbageStats published_garbage ABSL_GUARDED_BY(hash_mutex);
+  internal::ReshardingState published_resharding ABSL_GUARDED_BY(hash_mutex);
   std::deque<StateHash> recorded_hashes ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and

@@ -10,7 +10,6 @@
 #include "base/json_object.h"
 #include "model/limits.h"
 #include "shard/record.h"
-#include "shard/sets/id_set_store.h"
 #include "shard/store.h"
 
 namespace vectron::shard {
@@ -94,36 +93,13 @@ Status SnapshotStore::PrepareForImport() {
       }));
   VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_));
   state.fence = {};
+  state.resharding = {};
   storage::WriteBatch batch(store_->database());
   Store::PutState(state, &batch);
   Store::DeleteSessions(&batch);
+  Store::DeleteChanges(&batch);
   VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
   return store_->database().Flush();
-}
-
-Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) const {
-  return ForEachRecord([&](PointId id, std::string_view key, const RecordView& record) -> Status {
-    VECTRON_ASSIGN_OR_RETURN(std::vector<NamedVector> vectors,
-                             store_->ReadVectors(key, record.header, {}, nullptr));
-    // Drop the vectors of orphaned fields, which the shard still stores but its collection no
-    // longer lists. The collection being restored lacks these fields and would reject the point.
-    std::erase_if(vectors, [&](const NamedVector& vector) {
-      return IsOrphaned(*FindVectorField(store_->descriptor()->vectors, vector.name));
-    });
-    return visit({std::move(id), std::move(vectors), std::string(record.payload)});
-  });
-}
-
-Status SnapshotStore::ForEachIdSet(const std::function<Status(const std::string& name)>& visit_set,
-                                   const std::function<Status(PointId)>& visit_id) const {
-  const IdSetReader reader(&store_->database());
-  return reader.ForEachSet([&](const std::string& name, const IdSetInfo& set) -> Status {
-    VECTRON_RETURN_IF_ERROR(visit_set(name));
-    return reader.ForEachId(set, std::nullopt, [&](PointId id) -> StatusOr<bool> {
-      VECTRON_RETURN_IF_ERROR(visit_id(std::move(id)));
-      return true;
-    });
-  });
 }
 
 Status SnapshotStore::ForEachRecord(

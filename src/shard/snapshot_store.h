@@ -32,16 +32,11 @@ class SnapshotStore {
   ~SnapshotStore();
 
   // Validates the points' ids, payloads and vectors. Then durably removes the state that applies
-  // only to the original shard: the minimum metadata version for requests (model/fence.h), and the
-  // sessions that deduplicate retried writes. Keeps the applied Raft log index, because the stored
-  // versions of points and id sets are log indexes, and later writes must get higher ones.
+  // only to the original shard: the minimum metadata version for requests (model/fence.h), the
+  // sessions that deduplicate retried writes, and its part in reshardings. Keeps the applied Raft
+  // log index, because the stored versions of points and id sets are log indexes, and later writes
+  // must get higher ones.
   Status PrepareForImport();
-
-  // The ForEach methods stop at the first error that a callback returns.
-  Status ForEachPoint(const std::function<Status(Point)>& visit) const;
-  // For each id set (a named set of point ids), calls `visit_set` and then `visit_id` for each id.
-  Status ForEachIdSet(const std::function<Status(const std::string& name)>& visit_set,
-                      const std::function<Status(PointId)>& visit_id) const;
 
  private:
   explicit SnapshotStore(std::unique_ptr<Store> store);

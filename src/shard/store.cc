@@ -23,6 +23,7 @@ constexpr std::string_view kFormatKey = "format";
 constexpr std::string_view kDescriptorKey = "schema";
 constexpr std::string_view kStateKey = "state";
 constexpr std::string_view kSessionPrefix = "session/";
+constexpr std::string_view kChangePrefix = "change/";
 
 // Vectors of at least this size go to blob files, which compaction does not rewrite.
 constexpr size_t kVectorBlobBytesMin = 256;
@@ -44,8 +45,15 @@ StatusOr<std::array<uint64_t, kCount>> DecodeNumbers(std::string_view value,
 }
 
 StatusOr<StoreState> DecodeState(std::string_view value, const std::string& dir) {
-  VECTRON_ASSIGN_OR_RETURN(const auto numbers, DecodeNumbers<9>(value, dir));
+  constexpr size_t kNumberCount = 9;
+  constexpr size_t kNumberBytes = kNumberCount * sizeof(uint64_t);
+  VECTRON_ASSIGN_OR_RETURN(const auto numbers,
+                           DecodeNumbers<kNumberCount>(value.substr(0, kNumberBytes), dir));
   StoreState state;
+  value.remove_prefix(kNumberBytes);
+  if (!state.resharding.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+    return Corruption(fmt::format("database {}: malformed shard state", dir));
+  }
   state.hash = {LogIndex(numbers[0]), numbers[1], numbers[2], numbers[3]};
   state.vectorless_count = numbers[4];
   state.fence = {numbers[5], numbers[6]};
@@ -76,11 +84,11 @@ bool FitsFamily(storage::Family family, std::string_view key,
                 const std::optional<std::string>& value) {
   if (family == Store::kMeta) {
     return key == kFormatKey || key == kDescriptorKey || key == kStateKey ||
-           key.starts_with(kSessionPrefix);
+           key.starts_with(kSessionPrefix) || key.starts_with(kChangePrefix);
   }
   if (family == Store::kPoints) {
     // The key of a vector can look like that of a point, but its value starts with no log index.
-    constexpr uint64_t kPlausibleIndexMax = uint64_t{1} << 40;
+    constexpr uint64_t kPlausibleIndexMax = uint64_t{1} << 48;
     if (!value.has_value()) return PointId::FromKey(key).ok();
     const StatusOr<RecordView> view = DecodeRecord(*value);
     return PointId::FromKey(key).ok() && view.ok() && view->header.version > 0 &&
@@ -161,6 +169,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
   }
   StoreState initial;
   initial.hash.index = options.applied;
+  initial.resharding.set_is_filling(options.is_filling);
   PutState(initial, &batch);
   VECTRON_RETURN_IF_ERROR(database_->Write(batch));
   // Persist the descriptor now. It assigns a number to each vector field, and the keys of stored
@@ -189,8 +198,9 @@ std::shared_ptr<Store> Store::WithDescriptor(ShardDescriptorPtr descriptor,
   return next;
 }
 
-StatusOr<StoreState> Store::ReadState() const {
-  VECTRON_ASSIGN_OR_RETURN(const auto value, database_->Get(kMeta, kStateKey));
+StatusOr<StoreState> Store::ReadState(const storage::Snapshot* snapshot) const {
+  VECTRON_ASSIGN_OR_RETURN(const auto value,
+                           database_->Get(kMeta, kStateKey, {.snapshot = snapshot}));
   return DecodeState(value.value_or(""), database_->dir());
 }
 
@@ -199,7 +209,8 @@ void Store::PutState(const StoreState& state, storage::WriteBatch* batch) {
              EncodeNumbers({{state.hash.index.value(), state.hash.point_count, state.hash.low,
                              state.hash.high, state.vectorless_count,
                              state.fence.min_version_by_name, state.fence.min_version_by_alias,
-                             state.garbage.record_bytes, state.garbage.vector_count}}));
+                             state.garbage.record_bytes, state.garbage.vector_count}}) +
+                 state.resharding.SerializeAsString());
 }
 
 StatusOr<consensus::SessionTable> Store::ReadSessions() const {
@@ -237,6 +248,14 @@ void Store::DeleteSessions(storage::WriteBatch* batch) {
   std::string end(kSessionPrefix);
   ++end.back();
   batch->DeleteRange(kMeta, kSessionPrefix, end);
+}
+
+std::string Store::ChangeKey(uint64_t number) {
+  return fmt::format("{}{:016x}", kChangePrefix, number);
+}
+
+void Store::DeleteChanges(storage::WriteBatch* batch) {
+  batch->DeleteRange(kMeta, ChangeKey(0), ChangeKey(UINT64_MAX));
 }
 
 LogIndex Store::DurableAppliedIndex() const {
@@ -313,10 +332,7 @@ StatusOr<Record> Store::MakeRecord(PointId id, std::string_view key, std::string
 
 StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check_cancelled) const {
   const auto snapshot = database_->NewSnapshot();
-  VECTRON_ASSIGN_OR_RETURN(const auto value,
-                           database_->Get(kMeta, kStateKey, {.snapshot = snapshot.get()}));
-  VECTRON_ASSIGN_OR_RETURN(const StoreState state,
-                           DecodeState(value.value_or(""), database_->dir()));
+  VECTRON_ASSIGN_OR_RETURN(const StoreState state, ReadState(snapshot.get()));
   StateHash hash;
   hash.index = state.applied();
   const auto it =

@@ -21,6 +21,7 @@
 #include "shard/shard_descriptor.h"
 #include "shard/state_hash.h"
 #include "storage/database.h"
+#include "vectron/internal/shard.pb.h"
 
 namespace vectron::storage {
 class DamagedDatabase;
@@ -35,6 +36,7 @@ struct StoreState {
   uint64_t vectorless_count = 0;
   GarbageStats garbage;  // Data deleted or overwritten since the last compaction.
   Fence fence;           // Requests routed with older cluster metadata than this are rejected.
+  internal::ReshardingState resharding = {};
 
   LogIndex applied() const { return hash.index; }
 };
@@ -61,7 +63,8 @@ class Store {
     ShardDescriptorPtr descriptor;
     size_t write_buffer_bytes = 0;  // For the vectors column family.
     bool create_if_missing = false;
-    LogIndex applied;  // Initial applied index of a new store.
+    LogIndex applied;         // Initial applied index of a new store.
+    bool is_filling = false;  // Whether a new store is the target of a resharding.
   };
 
   // Fails with CORRUPTION, INCOMPATIBLE_FORMAT or UNAVAILABLE. A missing store counts as CORRUPTION
@@ -90,8 +93,8 @@ class Store {
   std::shared_ptr<Store> WithDescriptor(ShardDescriptorPtr descriptor,
                                         storage::WriteBatch* batch) const;
 
-  // Reads the current metadata.
-  StatusOr<StoreState> ReadState() const;
+  // Reads the metadata as of `snapshot`, or the current metadata.
+  StatusOr<StoreState> ReadState(const storage::Snapshot* snapshot = nullptr) const;
   static void PutState(const StoreState& state, storage::WriteBatch* batch);
 
   // Client sessions, which are used to detect retried writes.
@@ -99,6 +102,10 @@ class Store {
   static void PutSessionChanges(std::span<const consensus::SessionChange> changes,
                                 storage::WriteBatch* batch);
   static void DeleteSessions(storage::WriteBatch* batch);
+
+  // The changes that ChangeRecorder writes, in the meta column family.
+  static std::string ChangeKey(uint64_t number);
+  static void DeleteChanges(storage::WriteBatch* batch);
 
   // Returns the applied index that would survive a crash now.
   LogIndex DurableAppliedIndex() const;

@@ -12,6 +12,7 @@
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/validation.h"
+#include "model/write_codec.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/scan_bytes.h"
 #include "shard/sets/id_set_store.h"
@@ -67,7 +68,9 @@ class ConditionIdSets final : public IdSetLookup {
 WriteStage::WriteStage(const Store& store, const PointIndex& index, const StoreState& state)
     : store_(store), index_(index), state_(state), batch_(store.database()) {}
 
-Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result) {
+Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result,
+                         IdScope scope) {
+  scope_ = std::move(scope);
   payload_bytes_max_ = command.header.payload_bytes_max;
   change_bytes_max_ = command.header.change_bytes_max;
   scan_bytes_left_ = command.header.scan_bytes_max;
@@ -75,6 +78,30 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   return std::visit(
       [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
       *std::move(command.op));
+}
+
+Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::SessionTable* sessions,
+                             std::vector<consensus::SessionChange>* session_changes,
+                             consensus::ApplyResult* result) {
+  *result = EncodeWriteResult(0);
+  const internal::FeedBatch& batch = *command.feed;
+  if (!IsNextBatch(state_.resharding, batch)) return OkStatus();
+  const IdScope scope = [range = DecodeRange(batch.range())](const PointId& id) {
+    return range.Contains(id.ShardingHash());
+  };
+  for (WriteOp& op : command.feed_writes) {
+    // The feed of another source deletes a set that it no longer has if the set is empty.
+    if (auto* change = std::get_if<ChangeIdSet>(&op)) {
+      VECTRON_ASSIGN_OR_RETURN(const auto set, IdSetReader(&store_.database()).Find(change->name));
+      if (!set.has_value() && change->kind == ChangeIdSet::Kind::kRemove) continue;
+      if (!set.has_value() && change->kind == ChangeIdSet::Kind::kAdd)
+        change->kind = ChangeIdSet::Kind::kReplace;
+    }
+    // Only the upsert can be rejected, and it comes first.
+    VECTRON_RETURN_IF_ERROR(Apply(index, {std::move(op), {}}, result, scope));
+    if (!result->ok()) return OkStatus();
+  }
+  return FinishBatch(batch, index, &state_.resharding, sessions, session_changes);
 }
 
 Status WriteStage::CountScan(uint64_t bytes) {
@@ -185,9 +212,11 @@ void WriteStage::Put(StagedPoint& point, const RecordHeader& header, std::string
   record.hash = HashPoint(point.key, batch_.ValueAt(record.batch_location));
   state_.hash.Add(record.hash);
   if (header.vector_mask == 0) ++state_.vectorless_count;
+  changes_.RecordPoint(LogIndex(header.version), point.key);
 }
 
-void WriteStage::Remove(StagedPoint& point) {
+void WriteStage::Remove(LogIndex index, StagedPoint& point) {
+  changes_.RecordPoint(index, point.key);
   SubtractFromState(point);
   batch_.Delete(Store::kPoints, point.key);
   for (size_t field_number = 0; field_number < store_.schema().size(); ++field_number) {
@@ -442,14 +471,14 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
   return ChangeVectors(index, TrackPoints(op.ids), {}, remove, result);
 }
 
-Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {
+Status WriteStage::ApplyOp(LogIndex index, DeletePoints op, Result* result) {
   const std::vector<size_t> point_positions = TrackPoints(op.ids);
   VECTRON_RETURN_IF_ERROR(LoadRecordInfo(point_positions));
   uint64_t deleted_count = 0;
   for (const size_t position : point_positions) {
     const StagedRecord& record = points_[position].record;
     if (!record.exists || IsExcluded(record)) continue;
-    Remove(points_[position]);
+    Remove(index, points_[position]);
     ++deleted_count;
   }
   *result = EncodeWriteResult(deleted_count);
@@ -463,9 +492,11 @@ Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
   if (op.kind != ChangeIdSet::Kind::kAdd) {
     state_.garbage.record_bytes += (op.ids.size() + 1) * sizeof(uint64_t);
   }
-  id_set_change_ = std::move(op);
-  return StageIdSetChange(store_.database(), index, &*id_set_change_, &batch_, &state_.hash,
-                          result);
+  VECTRON_RETURN_IF_ERROR(
+      StageIdSetChange(store_.database(), index, &op, scope_, &batch_, &state_.hash, result));
+  if (result->ok()) changes_.RecordIdSet(index, op);
+  if (!scope_) id_set_change_ = std::move(op);
+  return OkStatus();
 }
 
 Status WriteStage::CheckPayload(std::string_view payload, std::string_view current,

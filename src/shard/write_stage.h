@@ -14,8 +14,10 @@
 #include "consensus/session_table.h"
 #include "consensus/state_machine.h"
 #include "model/data_ops.h"
+#include "shard/change_feed.h"
 #include "shard/command.h"
 #include "shard/point_index.h"
+#include "shard/sets/id_set_store.h"
 #include "shard/store.h"
 
 namespace vectron::shard {
@@ -45,7 +47,17 @@ class WriteStage {
 
   // Stages the write in `command` and stores its outcome in `result`. A write that fails with an
   // application error stages nothing. Returns an error only if the store cannot be read.
-  Status Apply(LogIndex index, Command command, consensus::ApplyResult* result);
+  // `scope` is for a change to an id set.
+  Status Apply(LogIndex index, Command command, consensus::ApplyResult* result,
+               IdScope scope = nullptr);
+  // Like Apply, for the steps of a resharding. Each must be the only entry in the stage. A batch of
+  // a feed that is not the next one has no effect.
+  Status ApplyHandover(LogIndex index, const internal::Handover& handover) {
+    return changes_.SetHandover(handover, index, store_);
+  }
+  Status ApplyFeed(LogIndex index, Command command, consensus::SessionTable* sessions,
+                   std::vector<consensus::SessionChange>* session_changes,
+                   consensus::ApplyResult* result);
 
   // Approximate memory held by the stage. The caller uses it to decide when to write the batch.
   size_t memory_bytes() const {
@@ -69,7 +81,7 @@ class WriteStage {
   }
   const std::vector<StateHash>& recorded_hashes() const { return recorded_hashes_; }
   // Set if the stage holds a change to an id set (a named set of point ids, used in filters). Such
-  // a change must be the only write in the stage.
+  // a change must be the only write in the stage. Not set if the change had a scope.
   const std::optional<ChangeIdSet>& id_set_change() const { return id_set_change_; }
 
   // Visits the modified points in the order in which they were first touched.
@@ -176,7 +188,7 @@ class WriteStage {
   void DeleteVector(const StagedPoint& point, size_t field_number);
   // `payload` must not point into the batch.
   void Put(StagedPoint& point, const RecordHeader& header, std::string_view payload);
-  void Remove(StagedPoint& point);
+  void Remove(LogIndex index, StagedPoint& point);
   // Removes the point's current record, if any, from the state hash and the counters.
   void SubtractFromState(const StagedPoint& point);
 
@@ -186,12 +198,14 @@ class WriteStage {
   std::vector<StateHash> recorded_hashes_;
   std::optional<ChangeIdSet> id_set_change_;
   storage::WriteBatch batch_;
+  ChangeRecorder changes_{&state_.resharding, &batch_};
   uint64_t scan_bytes_ = 0;
   // Parameters of the command being applied. They are documented in shard/command.h.
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;
   uint64_t scan_bytes_left_ = 0;
   uint64_t max_mod_index_ = 0;
+  IdScope scope_;
   std::string encoded_vector_;  // A buffer that PutVector reuses.
   std::vector<StagedPoint> points_;
   size_t vector_bytes_ = 0;                         // Total size of the staged vectors.

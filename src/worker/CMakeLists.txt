@@ -8,6 +8,7 @@ vectron_library(vectron_worker
     membership_reconciler.cc
     replica_directories.cc
     request_handler.cc
+    resharder.cc
     salvage.cc
     scrubber.cc
     shard_lifecycle.cc

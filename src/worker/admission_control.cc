@@ -78,6 +78,10 @@ StatusOr<Duration> AdmissionControl::ComputeWriteDelay(double backlog, Deadline 
   return delay;
 }
 
+bool AdmissionControl::IsIndexingBehind(uint64_t unindexed_count, double backlog) const {
+  return unindexed_count > options_.unindexed_count_target || backlog > kThrottleBacklogMin;
+}
+
 TimePoint AdmissionControl::ComputeWaitEnd(size_t point_count, Deadline deadline) const {
   const TimePoint now = clock_->Now();
   const Duration wait = std::min<Duration>(

@@ -53,6 +53,9 @@ class AdmissionControl {
   // exceed `deadline`.
   StatusOr<Duration> ComputeWriteDelay(double backlog, Deadline deadline) const;
 
+  // Returns whether inserts into a shard with this backlog would be delayed or made to wait.
+  bool IsIndexingBehind(uint64_t unindexed_count, double backlog) const;
+
   // Returns the time until which an insert of `point_count` points may wait for indexing. Small
   // writes hardly wait, so a load does not stall other clients.
   TimePoint ComputeWaitEnd(size_t point_count, Deadline deadline) const;

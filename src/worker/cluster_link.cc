@@ -148,6 +148,7 @@ bool ClusterLink::ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map) {
   }
   if ((*map)->version <= environment_.lifecycle->map_version()) return false;
   environment_.lifecycle->Apply(*map);
+  environment_.resharder->SetMap(*map);
   if (environment_.on_cluster_map_change) environment_.on_cluster_map_change(*map);
   ScheduleReplicaCheck();
   return true;
@@ -186,6 +187,7 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
 Duration ClusterLink::CheckReplicas() {
   std::map<ShardId, ReplicaSummary> summary;
   bool all_have_leader = true;
+  bool is_resharding = false;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto status = environment_.host->GetStatus(hosted->group());
     ReplicaSummary& current = summary[hosted->info.id];
@@ -193,6 +195,10 @@ Duration ClusterLink::CheckReplicas() {
     if (!status.ok()) continue;
     current = SummaryOf(*hosted, *status);
     if (status->is_leader) CommitFence(*hosted);
+    is_resharding |= hosted->is_resharding;
+    if (status->is_leader &&
+        (hosted->is_resharding || hosted->shard->resharding().feed_start() != 0))
+      environment_.resharder->Wake(hosted->info.id);
     if (environment_.clock->Now() < map_is_fresh_until_)
       environment_.reconciler->Reconcile(hosted, *status);
   }
@@ -208,7 +214,7 @@ Duration ClusterLink::CheckReplicas() {
   }
   if (RegistrationStatus().ok() && Generation().number != acked_generation_) Register();
   const ShardLifecycle::Counts counts = environment_.lifecycle->CountByState();
-  const bool is_idle = all_have_leader && !has_changes && counts.opening == 0 &&
+  const bool is_idle = all_have_leader && !has_changes && !is_resharding && counts.opening == 0 &&
                        counts.destroying == 0 && environment_.reconciler->IsIdle();
   const auto idle_poll =
       std::clamp(static_cast<int>(replica_count) * kIdlePollPerReplica, kIdlePollMin, kIdlePollMax);
@@ -224,20 +230,33 @@ std::vector<cluster::Tombstone> ClusterLink::DestroyedReplicas() const {
 }
 
 ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
-                                                   const consensus::GroupStatus& status) {
-  return {status.is_leader, status.term, ReachedConfVersion(hosted.info, status), status.is_stalled,
-          hosted.shard->fence().version()};
+                                                   const consensus::GroupStatus& status) const {
+  const shard::Shard& shard = *hosted.shard;
+  const internal::ReshardingState resharding = shard.resharding();
+  return {.is_leader = status.is_leader,
+          .term = status.term,
+          .conf_version = ReachedConfVersion(hosted.info, status),
+          .is_stalled = status.is_stalled,
+          .fence_version = shard.fence().version(),
+          .is_warm = shard.Serveable() && shard.HasPayloadIndexes(hosted.index_filter),
+          .is_filled = resharding.is_filled(),
+          .is_sealed = resharding.handover().is_sealed(),
+          .has_caught_up = environment_.resharder->ReportOf(hosted.info.id).has_caught_up};
 }
 
 cluster::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted,
-                                             const ReplicaSummary& summary) {
+                                             const ReplicaSummary& summary) const {
   return {.shard = hosted.info.id,
           .replica = hosted.replica,
           .is_leader = summary.is_leader,
           .term = summary.term,
           .conf_version = summary.conf_version,
           .stats = hosted.shard->Stats(),
-          .fence_version = summary.fence_version};
+          .fence_version = summary.fence_version,
+          .is_warm = summary.is_warm,
+          .is_filled = summary.is_filled,
+          .is_sealed = summary.is_sealed,
+          .feed = environment_.resharder->ReportOf(hosted.info.id)};
 }
 
 std::vector<cluster::ReplicaReport> ClusterLink::Replicas() const {
@@ -253,6 +272,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   cluster::HeartbeatRequest request;
   request.node = options_.self.node;
   request.versions = options_.self.versions;
+  request.resources = environment_.resources();
   request.has_resource_alarm = environment_.is_full() || !environment_.lifecycle->DiskAlarm().ok();
   // Read the map version before the shard table, so that the heartbeat does not report replicas
   // that this version of the map marks as removed.

@@ -15,6 +15,7 @@
 #include "cluster/placement_api.h"
 #include "consensus/host.h"
 #include "worker/membership_reconciler.h"
+#include "worker/resharder.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 
@@ -42,6 +43,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     ShardTable* table = nullptr;
     std::shared_ptr<ShardLifecycle> lifecycle;
     std::shared_ptr<MembershipReconciler> reconciler;
+    Resharder* resharder = nullptr;
     // The next five callbacks are documented in WorkerEnvironment (worker/worker.h).
     std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
     std::function<std::vector<cluster::Tombstone>()> destroyed_placement_replicas;
@@ -49,6 +51,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::function<cluster::StoreGeneration()> generation;
     std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
     std::function<bool()> is_full;  // Whether the disk or memory is too full to accept more data.
+    std::function<cluster::NodeResources()> resources;
   };
 
   ClusterLink(Options options, const Environment& environment);
@@ -70,10 +73,15 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     uint64_t conf_version = 0;
     bool is_stalled = false;     // A Raft log write has been pending for seconds.
     uint64_t fence_version = 0;  // See CommitFence.
+    // See ReplicaReport and FeedReport.
+    bool is_warm = false;
+    bool is_filled = false;
+    bool is_sealed = false;
+    bool has_caught_up = false;
     bool operator==(const ReplicaSummary&) const = default;
   };
-  static ReplicaSummary SummaryOf(const HostedShard& hosted, const consensus::GroupStatus& status);
-  static cluster::ReplicaReport ReportOf(const HostedShard& hosted, const ReplicaSummary& summary);
+  ReplicaSummary SummaryOf(const HostedShard& hosted, const consensus::GroupStatus& status) const;
+  cluster::ReplicaReport ReportOf(const HostedShard& hosted, const ReplicaSummary& summary) const;
 
   void ScheduleAfter(Duration delay, void (ClusterLink::*step)());
   // Returns a callback that runs handler(link, response) on the timer thread, unless the link has

@@ -167,6 +167,8 @@ Status FileTransfers::Export(const cluster::FileTransferRequest& request,
     if (saved.index < request.read.min_index) {
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
     }
+    // A sealed shard may lack writes that its successors have acknowledged.
+    VECTRON_RETURN_IF_ERROR(hosted->shard->CheckOwnsRange());
     if (!shard::HasSameVectorFields(*descriptor, *hosted->shard->descriptor())) {
       return MakeError(Reason::kUnavailable, "the shard's vector fields changed during the export");
     }

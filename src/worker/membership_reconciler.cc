@@ -14,6 +14,9 @@ std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info) {
     if (replica.state == cluster::ReplicaState::kLeaving) continue;
     members.push_back({replica.replica, replica.node, /*learner=*/false});
   }
+  for (const cluster::ShardReplica& replica : info.read_replicas) {
+    members.push_back({replica.replica, replica.node, /*learner=*/true});
+  }
   return members;
 }
 

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <map>
 #include <optional>
 #include <utility>
@@ -11,56 +12,35 @@
 #include "base/responder.h"
 #include "base/retry_window.h"
 #include "model/payload/filter.h"
+#include "model/resharding.h"
 #include "model/validation.h"
+#include "shard/change_feed.h"
 #include "shard/command.h"
 
 namespace vectron::worker {
 namespace {
-
-// Calls `visit` with each point id in `op`. Stops and returns false if `visit` returns false.
-template <typename Visit>
-bool ForEachId(const WriteOp& op, const Visit& visit) {
-  return std::visit(
-      [&](const auto& body) {
-        if constexpr (requires { body.points; }) {
-          for (const Point& point : body.points) {
-            if (!visit(point.id)) return false;
-          }
-        } else {
-          for (const PointId& id : body.ids) {
-            if (!visit(id)) return false;
-          }
-        }
-        return true;
-      },
-      op);
-}
 
 Status OutOfRange(const PointId& id, const HostedShard& hosted) {
   return MakeError(Reason::kStaleEpoch, fmt::format("point {} does not belong to shard {}",
                                                     id.ToString(), hosted.info.id.value()));
 }
 
-// Checks that all ids are in the shard's hash range.
-Status CheckRange(const WriteOp& op, const HostedShard& hosted) {
-  const shard::ShardDescriptorPtr shard = hosted.shard->descriptor();
-  if (shard == nullptr || shard->range == HashRange{}) return OkStatus();
-  const PointId* out_of_range = nullptr;
-  ForEachId(op, [&](const PointId& id) {
-    if (shard->range.Contains(id.ShardingHash())) return true;
-    out_of_range = &id;
-    return false;
-  });
-  return out_of_range == nullptr ? OkStatus() : OutOfRange(*out_of_range, hosted);
-}
-
-Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
+// Checks that all points or ids are in `range`, and in the shard's hash range.
+template <typename Item>
+Status CheckRange(const std::vector<Item>& items, const HostedShard& hosted, HashRange range = {}) {
   const shard::ShardDescriptorPtr shard = hosted.shard->descriptor();
   if (shard == nullptr) return OkStatus();
-  for (const PointId& id : ids) {
-    if (!shard->range.Contains(id.ShardingHash())) return OutOfRange(id, hosted);
+  if (!range.Overlaps(shard->range)) return InvalidArgument("the request's hash range is invalid");
+  range = range.Intersection(shard->range);
+  if (range == HashRange{}) return OkStatus();
+  for (const Item& item : items) {
+    if (!range.Contains(IdOf(item).ShardingHash())) return OutOfRange(IdOf(item), hosted);
   }
   return OkStatus();
+}
+
+Status CheckRange(const WriteOp& op, const HostedShard& hosted, const HashRange& range) {
+  return std::visit([&](const auto& body) { return CheckRange(ItemsOf(body), hosted, range); }, op);
 }
 
 // A fence is the minimum metadata version that a request must carry (model/fence.h). A new fence
@@ -285,7 +265,8 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   if (!hosted.ok()) return finish(hosted.status());
   Status status = MakeRetryableIfVectorsChanging(
       ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
-  if (status.ok()) status = CheckRange(request.op, **hosted);
+  if (status.ok()) status = CheckRange(request.op, **hosted, request.range);
+  if (status.ok()) status = (*hosted)->shard->CheckOwnsRange();
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
@@ -306,8 +287,11 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
 }
 
 void RequestHandler::WaitForIndexing(const std::shared_ptr<WriteCall>& call, TimePoint wait_end) {
-  const Duration wait =
-      environment_.admission->ComputeWait(call->hosted->shard->UnindexedVectorCount(), wait_end);
+  const HostedShard& hosted = *call->hosted;
+  const bool is_feed_behind =
+      hosted.is_resharding && environment_.resharder->ShouldSlowWrites(hosted.info.id);
+  const Duration wait = environment_.admission->ComputeWait(
+      is_feed_behind ? UINT64_MAX : hosted.shard->UnindexedVectorCount(), wait_end);
   if (wait == Duration::zero() || !IsLeader(*call->hosted)) return Propose(call);
   const Status queued = environment_.admission->RunLater(
       wait, BytesOf(call->request.op),
@@ -330,7 +314,7 @@ bool RequestHandler::IsLeader(const HostedShard& hosted) const {
 }
 
 Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
-  if (hosted.info.replicas.size() == 1) return OkStatus();
+  if (hosted.info.copy_count() == 1) return OkStatus();
   const auto group = environment_.host->GetStatus(hosted.group());
   if (!group.ok() || !group->is_behind) return OkStatus();
   return RecoveringError("this replica is catching up");
@@ -352,7 +336,8 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .range_version = call->request.route.version,
       .max_mod_index = call->request.max_mod_index,
       .descriptor = shard.IsDescriptorInLog() ? nullptr : shard.descriptor(),
-      .catalog = call->request.route.catalog};
+      .catalog = call->request.route.catalog,
+      .range = call->request.range};
   consensus::Proposal proposal{call->request.session,
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
@@ -402,7 +387,7 @@ void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::Re
   }
   // The client chooses both `min_index` and the deadline, and the wait cannot be cancelled.
   const Deadline deadline = CatchUpDeadline(read);
-  if (hosted.info.replicas.size() == 1) {
+  if (hosted.info.copy_count() == 1) {
     return host->WaitApplied(group, read.min_index, deadline, std::move(done));
   }
   // Session consistency only requires waiting until `min_index` is applied. However, on a lagging
@@ -480,6 +465,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
     return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
+      VECTRON_RETURN_IF_ERROR(at.shard->CheckOwnsRange());
       if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
@@ -539,8 +525,9 @@ void RequestHandler::Search(cluster::SearchRequest request,
     cluster::SearchResponse response;
     response.read_index = index;
     response.results.reserve(r.queries.size());
-    shard::ReadLimits limits = {.bytes_max = bytes_max,
-                                .shard_count = std::max(hosted.collection->shard_count, 1u)};
+    shard::ReadLimits limits = {
+        .bytes_max = bytes_max,
+        .shard_count = static_cast<uint32_t>(std::lround(1 / hosted.info.range.Fraction()))};
     MemoryCharge memory;
     const bool has_explain =
         std::any_of(r.queries.begin(), r.queries.end(),
@@ -668,6 +655,66 @@ void RequestHandler::AppendMarker(cluster::AppendMarkerRequest request,
         if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));
         (*responder)(cluster::AppendMarkerResult{applied->index});
       });
+}
+
+Status RequestHandler::AdmitFeed(const HostedShard& hosted) const {
+  VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUse::kAddData));
+  const MemoryLimit* const memory = environment_.memory;
+  if (memory != nullptr &&
+      static_cast<double>(memory->UsedBytes()) >
+          kReshardingMemoryFractionMax * static_cast<double>(memory->high_watermark_bytes())) {
+    return MakeError(Reason::kMemoryFull, "the target's node is short of memory");
+  }
+  const AdmissionControl& admission = *environment_.admission;
+  if (admission.IsIndexingBehind(hosted.shard->UnindexedVectorCount(),
+                                 hosted.shard->IndexingBacklog())) {
+    return MakeError(Reason::kOverloaded, "the target is indexing");
+  }
+  return OkStatus();
+}
+
+void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedResponse> done) {
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  if (!ticket) return done(ShuttingDown());
+  const HostedShardPtr hosted = environment_.table->Find(request.target);
+  if (hosted == nullptr) return done(environment_.lifecycle->NotServingError(request.target));
+  const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(hosted->group());
+  if (!group.ok() || !group->leader.has_value()) return done(NotLeader(hosted->group(), {}));
+  if (!group->is_leader) return done(NotLeader(hosted->group(), group->leader->node));
+  if (!hosted->shard->Serveable()) return done(RecoveringError("the shard is replaying its log"));
+  internal::FeedBatch batch;
+  if (!batch.ParseFromString(request.batch)) return done(InvalidArgument("malformed feed batch"));
+
+  auto respond = [ticket = std::move(ticket), hosted, source = batch.source(),
+                  done = std::move(done)](const Status& status) mutable {
+    if (!status.ok()) return done(status);
+    const auto progress = shard::FeedProgressOf(hosted->shard->resharding(), source);
+    if (!progress.ok()) return done(progress.status());
+    done(cluster::FeedResponse{progress->SerializeAsString()});
+  };
+  if (!batch.has_to()) return respond(OkStatus());
+
+  // Clients wait for the batches after a seal, which are few, so nothing holds those back.
+  const bool is_urgent = batch.is_sealed();
+  if (!is_urgent) {
+    if (const Status admitted = AdmitFeed(*hosted); !admitted.ok()) return respond(admitted);
+  }
+  consensus::Proposal proposal{
+      {},
+      shard::EncodeFeedCommand(std::move(batch), *hosted->shard->descriptor()),
+      is_urgent ? DiskSpaceUse::kEssential : DiskSpaceUse::kAddData};
+  // A committed entry that cannot be decoded would stop every replica.
+  const StatusOr<shard::Command> command = shard::DecodeCommand(proposal.command);
+  if (!command.ok()) return respond(InvalidArgument(std::string(command.status().message())));
+  for (const WriteOp& op : command->feed_writes) {
+    if (const Status valid = CheckRange(op, *hosted, {}); !valid.ok()) return respond(valid);
+  }
+  environment_.host->Propose(hosted->group(), std::move(proposal), request.deadline,
+                             [self = shared_from_this(), respond = std::move(respond)](
+                                 const StatusOr<consensus::ProposalResult>& applied) mutable {
+                               if (applied.ok()) self->environment_.index_threads->Notify();
+                               respond(applied.status());
+                             });
 }
 
 // Returns the deadline for applying the entry that a read waits for. The request's own deadline can

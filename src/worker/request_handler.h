@@ -16,6 +16,7 @@
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
 #include "worker/request_tracker.h"
+#include "worker/resharder.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/worker_metrics.h"
@@ -51,6 +52,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     ThreadPool* background = nullptr;
     MemoryLimit* memory = nullptr;  // Null means unlimited.
     Compactor* compactor = nullptr;
+    const Resharder* resharder = nullptr;
     AdmissionControl* admission = nullptr;
     IndexThreads* index_threads = nullptr;
     WorkerMetrics* metrics = nullptr;
@@ -72,6 +74,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
                     Callback<cluster::AppendMarkerResult> done);
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done);
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done);
+  void Feed(cluster::FeedRequest request, Callback<cluster::FeedResponse> done);
 
  private:
   struct WriteCall;
@@ -98,7 +101,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // that the caller refreshes its cluster map. Returns other errors unchanged.
   Status TranslateGroupError(const Status& status, ShardId shard) const;
 
-  // Proposes the write once the shard has few enough unindexed vectors, or at `wait_end`.
+  // Proposes the write once indexing and the feeds of a resharding keep up, or at `wait_end`.
   void WaitForIndexing(const std::shared_ptr<WriteCall>& call, TimePoint wait_end);
   void Propose(const std::shared_ptr<WriteCall>& call);
   bool IsLeader(const HostedShard& hosted) const;
@@ -107,6 +110,9 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   Status CheckCaughtUp(const HostedShard& hosted) const;
   // Returns how long to delay the write, or the error with which admission control rejects it.
   StatusOr<Duration> Admit(const WriteOp& op, const HostedShard& hosted, Deadline deadline) const;
+
+  // Returns an error if a target should not take more data now.
+  Status AdmitFeed(const HostedShard& hosted) const;
 
   // Common implementation of all reads. `validate(hosted, request)` and `execute(hosted, request,
   // read_index)` are specific to the request type.

@@ -113,16 +113,18 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
     const FilterRef index_filter = FilterOnAllIndexedFields(collection.payload_schema);
-    for (const cluster::ShardInfo& info : collection.shards) {
+    for (const cluster::ShardInfo* shard : collection.AllShards()) {
+      const cluster::ShardInfo& info = *shard;
+      const bool is_resharding = collection.IsSource(info.id) || collection.IsTarget(info.id);
       // A dropped collection must leave no files, so only replicas of existing shards are kept.
       for (auto it = entries_.lower_bound({info.id, ReplicaId()});
            it != entries_.end() && it->first.shard == info.id; ++it) {
         it->second.is_shard_in_map = true;
       }
-      for (const cluster::ShardReplica& replica : info.replicas) {
+      for (const cluster::ShardReplica& replica : info.Copies()) {
         if (replica.node != options_.node) continue;
-        entries_[{info.id, replica.replica}].desired =
-            DesiredState{info, replica.state, config, replica.recovered_from, index_filter};
+        entries_[{info.id, replica.replica}].desired = DesiredState{
+            info, replica.state, config, replica.recovered_from, index_filter, is_resharding};
         if (replica.recovered_from == ReplicaId()) continue;
         const auto old = entries_.find({info.id, replica.recovered_from});
         if (old != entries_.end()) old->second.recovered_id = replica.replica;
@@ -210,9 +212,9 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     VECTRON_CHECK(hosted != nullptr);
     const DesiredState& desired = *entry->desired;
     if (hosted->info != desired.info || *hosted->collection != *desired.collection ||
-        hosted->index_filter != desired.index_filter) {
-      environment_.table->Put(std::make_shared<const HostedShard>(HostedShard{
-          desired.info, hosted->replica, desired.collection, hosted->shard, desired.index_filter}));
+        hosted->index_filter != desired.index_filter ||
+        hosted->is_resharding != desired.is_resharding) {
+      environment_.table->Put(desired.Host(hosted->replica, hosted->shard));
     }
     return;
   }
@@ -295,6 +297,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   options.descriptor = {desired.collection->vectors, desired.info.range,
                         desired.info.epoch.version};
   options.is_joining = !is_initial_member;
+  options.start_index = desired.info.start_index;
   options.unindexed_scan_max = options_.unindexed_scan_max;
   // If the Raft log exists, the shard's files must exist too, because they are created before the
   // log. Only a tombstoned replica can have a log without files, and it is never opened.
@@ -312,14 +315,16 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   group.scheduling_key = SchedulingKeyOf(desired.collection->name);
   group.recovered_from = desired.recovered_from;
   // A replica that was added later learns the members from its leader.
-  if (is_initial_member) group.initial_members = DesiredMembers(desired.info);
+  if (is_initial_member) {
+    group.initial_members = DesiredMembers(desired.info);
+    group.start_index = desired.info.start_index;
+  }
   VECTRON_RETURN_IF_ERROR(
       environment_.host->StartGroup(group, std::make_shared<WitnessFallback>(shard)));
   // If this fails, it is retried at the next startup.
   const Status recorded = directories_.WriteClusterId(key, cluster_id());
   if (!recorded.ok()) VECTRON_LOG_WARN("worker: {}", recorded.ToString());
-  return std::make_shared<const HostedShard>(HostedShard{
-      desired.info, key.replica, desired.collection, std::move(shard), desired.index_filter});
+  return desired.Host(key.replica, std::move(shard));
 }
 
 Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {

@@ -137,6 +137,12 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     std::shared_ptr<const CollectionConfig> collection;
     ReplicaId recovered_from = {};
     FilterRef index_filter;  // See HostedShard.
+    bool is_resharding = false;
+
+    HostedShardPtr Host(ReplicaId replica, std::shared_ptr<shard::Shard> shard) const {
+      return std::make_shared<const HostedShard>(
+          HostedShard{info, replica, collection, std::move(shard), index_filter, is_resharding});
+    }
   };
   struct Entry {
     State state = State::kIdle;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "base/atomic_file.h"
@@ -19,6 +20,7 @@
 #include "worker/membership_reconciler.h"
 #include "worker/request_handler.h"
 #include "worker/request_tracker.h"
+#include "worker/resharder.h"
 #include "worker/scrubber.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
@@ -88,6 +90,9 @@ class WorkerImpl final : public Worker {
                      Callback<cluster::FileTransferResponse> done) override {
     transfers_->Serve(std::move(request), std::move(done));
   }
+  void Feed(cluster::FeedRequest request, Callback<cluster::FeedResponse> done) override {
+    handler_->Feed(std::move(request), std::move(done));
+  }
 
  private:
   void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
@@ -100,6 +105,8 @@ class WorkerImpl final : public Worker {
   void MaintainShards();
   // Returns true if the disk or memory is too full to accept more data.
   bool IsFull() const;
+  cluster::NodeResources Resources() const;
+  cluster::WorkerApi* FindWorker(NodeId node);
   void ScheduleMaintenance();
 
   const WorkerOptions options_;
@@ -122,6 +129,7 @@ class WorkerImpl final : public Worker {
   TimerQueue timers_;
   std::shared_ptr<ShardLifecycle> lifecycle_;
   const std::shared_ptr<MembershipReconciler> reconciler_;
+  Resharder resharder_;
   std::shared_ptr<ClusterLink> link_;
   std::shared_ptr<RequestHandler> handler_;
   std::unique_ptr<FileTransfers> transfers_;
@@ -169,7 +177,9 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                      ThreadCountOrDefault(options.index_thread_count)),
       timers_(environment.runtime, "worker"),
       reconciler_(std::make_shared<MembershipReconciler>(MembershipReconciler::Options{},
-                                                         environment.runtime, environment.host)) {
+                                                         environment.runtime, environment.host)),
+      resharder_({environment.runtime, environment.host, &table_,
+                  std::bind_front(&WorkerImpl::FindWorker, this)}) {
   admission_ = std::make_unique<AdmissionControl>(
       AdmissionControl::Options{.dir = options.dir,
                                 .disk_reserve_bytes = options.disk_reserve_bytes,
@@ -193,10 +203,10 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{
           environment.runtime, environment.host, environment.placement, &timers_, &table_,
-          lifecycle_, reconciler_, environment.on_cluster_map_change,
+          lifecycle_, reconciler_, &resharder_, environment.on_cluster_map_change,
           environment.destroyed_placement_replicas, environment.failed_placement_replica,
           environment.generation, environment.on_generation_acknowledged,
-          [this] { return IsFull(); }});
+          [this] { return IsFull(); }, [this] { return Resources(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.runtime;
   handler.host = environment.host;
@@ -207,6 +217,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.background = &background_;
   handler.memory = environment.memory;
   handler.compactor = &compactor_;
+  handler.resharder = &resharder_;
   handler.admission = admission_.get();
   handler.index_threads = &index_threads_;
   handler.metrics = &metrics_;
@@ -251,7 +262,8 @@ Status WorkerImpl::StartupComplete() const {
   for (const HostedShardPtr& hosted : table_.All()) {
     // Do not wait for replicated shards. Electing their leader needs a quorum, which depends on
     // other nodes.
-    if (hosted->info.replicas.size() > 1) continue;
+    if (hosted->info.replicas.size() > 1 || hosted->info.replicas[0].replica != hosted->replica)
+      continue;
     // Report every error as UNAVAILABLE so that the caller keeps waiting. A permanent error cannot
     // block startup, because MaintainShards soon removes the failed shard from the table.
     const Status serving_status = CheckServing(*hosted);
@@ -279,6 +291,18 @@ bool WorkerImpl::IsFull() const {
   return !admission_->CheckDiskSpace(DiskSpaceUse::kAddData).ok() ||
          (environment_.memory != nullptr &&
           environment_.memory->Pressure() != MemoryPressure::kNormal);
+}
+
+cluster::NodeResources WorkerImpl::Resources() const {
+  if (environment_.memory == nullptr) return {};
+  const uint64_t free_bytes = admission_->disk_free_bytes();
+  return {environment_.memory->high_watermark_bytes(), environment_.memory->UsedBytes(),
+          free_bytes - std::min(free_bytes, options_.disk_reserve_bytes)};
+}
+
+cluster::WorkerApi* WorkerImpl::FindWorker(NodeId node) {
+  if (node == options_.node) return this;
+  return environment_.find_peer ? environment_.find_peer(node) : nullptr;
 }
 
 void WorkerImpl::ScheduleMaintenance() {
@@ -323,6 +347,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
   compactor_.Stop();
   transfers_->Stop();
+  resharder_.Stop();
   const bool drained = tracker_->CloseAndWait(*environment_.runtime, deadline);
   if (!drained && mode == ShardLifecycle::StopMode::kMakeDurable) {
     VECTRON_LOG_WARN("worker: stopping with requests still in flight");

@@ -105,6 +105,8 @@ struct WorkerEnvironment {
   std::function<cluster::StoreGeneration()> generation;
   std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
   MemoryLimit* memory = nullptr;  // Null means unlimited.
+  // Returns the worker of another node, or null. Null if there are no other nodes.
+  std::function<cluster::WorkerApi*(NodeId)> find_peer = nullptr;
 };
 
 // Hosts shards. Runs the replicas that the cluster map assigns to this node, serves their reads and

@@ -135,7 +135,8 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
   SetGauge("vectron_indexed_vectors", "Vectors indexed in the HNSW graphs", indexed);
   SetGauge("vectron_unindexed_vectors", "Unindexed vectors, which searches scan exhaustively",
            unindexed);
-  SetGauge("vectron_index_bytes", "Memory used by vector indexes, in bytes", index_bytes);
+  SetGauge("vectron_index_bytes", "Memory used by vector and payload indexes, in bytes",
+           index_bytes);
   SetGauge("vectron_store_disk_bytes", "Size of the shards' RocksDB files, in bytes", disk);
   SetGauge("vectron_store_blob_bytes", "Size of the shards' RocksDB blob files, in bytes", blob);
   SetGauge("vectron_store_blob_garbage_bytes", "Obsolete data in RocksDB blob files, in bytes",

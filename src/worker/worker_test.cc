@@ -54,12 +54,13 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
 
 TEST_F(WorkerTest, SmallCollectionUsesScanAndLargeCollectionUsesHnsw) {
   cluster::CollectionInfo large = Collection("large", {32});
-  // Both local shards get the same points. This collection counts as large because it has 127 more
-  // shards on other workers.
-  large.config.shard_count = 128;
+  // Both local shards get the same points, but this one is only a 128th of its collection.
+  large.shards[0].range = SplitHashSpace(128)[0];
   StartWith({Collection("small", {16}), large});
   std::vector<Point> points;
-  for (uint64_t id = 0; id < 1000; ++id) points.push_back(MakePoint(id));
+  for (uint64_t id = 0; points.size() < 1000; ++id) {
+    if (large.shards[0].range.Contains(PointId(id).ShardingHash())) points.push_back(MakePoint(id));
+  }
   ASSERT_TRUE(Upsert(16, points).ok());
   ASSERT_TRUE(Upsert(32, points).ok());
   const auto plan_of = [&](uint64_t shard) {

@@ -65,6 +65,23 @@ def test_restore_with_another_name_and_layout(cluster, shard_count, replica_coun
     ok(node, "DELETE", f"/collections/{name}")
 
 
+def test_backups_during_and_after_a_resharding_restore_the_same_points(cluster):
+    node = cluster.nodes[0]
+    backup(node, "restore", "base", "--as", "moving")
+    ok(node, "PUT", "/collections/moving/reshard", {"shard_number": 4})
+    names = []
+    while not names or ok(node, "GET", "/cluster/status")["reshardings"]:
+        names.append(f"moving-{len(names)}")
+        backup(node, "create", names[-1], "--collection=moving")
+    backup(node, "create", "moved", "--collection=moving")
+    for name in {names[0], names[-1], "moved"}:
+        backup(node, "restore", name, "--replace")
+        assert contents(node, "moving") == cluster.shoes
+    for name in [*names, "moved"]:
+        backup(node, "delete", name)
+    ok(node, "DELETE", "/collections/moving")
+
+
 def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
     def check(expected):
         for node in cluster.running:

@@ -58,6 +58,8 @@ REST_RULES = {
     "PUT /cluster/nodes/{node_id}/drain": MANAGE_CLUSTER,
     "DELETE /cluster/nodes/{node_id}/drain": MANAGE_CLUSTER,
     "POST /cluster/shards/{shard_id}/move": MANAGE_CLUSTER,
+    "PUT ~/reshard": MANAGE_CLUSTER,
+    "DELETE ~/reshard": MANAGE_CLUSTER,
     "GET /cluster/keys": MANAGE_CLUSTER,
     "PUT /cluster/keys/{key_name}": MANAGE_CLUSTER,
     "DELETE /cluster/keys/{key_name}": MANAGE_CLUSTER,

@@ -407,6 +407,7 @@ StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& message) {
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& message) {
   CollectionConfig config{.name = message.name(), .shard_count = message.shard_count()};
   if (message.replication_factor() != 0) config.replication_factor = message.replication_factor();
+  config.read_replicas = cluster::FromMessage(message.read_replicas());
   for (const v1::VectorConfig& vector : message.vectors()) {
     StatusOr<VectorConfig> value = ToVectorConfig(vector);
     if (!value.ok()) return Annotate(value.status(), fmt::format("vector '{}'", vector.name()));
@@ -532,6 +533,8 @@ void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out) {
   config->set_name(info.config.name);
   config->set_shard_count(info.config.shard_count);
   config->set_replication_factor(info.config.replication_factor);
+  if (info.config.read_replicas != ReadReplicaConfig())
+    *config->mutable_read_replicas() = cluster::ToMessage(info.config.read_replicas);
   out->set_metadata(info.attributes.metadata);
   out->set_strict_mode(rest::StrictModeJson(info.attributes.strict_mode));
   for (const VectorConfig& vector : info.config.vectors) {

@@ -86,6 +86,29 @@ void MoveShardReplica(const RestContext& context, const CallPtr& call) {
   SubmitClusterChange(context, call, move);
 }
 
+void SubmitReshard(const RestContext& context, const CallPtr& call, uint32_t shard_count) {
+  v1::ChangeClusterRequest request;
+  request.mutable_reshard()->set_collection(call->param(0));
+  request.mutable_reshard()->set_shard_count(shard_count);
+  SubmitClusterChange(context, call, request);
+}
+
+void Reshard(const RestContext& context, const CallPtr& call) {
+  uint32_t shard_count = 0;
+  const Status parsed =
+      ParseJsonObjectBody(call->request().body, [&](JsonReader* json, std::string_view key) {
+        return key == "shard_number" ? ReadUint32(json, 1, kShardCountMax, &shard_count)
+                                     : json->UnknownField(key);
+      });
+  if (!parsed.ok()) return call->SendError(parsed);
+  if (shard_count == 0) return call->SendError(InvalidArgument("'shard_number' is missing"));
+  SubmitReshard(context, call, shard_count);
+}
+
+void CancelResharding(const RestContext& context, const CallPtr& call) {
+  SubmitReshard(context, call, 0);
+}
+
 }  // namespace
 
 void AddAdminRoutes(const RestContext& context, Router* router) {
@@ -97,6 +120,9 @@ void AddAdminRoutes(const RestContext& context, Router* router) {
   add("PUT", kDrainPath, RouteBody::kNone, DrainNode);
   add("DELETE", kDrainPath, RouteBody::kNone, UndrainNode);
   add("POST", "/cluster/shards/{shard_id}/move", RouteBody::kJson, MoveShardReplica);
+  constexpr char kReshardPath[] = "/collections/{collection_name}/reshard";
+  add("PUT", kReshardPath, RouteBody::kJson, Reshard);
+  add("DELETE", kReshardPath, RouteBody::kNone, CancelResharding);
 }
 
 }  // namespace vectron::api::rest

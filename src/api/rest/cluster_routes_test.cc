@@ -138,12 +138,12 @@ TEST_F(ClusterRoutesTest, StatusReportsNodesLeadersAndLag) {
       R"("state":"up","alive":true,"index_bytes":10,"store_bytes":14},)"
       R"({"node_id":2,"http_address":"","roles":["worker"],)"
       R"("state":"draining","alive":false,"index_bytes":0,"store_bytes":0}],)"
-      R"("groups":[{"replica_count":3,"replicas":[]},)"
+      R"("groups":[{"replica_count":3,"replicas":[],"read_replicas":[]},)"
       R"({"collection":"c","shard_id":16,"leader_node_id":2,"blocked_reason":"no spare node",)"
       R"("replica_count":2,"replicas":[)"
       R"({"node_id":1,"state":"joining","live":true,"lag":4,"point_count":9},)"
       R"({"node_id":2,"state":"member","live":false,"lag":0,"point_count":0,)"
-      R"("failure":"corrupt"}]}]})");
+      R"("failure":"corrupt"}],"read_replicas":[]}],"reshardings":[],"advice":[]})");
 }
 
 // The web console's tests (tests/console) cover successful drains and moves on a real cluster.

@@ -41,6 +41,9 @@ struct Arguments {
   uint64_t from = 0;
   uint64_t to = 0;
   uint32_t factor = 0;
+  uint32_t shard_count = 0;
+  std::string read_replica_count;
+  std::string label;
   bool check = false;
   bool no_wait = false;
   bool accept_data_loss = false;
@@ -148,8 +151,7 @@ ClusterOperation RecoverShard(const Arguments& arguments) {
   v1::RecoverShard* change = operation.request.mutable_recover_shard();
   change->set_shard_id(arguments.shard);
   change->set_accept_data_loss(arguments.accept_data_loss);
-  operation.description =
-      fmt::format("recover shard {} from its surviving replica", arguments.shard);
+  operation.description = fmt::format("recover shard {}", arguments.shard);
   operation.success_message = fmt::format(
       "Shard {} has a leader again. Its other replicas will be recreated if enough workers are "
       "available.",
@@ -185,6 +187,41 @@ ClusterOperation SetReplication(const Arguments& arguments) {
                                       arguments.factor, replicas);
   operation.success_message = fmt::format("Each shard of '{}' now has {} {}.", arguments.collection,
                                           arguments.factor, replicas);
+  return operation;
+}
+
+ClusterOperation Reshard(const Arguments& arguments) {
+  ClusterOperation operation;
+  const std::string& name = arguments.collection;
+  operation.request.mutable_reshard()->set_collection(name);
+  operation.request.mutable_reshard()->set_shard_count(arguments.shard_count);
+  if (arguments.shard_count == 0) {
+    operation.description = fmt::format("cancel the resharding of '{}'", name);
+    operation.success_message = fmt::format(
+        "No number of shards is requested for '{}' any more. Splits and merges that have finished, "
+        "or were finishing, are not undone.",
+        name);
+    return operation;
+  }
+  const char* shards = arguments.shard_count == 1 ? "shard" : "shards";
+  operation.description = fmt::format("change '{}' to {} {}", name, arguments.shard_count, shards);
+  operation.success_message =
+      fmt::format("'{}' now has {} {}.", name, arguments.shard_count, shards);
+  return operation;
+}
+
+ClusterOperation SetReadReplicas(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::SetReadReplicas* change = operation.request.mutable_set_read_replicas();
+  change->set_collection(arguments.collection);
+  const std::string& count = arguments.read_replica_count;
+  count == "all"
+      ? change->mutable_read_replicas()->set_all(true)
+      : change->mutable_read_replicas()->set_count(static_cast<uint32_t>(std::stoul(count)));
+  change->mutable_read_replicas()->set_label(arguments.label);
+  operation.description = fmt::format("change the read replicas of '{}'", arguments.collection);
+  operation.success_message =
+      fmt::format("Each shard of '{}' now has its read replicas.", arguments.collection);
   return operation;
 }
 
@@ -381,6 +418,42 @@ void AddSalvage(CLI::App* admin, int* exit_code) {
   });
 }
 
+void AddScalingCommands(Commands* commands) {
+  {
+    const auto [command, arguments] = commands->AddLongRunning(
+        "reshard", "Change the number of shards of a collection, while it serves requests",
+        Reshard);
+    command->add_option("--collection", arguments->collection, "collection name")->required();
+    CLI::App* goal = command->add_option_group("goal");
+    goal->require_option(1);
+    goal->add_option("--shards", arguments->shard_count,
+                     "number of shards, which also becomes the collection's minimum")
+        ->check(CLI::Range(1u, kShardCountMax));
+    goal->add_flag("--cancel")->description("cancel an earlier request");
+  }
+  const auto [command, arguments] = commands->AddLongRunning(
+      "read-replicas", "Change the replicas of a collection that serve reads but do not vote",
+      SetReadReplicas);
+  command->add_option("--collection", arguments->collection, "collection name")->required();
+  const CLI::Validator is_count(
+      [](const std::string& text) -> std::string {
+        uint32_t count = 0;
+        const char* end = text.data() + text.size();
+        const auto [rest, error] = std::from_chars(text.data(), end, count);
+        if (text == "all" || (error == std::errc() && rest == end)) return {};
+        return fmt::format("'{}' is neither a number nor 'all'", text);
+      },
+      "");
+  command
+      ->add_option("--count", arguments->read_replica_count,
+                   "read replicas per shard, or 'all' for one on every other worker")
+      ->type_name("N|all")
+      ->required()
+      ->check(is_count);
+  command->add_option("--label", arguments->label, "use only nodes with this label")
+      ->type_name("KEY=VALUE");
+}
+
 void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] =
@@ -482,6 +555,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
                    RunCompact, kShardScanTimeoutSeconds);
   compact->add_option("--collection", compact_options->collection, "collection name")->required();
   AddOperationCommands(&commands);
+  AddScalingCommands(&commands);
   AddDecommission(&commands);
   AddKeyCommands(admin, exit_code);
   AddSalvage(admin, exit_code);

@@ -96,7 +96,9 @@ Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operat
                                GetOperationProgress(operation.request, *status));
       if (progress.replicas_left == 0) return OkStatus();
       total = std::max(total, progress.replicas_left);
-      line.Show(ProgressText(operation, progress.replicas_left, total), progress.blocked_reason);
+      line.Show(progress.text.empty() ? ProgressText(operation, progress.replicas_left, total)
+                                      : fmt::format("{}: {}", operation.description, progress.text),
+                progress.blocked_reason);
     } else if (!IsTransientError(status.status()) || now - last_response > kServerUnreachableMax) {
       return Annotate(
           status.status(),

@@ -11,6 +11,7 @@
 #include "cli/admin/group_health.h"
 #include "cli/json_output.h"
 #include "cli/table.h"
+#include "cluster/placement_api.h"
 #include "model/cluster_version.h"
 #include "model/collection.h"
 
@@ -178,6 +179,41 @@ std::string PlacementText(const v1::GroupStatus& group) {
   return text;
 }
 
+std::string ScalingText(const v1::ClusterStatusResponse& status) {
+  std::string text;
+  for (const v1::ReshardingStatus& resharding : status.reshardings()) {
+    const std::string& reason = resharding.blocked_reason();
+    text += fmt::format("collection '{}': {}{}\n", resharding.collection(), Describe(resharding),
+                        reason.empty() ? "" : fmt::format(" ({})", reason));
+  }
+  for (const std::string& advice : status.advice()) text += advice + "\n";
+  return text.empty() ? "" : "\n" + text;
+}
+
+void WriteReplicas(const google::protobuf::RepeatedPtrField<v1::GroupStatus::Replica>& replicas,
+                   const v1::GroupStatus& group, JsonWriter* json) {
+  json->Begin('[');
+  for (const v1::GroupStatus::Replica& replica : replicas) {
+    json->Begin('{');
+    json->Key("node_id").Value(replica.node_id());
+    json->Key("replica_id").Value(replica.replica_id());
+    json->Key("state").Value(StateName(replica.state()));
+    json->Key("leader").Value(IsLeader(replica, group));
+    json->Key("live").Value(replica.live());
+    if (replica.applied_index() != 0) {
+      json->Key("applied_index").Value(replica.applied_index());
+    }
+    if (!group.collection().empty()) {
+      json->Key("lag").Value(replica.lag());
+      json->Key("points").Value(replica.point_count());
+      json->Key("store_bytes").Value(replica.store_bytes());
+    }
+    if (!replica.failure().empty()) json->Key("failure").Value(replica.failure());
+    json->End('}');
+  }
+  json->End(']');
+}
+
 void WriteGroup(const GroupWithHealth& entry, JsonWriter* json) {
   const v1::GroupStatus& group = *entry.group;
   if (!group.collection().empty()) {
@@ -197,26 +233,10 @@ void WriteGroup(const GroupWithHealth& entry, JsonWriter* json) {
   json->Key("conf_version").Value(group.epoch().conf_version());
   json->End('}');
   json->Key("replica_count").Value(group.replica_count());
-  json->Key("replicas").Begin('[');
-  for (const v1::GroupStatus::Replica& replica : group.replicas()) {
-    json->Begin('{');
-    json->Key("node_id").Value(replica.node_id());
-    json->Key("replica_id").Value(replica.replica_id());
-    json->Key("state").Value(StateName(replica.state()));
-    json->Key("leader").Value(IsLeader(replica, group));
-    json->Key("live").Value(replica.live());
-    if (replica.applied_index() != 0) {
-      json->Key("applied_index").Value(replica.applied_index());
-    }
-    if (!group.collection().empty()) {
-      json->Key("lag").Value(replica.lag());
-      json->Key("points").Value(replica.point_count());
-      json->Key("store_bytes").Value(replica.store_bytes());
-    }
-    if (!replica.failure().empty()) json->Key("failure").Value(replica.failure());
-    json->End('}');
-  }
-  json->End(']');
+  if (group.is_resharding_target()) json->Key("is_resharding_target").Value(true);
+  WriteReplicas(group.replicas(), group, &json->Key("replicas"));
+  if (!group.read_replicas().empty())
+    WriteReplicas(group.read_replicas(), group, &json->Key("read_replicas"));
 }
 
 void WriteShards(const std::vector<GroupWithHealth>& shards, JsonWriter* json) {
@@ -282,7 +302,7 @@ std::string StatusText(const v1::ClusterStatusResponse& status) {
   }
   text += UnhealthyShardsText(status) + NodesText(status);
   if (status.groups_size() > 0) text += PlacementText(status.groups(0));
-  return text;
+  return text + ScalingText(status);
 }
 
 std::string StatusJson(const v1::ClusterStatusResponse& status) {
@@ -310,6 +330,7 @@ std::string StatusJson(const v1::ClusterStatusResponse& status) {
     json.End('}');
   }
   WriteShards(ShardsOf(status, ""), &json);
+  cluster::WriteReshardingsAndAdvice(status, &json);
   return json.Finish();
 }
 
@@ -338,15 +359,24 @@ StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
     if (!entry.health.text.empty()) {
       problems += fmt::format("{}: {}\n", NameOf(group), entry.health.text);
     }
-    for (const v1::GroupStatus::Replica& replica : group.replicas()) {
+    auto replicas = group.replicas();
+    replicas.MergeFrom(group.read_replicas());
+    for (int i = 0; i < replicas.size(); ++i) {
+      const v1::GroupStatus::Replica& replica = replicas[i];
+      const bool is_reader =
+          i >= group.replicas_size() && replica.state() == v1::MEMBER_STATE_MEMBER;
       const std::string state = !replica.failure().empty() ? "failed"
                                 : !replica.live()          ? "unreachable"
                                 : IsLeader(replica, group) ? "leader"
+                                : is_reader                ? "read-only"
                                                            : StateName(replica.state());
       table.Add({std::to_string(group.shard_id()), group.collection(),
                  fmt::format("{:08x}-{:08x}", group.hash_first() >> 32, group.hash_last() >> 32),
                  fmt::format("{}.{}", group.epoch().version(), group.epoch().conf_version()),
-                 std::to_string(group.term()), ConditionName(entry.health.condition),
+                 std::to_string(group.term()),
+                 group.is_resharding_target() && entry.health.text.empty()
+                     ? "filling"
+                     : ConditionName(entry.health.condition),
                  std::to_string(replica.node_id()), state,
                  replica.applied_index() == 0 ? "-" : std::to_string(replica.applied_index()),
                  std::to_string(replica.lag()), std::to_string(replica.point_count()),

@@ -1,6 +1,7 @@
 #include "cli/admin/group_health.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
@@ -37,6 +38,19 @@ Health HealthOf(const v1::GroupStatus& group) {
     }
     count += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
   }
+  for (const v1::GroupStatus::Replica& replica : group.read_replicas()) {
+    const uint64_t node = replica.node_id();
+    if (!replica.live()) {
+      AddProblem(Condition::kDegraded,
+                 fmt::format("the read replica on node {} {}", node,
+                             replica.failure().empty() ? "is unreachable"
+                                                       : "cannot serve: " + replica.failure()),
+                 &health);
+    } else if (replica.state() == v1::MEMBER_STATE_JOINING) {
+      AddProblem(Condition::kChanging, fmt::format("adding a read replica on node {}", node),
+                 &health);
+    }
+  }
   if (!group.blocked_reason().empty()) {
     AddProblem(Condition::kWaiting, group.blocked_reason(), &health);
   } else if (!group.collection().empty() && count != group.replica_count()) {
@@ -60,6 +74,23 @@ std::string ConditionName(Condition condition) {
       return "healthy";
   }
   return "unknown";
+}
+
+std::string Describe(const v1::ReshardingStatus& resharding) {
+  const auto& sources = resharding.source_shard_ids();
+  const auto& targets = resharding.target_shard_ids();
+  const std::string shards =
+      fmt::format("{} {}", sources.size() == 1 ? "shard" : "shards", fmt::join(sources, ", "));
+  if (targets.empty())
+    return fmt::format("waiting to {} {}", sources.size() == 1 ? "split" : "replace", shards);
+  const uint64_t percent = resharding.point_count() == 0
+                               ? 100
+                               : 100 * resharding.copied_point_count() / resharding.point_count();
+  return fmt::format("{} {} into {}: {}", sources.size() < targets.size() ? "splitting" : "merging",
+                     shards, fmt::join(targets, ", "),
+                     resharding.stage() == v1::ReshardingStatus::STAGE_SWITCHING ? "switching"
+                     : percent == 100                                            ? "indexing"
+                                      : fmt::format("{}% copied", percent));
 }
 
 std::string NameOf(const v1::GroupStatus& group) {

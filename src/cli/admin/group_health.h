@@ -26,5 +26,7 @@ Health HealthOf(const v1::GroupStatus& group);
 std::string ConditionName(Condition condition);
 // A name for messages, for example "shard 17 of 'c'".
 std::string NameOf(const v1::GroupStatus& group);
+// For example "splitting shard 17 into 20, 21: 40% copied".
+std::string Describe(const v1::ReshardingStatus& resharding);
 
 }  // namespace vectron::cli

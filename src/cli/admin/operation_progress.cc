@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 
 #include "cli/admin/group_health.h"
+#include "cluster/placement_api.h"
 #include "model/collection.h"
 
 namespace vectron::cli {
@@ -43,7 +45,8 @@ StatusOr<const v1::GroupStatus*> FindShard(const v1::ClusterStatusResponse& stat
   for (const v1::GroupStatus& group : status.groups()) {
     if (!group.collection().empty() && group.shard_id() == shard) return &group;
   }
-  return Superseded(fmt::format("shard {} no longer exists: its collection was dropped", shard));
+  return Superseded(fmt::format(
+      "shard {} no longer exists: it was split or merged, or its collection was dropped", shard));
 }
 
 StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
@@ -81,7 +84,11 @@ StatusOr<OperationProgress> ProgressOf(const v1::DrainNode& change,
   }
   OperationProgress progress;
   for (const v1::GroupStatus& group : status.groups()) {
-    AddRemainingReplicas(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
+    const bool has_replica =
+        ReplicaOn(group, change.node_id()) != nullptr ||
+        std::any_of(group.read_replicas().begin(), group.read_replicas().end(),
+                    [&](const Replica& replica) { return replica.node_id() == change.node_id(); });
+    AddRemainingReplicas(group, has_replica ? 1 : 0, &progress);
   }
   return progress;
 }
@@ -108,6 +115,62 @@ StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
     const size_t desired = group.replica_count();
     AddRemainingReplicas(
         group, std::max(desired, members) - std::min(desired, members) + leaving_count, &progress);
+  }
+  if (!exists) return CollectionNotFound(change.collection());
+  return progress;
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::Reshard& change,
+                                       const v1::ClusterStatusResponse& status) {
+  const auto shard_count = static_cast<uint32_t>(
+      std::count_if(status.groups().begin(), status.groups().end(), [&](const auto& group) {
+        return group.collection() == change.collection() && !group.is_resharding_target();
+      }));
+  if (shard_count == 0) return CollectionNotFound(change.collection());
+  for (const v1::ReshardingStatus& resharding : status.reshardings()) {
+    if (resharding.collection() != change.collection()) continue;
+    if (resharding.requested_shard_count() != change.shard_count()) break;
+    return OperationProgress{1, resharding.blocked_reason(),
+                             fmt::format("{} now; {}", shard_count, Describe(resharding))};
+  }
+  if (shard_count == change.shard_count()) return OperationProgress();
+  return Superseded(fmt::format("the request was cancelled or replaced, and '{}' has {} shards",
+                                change.collection(), shard_count));
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::SetReadReplicas& change,
+                                       const v1::ClusterStatusResponse& status) {
+  const v1::ReadReplicas& config = change.read_replicas();
+  const auto is_allowed = [&](const v1::WorkerStatus& node) {
+    const auto is_wanted = [&](const auto& label) {
+      return fmt::format("{}={}", label.first, label.second) == config.label();
+    };
+    return node.alive() && node.state() == v1::WORKER_STATE_UP &&
+           cluster::HasRole(node, v1::ROLE_WORKER) &&
+           (config.label().empty() ||
+            std::any_of(node.labels().begin(), node.labels().end(), is_wanted));
+  };
+  OperationProgress progress;
+  bool exists = false;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() != change.collection()) continue;
+    exists = true;
+    if (cluster::FromMessage(group.read_replica_config()) != cluster::FromMessage(config)) {
+      return Superseded(
+          fmt::format("another request changed the read replicas of '{}'", change.collection()));
+    }
+    std::set<uint64_t> hosts;
+    for (const v1::WorkerStatus& node : status.workers()) {
+      if (is_allowed(node) && ReplicaOn(group, node.node_id()) == nullptr)
+        hosts.insert(node.node_id());
+    }
+    const size_t desired = config.all() ? hosts.size() : config.count();
+    const size_t serving = std::count_if(
+        group.read_replicas().begin(), group.read_replicas().end(), [&](const Replica& replica) {
+          return replica.state() == v1::MEMBER_STATE_MEMBER && hosts.contains(replica.node_id());
+        });
+    const size_t present = std::max<size_t>(desired, group.read_replicas().size());
+    AddRemainingReplicas(group, present - std::min(desired, serving), &progress);
   }
   if (!exists) return CollectionNotFound(change.collection());
   return progress;
@@ -143,7 +206,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
 
 bool IsLongRunning(const v1::ChangeClusterRequest& change) {
   return !change.has_transfer_leadership() && !change.has_undrain_node() &&
-         !change.has_remove_node();
+         !change.has_remove_node() &&
+         !(change.has_reshard() && change.reshard().shard_count() == 0);
 }
 
 StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
@@ -160,6 +224,10 @@ StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest&
       return ProgressOf(change.drain_node(), status);
     case v1::ChangeClusterRequest::kSetReplicationFactor:
       return ProgressOf(change.set_replication_factor(), status);
+    case v1::ChangeClusterRequest::kReshard:
+      return ProgressOf(change.reshard(), status);
+    case v1::ChangeClusterRequest::kSetReadReplicas:
+      return ProgressOf(change.set_read_replicas(), status);
     // groups(0) is the placement group, the Raft group that stores the cluster metadata.
     case v1::ChangeClusterRequest::kAddPlacementMember:
       return ProgressOf(change.add_placement_member(), status.groups(0));

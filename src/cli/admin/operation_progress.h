@@ -12,6 +12,7 @@ namespace vectron::cli {
 struct OperationProgress {
   size_t replicas_left = 0;    // replicas still to add, remove or move; 0 when done
   std::string blocked_reason;  // what the operation is blocked on, if anything
+  std::string text = {};       // replaces the count of replicas in the progress line
 };
 
 // Whether the change continues in the background after the server responds.

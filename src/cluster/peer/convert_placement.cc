@@ -20,6 +20,15 @@ void WriteReport(const ReplicaReport& report, peer::ReplicaReport* out) {
   cluster::ToProto(report.stats, out->mutable_stats());
   out->set_failure(report.failure);
   out->set_fence_version(report.fence_version);
+  out->set_is_warm(report.is_warm);
+  out->set_is_filled(report.is_filled);
+  out->set_is_sealed(report.is_sealed);
+  peer::FeedReport* feed = out->mutable_feed();
+  feed->set_first_target(report.feed.first_target.value());
+  feed->set_has_caught_up(report.feed.has_caught_up);
+  feed->set_is_broken(report.feed.is_broken);
+  feed->set_scanned_count(report.feed.scanned_count);
+  feed->set_error(report.feed.error);
 }
 
 Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
@@ -30,6 +39,12 @@ Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
   out->conf_version = in.conf_version();
   out->failure = in.failure();
   out->fence_version = in.fence_version();
+  out->is_warm = in.is_warm();
+  out->is_filled = in.is_filled();
+  out->is_sealed = in.is_sealed();
+  const peer::FeedReport& feed = in.feed();
+  out->feed = {ShardId(feed.first_target()), feed.has_caught_up(), feed.is_broken(),
+               feed.scanned_count(), feed.error()};
   return cluster::FromProto(in.stats(), &out->stats);
 }
 
@@ -220,6 +235,9 @@ void ToProto(const HeartbeatRequest& request, peer::HeartbeatRequest* out) {
     catalog_proto::ToProto(tombstone, out->add_destroyed());
   }
   out->set_has_resource_alarm(request.has_resource_alarm);
+  out->set_memory_capacity_bytes(request.resources.memory_capacity_bytes);
+  out->set_memory_used_bytes(request.resources.memory_used_bytes);
+  out->set_disk_free_bytes(request.resources.disk_free_bytes);
   catalog_proto::ToProto(request.versions, out->mutable_versions());
 }
 
@@ -233,6 +251,7 @@ Status FromProto(const peer::HeartbeatRequest& in, HeartbeatRequest* out) {
     out->destroyed.push_back(catalog_proto::FromProto(tombstone));
   }
   out->has_resource_alarm = in.has_resource_alarm();
+  out->resources = {in.memory_capacity_bytes(), in.memory_used_bytes(), in.disk_free_bytes()};
   out->versions = catalog_proto::FromProto(in.versions());
   return OkStatus();
 }

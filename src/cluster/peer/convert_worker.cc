@@ -357,6 +357,7 @@ void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
   out->set_acked_below(value.session.acked_below);
   EncodeWriteOp(value.op, out->mutable_command());
   out->set_max_mod_index(value.max_mod_index);
+  EncodeRange(value.range, out->mutable_range());
 }
 
 Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
@@ -364,6 +365,7 @@ Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
   out->session = {message.session(), message.sequence(), message.acked_below()};
   VECTRON_ASSIGN_OR_RETURN(out->op, DecodeWriteOp(message.command()));
   out->max_mod_index = message.max_mod_index();
+  if (message.has_range()) out->range = DecodeRange(message.range());
   return OkStatus();
 }
 
@@ -513,6 +515,8 @@ void ToProto(const ShardStats& value, peer::ShardStats* out) {
   out->set_applied(value.applied.value());
   out->set_unindexed_payload_count(value.unindexed_payload_count);
   out->set_vector_bytes(value.vector_bytes);
+  out->set_searches_per_second(value.searches_per_second);
+  out->set_writes_per_second(value.writes_per_second);
 }
 
 Status FromProto(const peer::ShardStats& message, ShardStats* out) {
@@ -523,7 +527,9 @@ Status FromProto(const peer::ShardStats& message, ShardStats* out) {
           .store_bytes = message.store_bytes(),
           .applied = LogIndex(message.applied()),
           .unindexed_payload_count = message.unindexed_payload_count(),
-          .vector_bytes = message.vector_bytes()};
+          .vector_bytes = message.vector_bytes(),
+          .searches_per_second = message.searches_per_second(),
+          .writes_per_second = message.writes_per_second()};
   return OkStatus();
 }
 
@@ -714,6 +720,25 @@ Status FromProto(const peer::FileTransferResponse& message, FileTransferResponse
     out->files.push_back({file.path(), file.size_bytes(), file.sha256()});
   }
   out->data = message.data();
+  return OkStatus();
+}
+
+void ToProto(const FeedRequest& request, peer::FeedRequest* out) {
+  out->set_target(request.target.value());
+  out->set_batch(request.batch);
+}
+
+Status FromProto(const peer::FeedRequest& message, FeedRequest* out) {
+  *out = {ShardId(message.target()), message.batch()};
+  return OkStatus();
+}
+
+void ToProto(const FeedResponse& response, peer::FeedResponse* out) {
+  out->set_progress(response.progress);
+}
+
+Status FromProto(const peer::FeedResponse& message, FeedResponse* out) {
+  out->progress = message.progress();
   return OkStatus();
 }
 

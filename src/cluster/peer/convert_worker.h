@@ -33,6 +33,8 @@ VECTRON_DECLARE_PROTO(CompactResult, peer::CompactResult);
 // Copies a shard's files from or to a worker.
 VECTRON_DECLARE_PROTO(FileTransferRequest, peer::FileTransferRequest);
 VECTRON_DECLARE_PROTO(FileTransferResponse, peer::FileTransferResponse);
+VECTRON_DECLARE_PROTO(FeedRequest, peer::FeedRequest);
+VECTRON_DECLARE_PROTO(FeedResponse, peer::FeedResponse);
 VECTRON_DECLARE_PROTO(ShardStats, peer::ShardStats);
 
 }  // namespace vectron::cluster

@@ -18,6 +18,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Mark", &WorkerApi::AppendMarker);
   Add("Verify", &WorkerApi::Verify);
   Add("TransferFiles", &WorkerApi::TransferFiles);
+  Add("Feed", &WorkerApi::Feed);
 }
 
 template <typename Request, typename Response>

@@ -47,6 +47,10 @@ class WorkerStubs::Stub final : public WorkerApi {
   void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) override {
     CallCancellable("/vectron.peer.Worker/TransferFiles", request, std::move(done));
   }
+  void Feed(FeedRequest request, Callback<FeedResponse> done) override {
+    Call({.method = "/vectron.peer.Worker/Feed", .deadline = request.deadline}, request,
+         std::move(done));
+  }
 
  private:
   template <typename Request, typename Response>

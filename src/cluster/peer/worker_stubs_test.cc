@@ -65,6 +65,9 @@ class FakeWorker final : public WorkerApi {
     mark = request;
     done(mark_result);
   }
+  void Feed(FeedRequest, Callback<FeedResponse> done) override {
+    done(MakeError(Reason::kUnsupported, "there are no feeds"));
+  }
   void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) override {
     transfer = request;
     Respond(request.read, transfer_response, std::move(done));

@@ -118,6 +118,9 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(result);
   }
 
+  void Feed(cluster::FeedRequest, Callback<cluster::FeedResponse> done) override {
+    done(MakeError(Reason::kUnsupported, "there are no feeds"));
+  }
   void TransferFiles(cluster::FileTransferRequest,
                      Callback<cluster::FileTransferResponse> done) override {
     done(MakeError(Reason::kUnsupported, "the fake worker has no files"));
@@ -399,23 +402,18 @@ void FakeCluster::Split(const std::string& collection, ShardId id) {
     auto& infos = map.collections.at(collection).shards;
     const auto it =
         std::find_if(infos.begin(), infos.end(), [&](const auto& info) { return info.id == id; });
-    Shard& left = shards_.at(id);
-    const uint64_t middle = it->range.first + (it->range.last - it->range.first) / 2;
-    cluster::ShardInfo right_info = *it;
-    right_info.id = ShardId(next_id_++);
-    right_info.range.first = middle + 1;
-    it->range.last = middle;
-    ++it->epoch.version;
-    right_info.epoch = it->epoch;
-    Shard right = left;
-    right.info = right_info;
-    left.info = *it;
-    std::erase_if(left.state.points,
-                  [&](const auto& p) { return p.first.ShardingHash() > middle; });
-    std::erase_if(right.state.points,
-                  [&](const auto& p) { return p.first.ShardingHash() <= middle; });
-    infos.insert(it + 1, right_info);
-    shards_.emplace(right_info.id, std::move(right));
+    std::vector<cluster::ShardInfo> halves;
+    for (const HashRange& range : SplitHashRange(it->range, 2)) {
+      Shard half = shards_.at(id);
+      half.info.id = ShardId(next_id_++);
+      half.info.range = range;
+      std::erase_if(half.state.points,
+                    [&](const auto& point) { return !range.Contains(point.first.ShardingHash()); });
+      halves.push_back(half.info);
+      shards_.emplace(halves.back().id, std::move(half));
+    }
+    ++shards_.at(id).info.epoch.version;  // so that it rejects all requests
+    infos.insert(infos.erase(it), halves.begin(), halves.end());
   }
   Publish(std::move(map));
 }

@@ -107,7 +107,7 @@ v1::GroupStatus LocalStatus::DescribeGroup(
   size_t voters = 0;
   size_t live = 0;
   for (const cluster::ShardReplica& info : replicas) {
-    v1::GroupStatus::Replica* replica = placement::AddReplicaStatus(info, &out);
+    v1::GroupStatus::Replica* replica = placement::FillReplicaStatus(info, out.add_replicas());
     replica->set_live(!unreachable.contains(info.node));
     if (info.node == self_ && local_group.ok()) {
       replica->set_applied_index(local_group->applied.value());
@@ -162,6 +162,10 @@ cluster::ClusterStatus LocalStatus::Describe(
       *group = DescribeGroup(GroupOf(shard.id), shard.replicas, local_replicas, unreachable);
       placement::FillShardStatus(*collection, shard, group);
       group->set_replica_count(collection->config.replication_factor);
+      for (const cluster::ShardReplica& replica : shard.read_replicas) {
+        placement::FillReplicaStatus(replica, group->add_read_replicas())
+            ->set_live(!unreachable.contains(replica.node));
+      }
     }
   }
   return status;

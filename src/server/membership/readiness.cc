@@ -6,6 +6,7 @@
 #include <chrono>
 #include <utility>
 
+#include "model/resharding.h"
 #include "placement/scheduler.h"
 #include "vectron/v1/vectron.pb.h"
 
@@ -149,6 +150,7 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
   for (const Group& group : status.groups()) {
     const GroupId id = IdOf(group);
     if (recovering_.has_value() && !recovering_->contains(id)) continue;
+    if (group.is_resharding_target()) continue;
     const Voters voters = VotersOf(group, self_);
     // Do not wait for a group whose only voter is this node: that replica replays its log before
     // the node starts serving. If this node is not a voter, wait only if it could host a replica
@@ -221,7 +223,8 @@ Status ReadinessChecker::ProbeShards(const cluster::ClusterStatus& status) {
   const std::vector<Status> results = environment_.probe(probes);
   for (size_t i = 0; i < probes.size(); ++i) {
     const bool is_better = !last_good_probe_.has_value() || probes[i].node == self_;
-    if (results[i].ok() && is_better) last_good_probe_ = probes[i];
+    // A sealed shard has responded, and refers requests to its successors.
+    if ((results[i].ok() || IsSealed(results[i])) && is_better) last_good_probe_ = probes[i];
   }
   return last_good_probe_.has_value() ? OkStatus() : results.back();
 }

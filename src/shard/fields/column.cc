@@ -81,7 +81,8 @@ bool Column::AddValue(PayloadValue value, uint32_t version, GrowthGuard* guard) 
 bool Column::AddString(std::string_view text, uint32_t version, GrowthGuard* guard) {
   auto it = strings_.find(text);
   if (it == strings_.end()) {
-    if (!guard->Admit(2 * sizeof(String) + text.size())) return false;
+    // The factor covers the hash table and the first container of the bitmap.
+    if (!guard->Admit(3 * sizeof(String) + text.size())) return false;
     it = strings_.try_emplace(std::string(text)).first;
     string_bytes_ += text.size();
     strings_in_order_.push_back(&*it);

@@ -27,11 +27,17 @@ class GrowthGuard {
   bool Admit(size_t bytes) {
     if (!ChargeWork(work::kLookup)) return false;
     unmeasured_bytes_ += bytes;
+
+    admitted_bytes_ += bytes;
     if (memory_ == nullptr || unmeasured_bytes_ < kBytesPerMeasurement) return true;
     const uint64_t required_bytes = std::exchange(unmeasured_bytes_, 0);
     if (is_declared_) return memory_->Fits(required_bytes);
     return memory_->UsedBytes() + required_bytes < memory_->high_watermark_bytes() / 8 * 7;
   }
+  bool is_declared() const { return is_declared_; }
+  void set_is_declared(bool is_declared) { is_declared_ = is_declared; }
+  // An estimate of the column's size.
+  uint64_t admitted_bytes() const { return admitted_bytes_; }
 
  private:
   static constexpr size_t kBytesPerMeasurement = 256 << 10;
@@ -39,6 +45,8 @@ class GrowthGuard {
   const MemoryLimit* memory_ = nullptr;
   bool is_declared_ = false;
   size_t unmeasured_bytes_ = 0;
+
+  uint64_t admitted_bytes_ = 0;
 };
 
 }  // namespace vectron::shard

@@ -185,7 +185,8 @@ void PayloadIndexes::Declare(const Filter& filter) {
   for (const std::string& path : std::exchange(declared_, PathsOf(filter))) {
     if (!declared_.contains(path)) dropped.push_back(columns_.extract(path));
   }
-  for (auto& [path, column] : columns_) column.guard = {memory_, declared_.contains(path)};
+  for (auto& [path, column] : columns_) column.guard.set_is_declared(declared_.contains(path));
+  UpdateDeclaredBytes();
 }
 
 bool PayloadIndexes::IsDeclared(const Filter& filter) const {
@@ -311,6 +312,8 @@ void PayloadIndexes::FinishBuild(PendingColumns pending) {
   // Replaced columns stay in `pending`, which is destroyed after the lock is released.
   columns_.swap(pending.columns_);
   columns_.merge(pending.columns_);
+
+  UpdateDeclaredBytes();
   MarkOversized(pending.oversized_);
 }
 
@@ -324,7 +327,17 @@ void PayloadIndexes::Put(const PointId& id, std::string_view payload) {
   if (!value.ok()) return;
   std::vector<std::string> dropped;
   AddToColumns(*value, last_put_version_, &columns_, &dropped);
+
+  UpdateDeclaredBytes();
   MarkOversized(dropped);
+}
+
+void PayloadIndexes::UpdateDeclaredBytes() {
+  uint64_t bytes = 0;
+  for (const auto& [path, column] : columns_) {
+    if (column.guard.is_declared()) bytes += column.guard.admitted_bytes();
+  }
+  declared_bytes_.store(bytes, std::memory_order_relaxed);
 }
 
 void PayloadIndexes::Remove(const PointId& id) {

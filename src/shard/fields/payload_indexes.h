@@ -118,6 +118,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   void Declare(const Filter& filter);
   // Returns true if the declared fields are exactly those that `filter` uses.
   bool IsDeclared(const Filter& filter) const;
+  // An estimate of the memory of the declared fields' columns. The other columns are only a cache.
+  uint64_t declared_bytes() const { return declared_bytes_.load(std::memory_order_relaxed); }
   // Number of payloads read so far by the column build in progress.
   uint64_t scanned_count() const { return scanned_count_.load(std::memory_order_relaxed); }
   // Starts building the columns that `filter` and `path` need and that do not exist yet.
@@ -185,6 +187,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
                            std::vector<std::string>* dropped);
   // Requires an exclusive lock on `mutex_`.
   void MarkOversized(const std::vector<std::string>& paths);
+  // Call after `columns_` has changed. Requires `mutex_`.
+  void UpdateDeclaredBytes();
   // Allocates the point's next version number and hides its previous version.
   uint32_t NewVersion(const PointId& id);
   // Returns the point's version as of `view`, or 0 if it had none.
@@ -227,6 +231,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   StringSet declared_;
   StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
   mutable std::atomic<uint64_t> scanned_count_{0};
+
+  std::atomic<uint64_t> declared_bytes_{0};
   // For each vector field, the versions that have a vector in that field.
   std::vector<VersionSet> versions_with_vector_;
   // Maps each point id, even of a deleted point, to its latest version number. IdTable calls its

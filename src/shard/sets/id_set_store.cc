@@ -76,9 +76,14 @@ void RemoveFromHash(const PointHash& entry, StateHash* hash) {
 // Adds the writes for one id set change to a write batch.
 class IdSetWriter {
  public:
-  IdSetWriter(const storage::Database& database, LogIndex index, storage::WriteBatch* batch,
-              StateHash* hash)
-      : database_(database), reader_(&database), index_(index), batch_(*batch), hash_(*hash) {}
+  IdSetWriter(const storage::Database& database, LogIndex index, const IdScope& scope,
+              storage::WriteBatch* batch, StateHash* hash)
+      : database_(database),
+        reader_(&database),
+        index_(index),
+        scope_(scope),
+        batch_(*batch),
+        hash_(*hash) {}
 
   // Returns the number of ids changed. If the change is rejected, sets `rejection` and adds
   // nothing to the batch.
@@ -89,18 +94,24 @@ class IdSetWriter {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> before, reader_.Find(change.name));
     switch (change.kind) {
       case ChangeIdSet::Kind::kReplace:
-        return Replace(change, before, rejection);
+        if (!scope_) return Replace(change, before, rejection);
+        VECTRON_RETURN_IF_ERROR(SetScope(change.name, before, &change.ids).status());
+        return change.ids.size();
       case ChangeIdSet::Kind::kAdd:
       case ChangeIdSet::Kind::kRemove:
         if (before.has_value()) return AddOrRemoveIds(change, *before, rejection);
         *rejection = IdSetNotFound(change.name);
         return 0;
       case ChangeIdSet::Kind::kRename:
-        return Rename(change, before, rejection);
+        return scope_ ? RenameScope(change, before, rejection) : Rename(change, before, rejection);
       case ChangeIdSet::Kind::kDelete:
         if (!before.has_value()) return 0;
-        Drop(*before);
-        SetInfo(change.name, before, std::nullopt);
+        if (scope_) {
+          VECTRON_RETURN_IF_ERROR(SetScope(change.name, before, nullptr).status());
+        } else {
+          Drop(*before);
+          SetInfo(change.name, before, std::nullopt);
+        }
         return 1;
     }
     return Internal("unknown id set operation");
@@ -174,7 +185,7 @@ class IdSetWriter {
         if (found[i] != is_add) keys.push_back(std::move(batch[i]));
       }
     }
-    if (is_add) *rejection = CheckCount(before.count + keys.size());
+    if (is_add && !scope_) *rejection = CheckCount(before.count + keys.size());
     if (!rejection->ok() || keys.empty()) return 0;
     IdSetInfo after = before;
     after.revision = index_.value();
@@ -203,9 +214,46 @@ class IdSetWriter {
     return after.count;
   }
 
+  // Replaces the set's ids in the scope with `ids`, and returns those that it had. If `ids` is
+  // null, the set is deleted unless it has ids outside the scope.
+  StatusOr<std::vector<PointId>> SetScope(const std::string& name,
+                                          const std::optional<IdSetInfo>& before,
+                                          const std::vector<PointId>* ids) {
+    IdSetInfo after = before.value_or(IdSetInfo{.generation = index_.value()});
+    after.revision = index_.value();
+    after.renamed_from.clear();
+    std::vector<PointId> removed;
+    VECTRON_RETURN_IF_ERROR(reader_.ForEachId(after, std::nullopt, [&](PointId id) {
+      if (scope_(id)) removed.push_back(std::move(id));
+      return StatusOr<bool>(true);
+    }));
+    for (const PointId& id : removed) DeleteId(IdKey(after.generation, id), &after);
+    if (ids != nullptr) {
+      for (const PointId& id : *ids) PutId(IdKey(after.generation, id), &after);
+    }
+    SetInfo(name, before, ids != nullptr || after.count > 0 ? std::optional(after) : std::nullopt);
+    return removed;
+  }
+
+  StatusOr<uint64_t> RenameScope(const ChangeIdSet& change, const std::optional<IdSetInfo>& before,
+                                 Status* rejection) {
+    VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
+    std::vector<PointId> ids;
+    if (source.has_value()) {
+      VECTRON_ASSIGN_OR_RETURN(ids, SetScope(change.source, source, nullptr));
+    } else if (!before.has_value()) {
+      // If the new name exists, the rename in another scope has deleted the empty source.
+      *rejection = IdSetNotFound(change.source);
+      return 0;
+    }
+    VECTRON_RETURN_IF_ERROR(SetScope(change.name, before, &ids).status());
+    return ids.size();
+  }
+
   const storage::Database& database_;
   const IdSetReader reader_;
   const LogIndex index_;
+  const IdScope& scope_;
   storage::WriteBatch& batch_;
   StateHash& hash_;
 };
@@ -279,11 +327,12 @@ Status IdSetReader::AddToStateHash(const std::function<Status()>& check_cancelle
 }
 
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
-                        storage::WriteBatch* batch, StateHash* hash,
+                        const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
                         consensus::ApplyResult* result) {
   Status rejection;
-  VECTRON_ASSIGN_OR_RETURN(const uint64_t changed_count,
-                           IdSetWriter(database, index, batch, hash).Run(change, &rejection));
+  VECTRON_ASSIGN_OR_RETURN(
+      const uint64_t changed_count,
+      IdSetWriter(database, index, scope, batch, hash).Run(change, &rejection));
   *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
   return OkStatus();
 }

@@ -67,11 +67,16 @@ class IdSetReader final : public IdSetLookup {
   const storage::Snapshot* const snapshot_;
 };
 
+// Selects ids. A change with a scope leaves all other ids of its sets alone. That is needed where a
+// merge has put the ids of several shards into one set. Null selects all ids.
+using IdScope = std::function<bool(const PointId&)>;
+
 // Adds the change to `batch`, which must contain no other id set change, and updates `hash`. Sorts
 // and deduplicates the change's ids. Sets `result` to the response for the client, which may be a
-// rejection. Returns an error only if the database cannot be read.
+// rejection. Returns an error only if the database cannot be read. kIdSetIdsMax does not apply to a
+// change with a `scope`, so that it cannot stop a merge.
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
-                        storage::WriteBatch* batch, StateHash* hash,
+                        const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
                         consensus::ApplyResult* result);
 
 }  // namespace vectron::shard

@@ -137,8 +137,8 @@ StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& s
                                                  std::string_view collection) {
   std::vector<const Group*> shards;
   for (const Group& group : status.groups()) {
-    if (!cluster::IsPlacementGroup(group) && group.collection() == collection)
-      shards.push_back(&group);
+    if (cluster::IsPlacementGroup(group) || group.is_resharding_target()) continue;
+    if (group.collection() == collection) shards.push_back(&group);
   }
   if (shards.empty()) return CollectionNotFound(collection);
   std::string out;

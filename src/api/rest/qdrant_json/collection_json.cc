@@ -197,6 +197,12 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
   if (key == "replication_factor") {
     return ReadUint32(json, 1, kReplicationFactorMax, &request->config.replication_factor);
   }
+  if (IsOneOf(key, {"read_replicas", "read_replica_label"})) {
+    if (json->TryReadNull()) return OkStatus();
+    ReadReplicaConfig& config = request->config.read_replicas;
+    return key == "read_replicas" ? ReadReadReplicaCount(json, &config.count)
+                                  : json->ReadString(&config.label);
+  }
   if (key == "write_consistency_factor") {
     return ReadUint32(json, 1, kReplicationFactorMax, &request->write_consistency_factor);
   }
@@ -270,6 +276,13 @@ void WriteParams(const cluster::CollectionInfo& info, const Declared& shown, Jso
   json->Key("shard_number").Value(info.shards.size());
   json->Key("replication_factor").Value(info.config.replication_factor);
   json->Key("write_consistency_factor").Value(MajorityOf(info.config.replication_factor));
+  const ReadReplicaConfig& read_replicas = info.config.read_replicas;
+  if (read_replicas.count == ReadReplicaConfig::kAll) {
+    json->Key("read_replicas").Value("all");
+  } else if (read_replicas.count > 0) {
+    json->Key("read_replicas").Value(read_replicas.count);
+  }
+  if (!read_replicas.label.empty()) json->Key("read_replica_label").Value(read_replicas.label);
   WriteMessageFields(shown.params(), json);
   json->End('}');
 }

@@ -91,6 +91,12 @@ Status ReadParams(JsonReader* json, SettingsPatch* patch) {
       if (json->TryReadNull()) return OkStatus();
       return ReadUint32(json, 1, kReplicationFactorMax, &patch->replication_factor.emplace());
     }
+    if (IsOneOf(key, {"read_replicas", "read_replica_label"})) {
+      if (json->TryReadNull()) return OkStatus();
+      return key == "read_replicas"
+                 ? ReadReadReplicaCount(json, &patch->read_replica_count.emplace())
+                 : json->ReadString(&patch->read_replica_label.emplace());
+    }
     if (key == "write_consistency_factor") {
       return ReadUint32(json, 1, kReplicationFactorMax, &patch->write_consistency_factor);
     }
@@ -154,6 +160,15 @@ Status ReadSparseField(JsonReader* json, std::optional<bool>* idf_weighting,
   });
 }
 
+Status ReadReadReplicaCount(JsonReader* json, uint32_t* count) {
+  if (json->Peek() != JsonReader::Kind::kString)
+    return ReadUint32(json, 0, kReadReplicaCountMax, count);
+  std::string text;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+  *count = ReadReplicaConfig::kAll;
+  return text == "all" ? OkStatus() : json->Error("expected an integer or \"all\"");
+}
+
 Status ReadObjectText(JsonReader* json, std::string* text) {
   if (json->TryReadNull()) return OkStatus();
   if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
@@ -214,6 +229,10 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
     vector.idf_weighting = change->second.value_or(vector.idf_weighting);
   }
   config->replication_factor = patch.replication_factor.value_or(config->replication_factor);
+  if (patch.replication_factor.has_value()) config->is_replication_provisional = false;
+  ReadReplicaConfig& read_replicas = config->read_replicas;
+  read_replicas = {patch.read_replica_count.value_or(read_replicas.count),
+                   patch.read_replica_label.value_or(read_replicas.label)};
   VECTRON_RETURN_IF_ERROR(
       CheckWriteConsistency(patch.write_consistency_factor, config->replication_factor));
   cluster::CollectionAttributes& attributes = settings->attributes;

@@ -22,6 +22,8 @@ struct SettingsPatch {
   std::map<std::string, std::optional<bool>> idf_weighting;  // For each sparse field among them.
   std::map<std::string, std::string> models;  // By dense field. Empty removes the field's model.
   std::optional<uint32_t> replication_factor;
+  std::optional<uint32_t> read_replica_count;
+  std::optional<std::string> read_replica_label;
   uint32_t write_consistency_factor = 1;
   // JSON objects that are merged key by key, or empty. A null value removes a metadata key.
   std::string metadata;
@@ -52,6 +54,9 @@ Status ReadSparseModifier(JsonReader* json, std::optional<bool>* idf_weighting);
 Status ReadObjectText(JsonReader* json, std::string* text);
 // Merges a JSON object or null into `mode`. Errors: those of MergeStrictMode.
 Status ReadStrictMode(JsonReader* json, model::StrictMode* mode);
+
+// Reads a number or "all".
+Status ReadReadReplicaCount(JsonReader* json, uint32_t* count);
 
 constexpr uint32_t MajorityOf(uint32_t replicas) { return replicas / 2 + 1; }
 // Returns UNSUPPORTED if `write_consistency_factor` exceeds a majority of the replicas.

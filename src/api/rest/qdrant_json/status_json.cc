@@ -2,6 +2,7 @@
 
 #include <cstdint>
 
+#include "cluster/placement_api.h"
 #include "model/payload/json_writer.h"
 #include "vectron/v1/vectron.pb.h"
 
@@ -30,6 +31,19 @@ void WriteNodeStatus(const v1::WorkerStatus& node, JsonWriter* json) {
   json->Key("store_bytes").Value(store_bytes).End('}');
 }
 
+void WriteReplicas(const google::protobuf::RepeatedPtrField<v1::GroupStatus::Replica>& replicas,
+                   JsonWriter* json) {
+  json->Begin('[');
+  for (const v1::GroupStatus::Replica& replica : replicas) {
+    json->Begin('{').Key("node_id").Value(replica.node_id());
+    json->Key("state").Value(MembershipName(replica.state())).Key("live").Value(replica.live());
+    json->Key("lag").Value(replica.lag()).Key("point_count").Value(replica.point_count());
+    if (!replica.failure().empty()) json->Key("failure").Value(replica.failure());
+    json->End('}');
+  }
+  json->End(']');
+}
+
 void WriteGroupStatus(const v1::GroupStatus& group, JsonWriter* json) {
   json->Begin('{');
   if (!cluster::IsPlacementGroup(group)) {
@@ -37,15 +51,11 @@ void WriteGroupStatus(const v1::GroupStatus& group, JsonWriter* json) {
   }
   if (group.has_leader_node_id()) json->Key("leader_node_id").Value(group.leader_node_id());
   if (!group.blocked_reason().empty()) json->Key("blocked_reason").Value(group.blocked_reason());
-  json->Key("replica_count").Value(group.replica_count()).Key("replicas").Begin('[');
-  for (const v1::GroupStatus::Replica& replica : group.replicas()) {
-    json->Begin('{').Key("node_id").Value(replica.node_id());
-    json->Key("state").Value(MembershipName(replica.state())).Key("live").Value(replica.live());
-    json->Key("lag").Value(replica.lag()).Key("point_count").Value(replica.point_count());
-    if (!replica.failure().empty()) json->Key("failure").Value(replica.failure());
-    json->End('}');
-  }
-  json->End(']').End('}');
+  if (group.is_resharding_target()) json->Key("is_resharding_target").Value(true);
+  json->Key("replica_count").Value(group.replica_count());
+  WriteReplicas(group.replicas(), &json->Key("replicas"));
+  WriteReplicas(group.read_replicas(), &json->Key("read_replicas"));
+  json->End('}');
 }
 
 }  // namespace
@@ -62,7 +72,9 @@ std::string WriteClusterStatus(const cluster::ClusterStatus& status, NodeId self
   }
   json.End(']').Key("groups").Begin('[');
   for (const v1::GroupStatus& group : status.groups()) WriteGroupStatus(group, &json);
-  json.End(']').End('}');
+  json.End(']');
+  cluster::WriteReshardingsAndAdvice(status, &json);
+  json.End('}');
   return out;
 }
 

@@ -144,6 +144,11 @@ class RandomFiller {
     FillFields(info);
     if (info->shards.empty()) Fill(&info->shards.emplace_back());
     for (cluster::ShardInfo& shard : info->shards) shard.collection = info->id;
+    if (!info->resharding.has_value()) return;
+    info->resharding->sources = {info->shards.back().id};
+    auto& targets = info->resharding->targets;
+    if (targets.empty()) Fill(&targets.emplace_back());
+    for (cluster::ShardInfo& target : targets) target.collection = info->id;
   }
   void Fill(cluster::ClusterMap* map) {
     FillFields(map);

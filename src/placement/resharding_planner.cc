@@ -1,0 +1,412 @@
+#include "placement/resharding_planner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "model/resharding.h"
+
+namespace vectron::placement {
+namespace {
+
+using Group = ClusterView::Group;
+using Groups = std::span<const Group>;
+using Replica = ClusterView::Replica;
+using Step = AdvanceResharding::Step;
+
+// Each feed scans its whole source, so one resharding gives a source at most this many targets.
+constexpr size_t kTargetsPerSourceMax = 8;
+constexpr double kMergedFullnessMax = 0.25;
+// How far above its sources' logs a target's log starts. A resharding starts again if a source uses
+// up half of this.
+constexpr uint64_t kStartIndexMargin = uint64_t{1} << 30;
+// A target with this many unindexed vectors, beyond those of its sources, is still slow to search.
+constexpr uint64_t kUnindexedCountMax = 1'000;
+
+// The size of the shards together, as a fraction of the size at which a shard splits.
+double FullnessOf(const ClusterView& view, Groups shards) {
+  const Footprint max = ShardSizeMax(view);
+  Footprint sum;
+  for (const Group& shard : shards) sum += shard.footprint;
+  return std::max(static_cast<double>(sum.memory_bytes) / static_cast<double>(max.memory_bytes),
+                  static_cast<double>(sum.disk_bytes) / static_cast<double>(max.disk_bytes));
+}
+
+// Returns the collection's shards. The view lists them in order, followed by the targets.
+Groups ShardsOf(const ClusterView& view, const cluster::CollectionInfo& collection) {
+  return {view.Find(GroupOf(collection.shards.front().id)), collection.shards.size()};
+}
+
+HashRange RangeOf(Groups shards) {
+  return {shards.front().shard->range.first, shards.back().shard->range.last};
+}
+
+// A resharding that should happen.
+struct Wish {
+  Groups sources;
+  std::vector<HashRange> ranges;
+  bool is_optional = false;  // If it has to wait, that is not worth reporting.
+};
+
+// Returns the first step toward `count` equal shards: the fewest adjacent shards whose outer bounds
+// are right, and whose inner ones are not.
+std::optional<Wish> StepToward(Groups shards, uint32_t count) {
+  const std::vector<HashRange> goal = SplitHashSpace(count);
+  auto source = shards.begin();
+  auto range = goal.begin();
+  for (; range != goal.end() && source->shard->range == *range; ++range) ++source;
+  if (range == goal.end()) return std::nullopt;
+  auto last_source = source;
+  auto last_range = range;
+  while (last_source->shard->range.last != last_range->last) {
+    last_source->shard->range.last < last_range->last ? void(++last_source) : void(++last_range);
+  }
+  Wish wish{{source, last_source + 1}, {}};
+  const std::span<const HashRange> ranges(range, last_range + 1);
+  const size_t target_count = std::min(ranges.size(), kTargetsPerSourceMax * wish.sources.size());
+  for (size_t i = 0; i < target_count; ++i) {
+    wish.ranges.push_back({ranges[ranges.size() * i / target_count].first,
+                           ranges[ranges.size() * (i + 1) / target_count - 1].last});
+  }
+  return wish;
+}
+
+class CollectionPlanner {
+ public:
+  CollectionPlanner(const ClusterView& view, Groups shards, const std::set<GroupId>& changing,
+                    NodeSelector* selector, Plan* plan)
+      : view_(view),
+        collection_(*shards.front().collection),
+        shards_(shards),
+        changing_(changing),
+        selector_(*selector),
+        plan_(*plan) {}
+
+  // Takes the next step of the resharding in progress.
+  void Advance() {
+    const cluster::Resharding& resharding = *collection_.resharding;
+    const Groups sources(view_.Find(GroupOf(resharding.sources.front())),
+                         resharding.sources.size());
+    const Groups targets(shards_.data() + shards_.size(), resharding.targets.size());
+    v1::ReshardingStatus& status = AddStatus(sources);
+    status.set_stage(resharding.is_switching ? v1::ReshardingStatus::STAGE_SWITCHING
+                                             : v1::ReshardingStatus::STAGE_COPYING);
+    for (const Group& target : targets) status.add_target_shard_ids(target.group.value());
+    const bool have_leaders = std::all_of(targets.begin(), targets.end(), [](const Group& target) {
+      return target.leader.has_value();
+    });
+    for (const Group& source : sources) {
+      const cluster::FeedReport feed = FeedOf(source);
+      status.set_copied_point_count(
+          std::min(status.point_count(), status.copied_point_count() + feed.scanned_count));
+      if (!feed.error.empty() && have_leaders) {
+        status.set_blocked_reason(
+            fmt::format("shard {} cannot copy its points: {}", source.group.value(), feed.error));
+      }
+    }
+    for (const Groups groups : {sources, targets}) {
+      for (const Group& group : groups) {
+        // With all its replicas, a group only needs time to elect one.
+        if (group.leader.has_value() || group.live_voter_count() == group.replicas.size()) continue;
+        status.set_blocked_reason(fmt::format("shard {} has no leader", group.group.value()));
+      }
+    }
+    if (const std::optional<Step> step = NextStep(sources, targets)) {
+      plan_.update.advanced.push_back(
+          {collection_.config.name, resharding.targets.front().id, *step});
+    }
+  }
+
+  // Begins a resharding if the collection needs one. If `may_begin` is false, only reports it.
+  void Begin(bool may_begin) {
+    const std::optional<Wish> wish = NextWish();
+    if (!wish.has_value()) return;
+    std::string reason = may_begin ? WhyNotReady(wish->sources) : "other collections go first";
+    if (reason.empty()) reason = Place(*wish);
+    if (wish->is_optional && !reason.empty()) return;
+    v1::ReshardingStatus& status = AddStatus(wish->sources);
+    status.set_stage(v1::ReshardingStatus::STAGE_WAITING);
+    status.set_blocked_reason(reason);
+  }
+
+ private:
+  v1::ReshardingStatus& AddStatus(Groups sources) {
+    v1::ReshardingStatus& status = plan_.reshardings.emplace_back();
+    status.set_collection(collection_.config.name);
+    status.set_requested_shard_count(collection_.requested_shard_count);
+    for (const Group& source : sources) {
+      status.add_source_shard_ids(source.group.value());
+      if (const cluster::ReplicaReport* report = source.leader_report())
+        status.set_point_count(status.point_count() + report->stats.point_count);
+    }
+    return status;
+  }
+
+  cluster::FeedReport FeedOf(const Group& source) const {
+    const cluster::ReplicaReport* report = source.leader_report();
+    return report != nullptr && collection_.IsTarget(report->feed.first_target)
+               ? report->feed
+               : cluster::FeedReport();
+  }
+
+  static bool AnyReplicaReports(const Group& group, bool cluster::ReplicaReport::*flag) {
+    return std::any_of(group.replicas.begin(), group.replicas.end(),
+                       [flag](const Replica& replica) {
+                         return replica.report != nullptr && replica.report->*flag;
+                       });
+  }
+
+  std::optional<Step> NextStep(Groups sources, Groups targets) const {
+    const auto any = [](Groups groups, const auto& is) {
+      return std::any_of(groups.begin(), groups.end(), is);
+    };
+    if (collection_.resharding->is_switching) {
+      const bool is_filling = any(targets, [](const Group& target) {
+        return !AnyReplicaReports(target, &cluster::ReplicaReport::is_filled);
+      });
+      return is_filling ? std::nullopt : std::optional(Step::kPublish);
+    }
+    // An unsafe recovery of the placement group can lose the decision to switch.
+    if (any(sources, [](const Group& source) {
+          return AnyReplicaReports(source, &cluster::ReplicaReport::is_sealed);
+        })) {
+      return Step::kSwitch;
+    }
+    if (any(sources, [](const Group& source) { return !source.leader.has_value(); })) {
+      return std::nullopt;
+    }
+    const uint64_t index_max = targets.front().shard->start_index.value() - kStartIndexMargin / 2;
+    if (any(targets, [&](const Group& target) { return MustGiveUp(target); }) ||
+        any(sources, [&](const Group& source) {
+          return FeedOf(source).is_broken || source.leader->applied.value() > index_max;
+        })) {
+      return Step::kAbort;
+    }
+    uint64_t unindexed_max = kUnindexedCountMax;
+    for (const Group& source : sources) {
+      if (!FeedOf(source).has_caught_up) return std::nullopt;
+      unindexed_max += source.leader_report()->stats.unindexed_vector_count;
+    }
+    if (any(targets, [&](const Group& target) { return !CanTakeOver(target, unindexed_max); })) {
+      return std::nullopt;
+    }
+    return Step::kSwitch;
+  }
+
+  // Whether the target has lost its quorum, or takes what clients need on one of its nodes.
+  bool MustGiveUp(const Group& target) const {
+    const auto is_short_of_room = [&](const Replica& replica) {
+      const cluster::NodeResources& resources = view_.nodes()[replica.node].resources;
+      return replica.live && resources.memory_capacity_bytes > 0 &&
+             (resources.disk_free_bytes == 0 || resources.is_short_of_memory());
+    };
+    return !target.has_quorum_after_change() ||
+           std::any_of(target.replicas.begin(), target.replicas.end(), is_short_of_room);
+  }
+
+  static bool CanTakeOver(const Group& target, uint64_t unindexed_max) {
+    if (!target.leader.has_value() || target.is_changing()) return false;
+    return std::all_of(target.replicas.begin(), target.replicas.end(), [&](const Replica& replica) {
+      return !replica.live || (target.IsReadyToServe(replica) &&
+                               replica.report->stats.unindexed_vector_count <= unindexed_max);
+    });
+  }
+
+  std::optional<Wish> NextWish() const {
+    const uint32_t minimum = collection_.config.shard_count;
+    if (collection_.requested_shard_count != 0) {
+      return StepToward(shards_, collection_.requested_shard_count);
+    }
+    // A restore installs its files in the shards that it has created.
+    if (IsStagingName(collection_.config.name)) return std::nullopt;
+    if (shards_.size() < minimum) return StepToward(shards_, minimum);
+    if (view_.typical_memory_bytes() == 0) return std::nullopt;
+    const std::optional<Wish> split = NextSplit();
+    return split.has_value() ? split : NextMerge();
+  }
+
+  std::optional<Wish> NextSplit() const {
+    const auto fullness = [&](const Group& shard) { return FullnessOf(view_, {&shard, 1}); };
+    const Group& largest = *std::max_element(
+        shards_.begin(), shards_.end(),
+        [&](const Group& a, const Group& b) { return fullness(a) < fullness(b); });
+    const size_t count = std::min({static_cast<size_t>(std::lround(2 * fullness(largest))),
+                                   kTargetsPerSourceMax, kShardCountMax + 1 - shards_.size()});
+    // The index of one point can be too large, for example with a huge multivector.
+    const cluster::ReplicaReport* report = largest.leader_report();
+    if (fullness(largest) <= 1 || count < 2 || report == nullptr ||
+        report->stats.point_count < count) {
+      return std::nullopt;
+    }
+    return Wish{{&largest, 1}, SplitHashRange(largest.shard->range, static_cast<uint32_t>(count))};
+  }
+
+  // A merge never crosses a bound of the minimum's equal shards, so it ends at those.
+  std::optional<Wish> NextMerge() const {
+    if (shards_.size() == collection_.config.shard_count) return std::nullopt;
+    const std::vector<HashRange> limits = SplitHashSpace(collection_.config.shard_count);
+    for (size_t first = 0; first < shards_.size(); ++first) {
+      const uint64_t start = shards_[first].shard->range.first;
+      const HashRange& limit =
+          *std::partition_point(limits.begin(), limits.end(),
+                                [start](const HashRange& range) { return range.last < start; });
+      const auto can_merge = [&](size_t count) {
+        if (first + count > shards_.size()) return false;
+        const Groups sources = shards_.subspan(first, count);
+        return RangeOf(sources).last <= limit.last && HasKnownSize(sources.back()) &&
+               shards_.size() - count + 1 >= collection_.config.shard_count &&
+               FullnessOf(view_, sources) < kMergedFullnessMax;
+      };
+      size_t count = 0;
+      while (can_merge(count + 1)) ++count;
+      if (count < 2) continue;
+      const Groups sources = shards_.subspan(first, count);
+      return Wish{sources, {RangeOf(sources)}, /*is_optional=*/true};
+    }
+    return std::nullopt;
+  }
+
+  // A replica that is replaying its log looks small, and a new placement leader may not have heard
+  // from all workers yet.
+  bool HasKnownSize(const Group& shard) const {
+    return shard.leader.has_value() && shard.leader_report()->is_warm &&
+           view_.nodes()[shard.replicas[shard.leader->replica].node].stable;
+  }
+
+  std::string WhyNotReady(Groups sources) const {
+    if (collection_.pending_change_scope != FenceScope::kNone) return "the collection is changing";
+    for (const Group& source : sources) {
+      const uint64_t id = source.group.value();
+      if (!source.leader.has_value()) return fmt::format("shard {} has no leader", id);
+      if (changing_.contains(source.group)) {
+        return fmt::format("the replicas of shard {} are changing", id);
+      }
+      if (source.leader_report()->fence_version < collection_.fence_version()) {
+        return "the collection is changing";
+      }
+    }
+    return "";
+  }
+
+  // Chooses nodes for the targets, and begins. Returns why that is impossible, or "".
+  std::string Place(const Wish& wish) {
+    BeginResharding begin{.collection = collection_.config.name,
+                          .fence_version = collection_.fence_version(),
+                          .requested_shard_count = collection_.requested_shard_count,
+                          .sources = {},
+                          .ranges = wish.ranges,
+                          .placements = {},
+                          .start_index = {}};
+    Footprint total;
+    size_t replica_count = 0;
+    for (const Group& source : wish.sources) {
+      begin.sources.push_back(source.shard->id);
+      begin.start_index =
+          std::max(begin.start_index, LogIndex(source.leader->applied.value() + kStartIndexMargin));
+      total += source.footprint;
+      replica_count = std::max(replica_count, source.replicas.size());
+    }
+    replica_count = std::min<size_t>(replica_count, collection_.config.replication_factor);
+
+    NodeSelector selector = selector_;  // Kept only if all targets fit.
+    for (const Group& source : wish.sources) {
+      for (const Replica& replica : source.replicas) selector.OnRemoved(source, replica.node);
+    }
+    std::vector<size_t> leader_counts;
+    for (const ClusterView::Node& node : view_.nodes()) leader_counts.push_back(node.leader_count);
+    for (const HashRange& range : wish.ranges) {
+      Group target;
+      target.collection = &collection_;
+      const size_t worker_count = selector.CountCandidates(target);
+      if (worker_count < replica_count) {
+        return fmt::format("the new shards need {} healthy {} with room, and the cluster has {}",
+                           replica_count, replica_count == 1 ? "worker" : "workers", worker_count);
+      }
+      target.footprint = total.Times(range.Fraction() / RangeOf(wish.sources).Fraction());
+      std::vector<size_t> nodes;
+      while (nodes.size() < replica_count) {
+        const std::optional<size_t> node = selector.Select(
+            target, nodes, [&](size_t index) { return !view_.nodes()[index].was_short_of_memory; });
+        if (!node.has_value()) {
+          return fmt::format(
+              "the workers have no room for the new shards, which need {} MiB of memory and {} MiB "
+              "of disk for each copy: add workers, or delete data",
+              (total.memory_bytes >> 20) + 1, (total.disk_bytes >> 20) + 1);
+        }
+        nodes.push_back(*node);
+      }
+      begin.placements.push_back(WithLeaderFirst(view_, nodes, &leader_counts));
+    }
+    selector_ = selector;
+    plan_.update.begun.push_back(std::move(begin));
+    return "";
+  }
+
+  const ClusterView& view_;
+  const cluster::CollectionInfo& collection_;
+  const Groups shards_;
+  const std::set<GroupId>& changing_;
+  NodeSelector& selector_;
+  Plan& plan_;
+};
+
+}  // namespace
+
+void PlanReshardings(const ClusterView& view, size_t count_max, const std::set<GroupId>& changing,
+                     NodeSelector* selector, Plan* plan) {
+  size_t running_count = 0;
+  for (const auto& [name, collection] : view.catalog().collections) {
+    running_count += collection.resharding.has_value() ? 1 : 0;
+  }
+  for (const Group& group : view.groups()) {
+    if (group.is_placement() || group.shard != &group.collection->shards.front()) continue;
+    CollectionPlanner planner(view, {&group, group.collection->shards.size()}, changing, selector,
+                              plan);
+    if (group.collection->resharding.has_value()) {
+      planner.Advance();
+    } else {
+      planner.Begin(running_count + plan->update.begun.size() < count_max);
+    }
+  }
+}
+
+Footprint ShardSizeMax(const ClusterView& view) {
+  constexpr uint64_t kProcessBytes = 96 << 20;  // What a node uses without data.
+  constexpr uint64_t kMemoryBytesMin = 16 << 20;
+  // Larger shards would take too long to move, repair or back up.
+  constexpr uint64_t kMemoryBytesMax = uint64_t{16} << 30;
+  constexpr uint64_t kDiskBytesMax = uint64_t{64} << 30;
+  const uint64_t capacity = view.typical_memory_bytes();
+  if (capacity == 0) return {kMemoryBytesMax, kDiskBytesMax};
+  const uint64_t usable_bytes = capacity - std::min(capacity, kProcessBytes);
+  return {std::clamp(usable_bytes / 4, kMemoryBytesMin, kMemoryBytesMax), kDiskBytesMax};
+}
+
+Status CheckShardCountFits(const ClusterView& view, const cluster::CollectionInfo& collection,
+                           uint32_t shard_count) {
+  // An empty replica takes up to 1 MiB. They must leave the room to merge them again.
+  uint64_t capacity_bytes = 0;
+  for (const ClusterView::Node& node : view.nodes()) {
+    if (node.IsEligible(/*for_placement=*/false))
+      capacity_bytes += node.resources.memory_capacity_bytes;
+  }
+  const uint64_t count_max = (capacity_bytes >> 20) / 4 / collection.shards.front().replicas.size();
+  if (capacity_bytes > 0 && shard_count > std::max<uint64_t>(count_max, collection.shards.size())) {
+    return InvalidArgument(fmt::format("the workers have memory for at most {} shards", count_max));
+  }
+  const double fullness = FullnessOf(view, ShardsOf(view, collection));
+  if (shard_count == 0 || shard_count >= fullness || shard_count >= collection.shards.size()) {
+    return OkStatus();
+  }
+  return InvalidArgument(
+      fmt::format("the collection needs at least {} shards on workers with this much memory",
+                  std::ceil(fullness)));
+}
+
+}  // namespace vectron::placement
