@@ -242,6 +242,17 @@ def test_move_and_drain_need_confirmation(page, cluster, create_collection):
     expect(button(page, f"Drain node {target}")).to_be_visible()
 
 
+def test_the_shard_map_shows_read_replicas_and_splits(page, cluster, create_collection):
+    points = [{"id": 1, "vector": [0, 0]}]
+    create_collection("growing", points, replication_factor=1, read_replicas="all")
+    page.goto("/dashboard")
+    row = shard_row(page, shards_of(cluster, "growing")[0])
+    expect(row.get_by_text("Read replica")).to_have_count(2)
+    cluster.nodes[0].call("PUT", "/collections/growing/reshard", {"shard_number": 2})
+    expect(page.get_by_role("row").filter(has_text="growing / shard")).to_have_count(2)
+    expect(row).to_have_count(0)
+
+
 def test_the_shard_map_shows_a_failover(page, cluster, shirts):
     shard = shards_of(cluster, "shirts")[0]
     victim_id = shard["leader_node_id"]

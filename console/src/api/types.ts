@@ -80,6 +80,19 @@ export interface RaftGroup {
   replica_count: number;
   blocked_reason?: string;
   replicas: Replica[];
+  read_replicas: Replica[];
+  is_resharding_target?: true;
+}
+
+/** A split or a merge. */
+export interface Resharding {
+  collection: string;
+  stage: "waiting" | "copying" | "switching";
+  source_shard_ids: number[];
+  target_shard_ids: number[];
+  point_count: number;
+  copied_point_count: number;
+  blocked_reason?: string;
 }
 
 export interface ClusterStatus {
@@ -87,6 +100,9 @@ export interface ClusterStatus {
   placement_error?: string;
   nodes: ClusterNode[];
   groups: RaftGroup[];
+
+  reshardings: Resharding[];
+  advice: string[];
 }
 
 /** The properties of components that show one collection. */

@@ -10,6 +10,7 @@ import { QueryResult } from "../components/states";
 import { plural } from "../format";
 import { CONDITION_COLORS, conditionOf, describeChanges } from "./health";
 import { NodeMetrics } from "./NodeMetrics";
+import { Reshardings } from "./Reshardings";
 import { ShardMap } from "./ShardMap";
 
 const EVENTS_MAX = 12;
@@ -90,7 +91,13 @@ export function ClusterPage() {
                 {status.placement_error}. The shard map shows only this node's local view.
               </Alert>
             )}
+            {status.advice.map((text) => (
+              <Alert key={text} color="blue" title="Some workers are idle">
+                {text}
+              </Alert>
+            ))}
             <NodeMetrics nodeId={status.node_id} />
+            <Reshardings reshardings={status.reshardings} />
             <ShardMap status={status} />
             <Events status={status} />
           </>

@@ -59,16 +59,18 @@ function NodeHeader({ node, isSelf }: { node: ClusterNode; isSelf: boolean }) {
 
 function ReplicaCell(props: { group: RaftGroup; nodeId: number; nodes: ClusterNode[] }) {
   const { group, nodeId, nodes } = props;
-  const replica = replicaOn(group, nodeId);
+  const voter = replicaOn(group, nodeId);
+  const replica = voter ?? group.read_replicas.find(({ node_id }) => node_id === nodeId);
   if (!replica) return <Table.Td />;
   let look = { role: "Follower", variant: "light", color: "indigo" };
+  if (!voter) look = { ...look, role: "Read replica", variant: "outline" };
   if (!replica.live) look = { ...look, role: replica.failure ? "Failed" : "Down", color: "red" };
   else if (replica.state === "joining") look = { ...look, role: "Joining", color: "cyan" };
   else if (replica.state === "leaving") look = { ...look, role: "Leaving", color: "orange" };
   else if (group.leader_node_id === nodeId) look = { ...look, role: "Leader", variant: "filled" };
   const { role, ...style } = look;
   const cell = { ...style, size: "xs", fullWidth: true, justify: "space-between" };
-  if (!group.collection) {
+  if (!group.collection || !voter || group.is_resharding_target) {
     return (
       <Table.Td>
         <Button {...cell} component="div" style={{ pointerEvents: "none" }}>
@@ -105,6 +107,7 @@ function GroupRow({ group, nodes }: { group: RaftGroup; nodes: ClusterNode[] }) 
     <Table.Tr>
       <Table.Th scope="row" fw={500}>
         {groupName(group)}
+        {group.is_resharding_target && " (new)"}
       </Table.Th>
       {nodes.map(({ node_id }) => (
         <ReplicaCell key={node_id} group={group} nodeId={node_id} nodes={nodes} />

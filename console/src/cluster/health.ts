@@ -14,11 +14,12 @@ export const CONDITION_COLORS = {
 export type Condition = keyof typeof CONDITION_COLORS;
 
 export function conditionOf(group: RaftGroup): Condition {
-  const { replicas } = group;
+  const replicas = [...group.replicas, ...group.read_replicas];
   if (group.leader_node_id === undefined) return "no leader";
   if (replicas.some(({ live }) => !live)) return "degraded";
   if (group.blocked_reason) return "waiting";
-  const hasWrongSize = group.collection && replicas.length !== group.replica_count;
+  if (group.is_resharding_target) return "changing";
+  const hasWrongSize = group.collection && group.replicas.length !== group.replica_count;
   return hasWrongSize || replicas.some(({ state }) => state !== "member") ? "changing" : "healthy";
 }
 
@@ -34,6 +35,7 @@ export function describeChanges(before: ClusterStatus, after: ClusterStatus): st
     const old = oldGroups.get(group.shard_id);
     if (!old) continue;
     const report = (text: string) => changes.push(`${groupName(group)}: ${text}`);
+    if (old.is_resharding_target && !group.is_resharding_target) report("took over its points");
     const leader = group.leader_node_id;
     if (leader !== old.leader_node_id) {
       report(leader === undefined ? "lost its leader" : `node ${leader} became the leader`);

@@ -27,7 +27,7 @@ export function CreateCollection() {
         />
       </Group>
       <Group grow>
-        <TextInput {...count} name="shards" label="Shards" placeholder="One per worker" />
+        <TextInput {...count} name="shards" label="Shards" placeholder="Automatic" />
         <TextInput {...count} name="replicas" label="Replicas" placeholder="Server default" />
       </Group>
     </ActionForm>
