@@ -220,6 +220,28 @@ class Faults:
             time.sleep(1)
         return self.kill()
 
+    def kill_while_resharding(self):
+        self._reshard()
+        return self.kill()
+
+    def partition_while_resharding(self):
+        self._reshard()
+        return self.partition()
+
+    def _reshard(self):
+        for name in (workload.COLLECTION, Ledger.NAME):
+            body = {"shard_number": self._rng.choice([1, 2, 4, 5])}
+            request(self._target, "PUT", f"/collections/{name}/reshard", body)
+        time.sleep(self._rng.uniform(0, 1.5))
+
+    def kill_read_replica(self):
+        """Needs five nodes to have one, because three are voters."""
+        params = {"replication_factor": 3, "read_replicas": "all"}
+        request(self._target, "PATCH", f"/collections/{workload.COLLECTION}", {"params": params})
+        time.sleep(self._rng.uniform(0, 5))
+        self._target.kill9()
+        return self._others
+
     def expensive_requests(self):
         expensive_requests.load(self._target, shard_number=2)
         requests = expensive_requests.unfiltered(self._rng) + expensive_requests.filtered(self._rng)

@@ -281,6 +281,65 @@ def _has(point, color):
     return point is not None and point["payload"].get("color") == color
 
 
+class IdSets:
+    """Creates, changes and reads id sets of the Documents collection. Has a single client."""
+
+    PATH = f"{Documents.PATH}/id-sets"
+
+    def __init__(self, cluster):
+        self._cluster = cluster
+        self._rng = cluster.world.rng
+        self._ids = itertools.count()
+        # By name and id: whether the id is in the set, or None after a write with an unknown outcome.
+        self._sets = {}
+        self.operations = [self._create, self._add, self._add, self._remove, self._read]
+
+    def read_all(self, node):
+        return all(self._read(node, name) for name in self._sets)
+
+    def _create(self, node):
+        name, ids = f"set-{next(self._ids)}", self._new_ids()
+        response = self._cluster.request(node, "PUT", f"{self.PATH}/{name}", {"ids": ids})
+        if response.status == 200:
+            self._sets[name] = dict.fromkeys(ids, True)
+        return response.status == 200
+
+    def _add(self, node):
+        return self._change(node, "add", lambda _: self._new_ids())
+
+    def _remove(self, node):
+        return self._change(node, "remove", lambda ids: [i for i in ids if ids[i]][:2])
+
+    def _new_ids(self):
+        return list(itertools.islice(self._ids, 4))
+
+    def _change(self, node, action, choose):
+        if not self._sets:
+            self._create(node)
+            return False
+        name = self._rng.choice(list(self._sets))
+        ids = choose(self._sets[name])
+        response = self._cluster.request(node, "POST", f"{self.PATH}/{name}/{action}", {"ids": ids})
+        if response.status == 200:
+            self._sets[name] |= dict.fromkeys(ids, action == "add")
+        elif may_have_applied(response):
+            self._sets[name] |= dict.fromkeys(ids)
+        return response.status == 200
+
+    def _read(self, node, name=None):
+        if not self._sets:
+            return self._create(node)
+        name = name or self._rng.choice(list(self._sets))
+        response = self._cluster.request(node, "POST", f"{self.PATH}/{name}/scroll", {"limit": 999})
+        if response.status in (200, 404):
+            found = response.body["result"]["ids"] if response.status == 200 else []
+            expected = self._sets[name]
+            certain = [i for i in found if expected.get(i, False) is not None]
+            if certain != [i for i in sorted(expected) if expected[i]]:
+                raise Failure(f"the id set {name} has {found}, but its writes were {expected}")
+        return response.status == 200
+
+
 class Metadata(MetadataWorkload):
     """The metadata clients of the tests with real time. They add to `history`."""
 

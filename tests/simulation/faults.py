@@ -164,6 +164,19 @@ class Faults:
         factor = self._rng.randint(3, len(self._cluster.nodes))
         self._cluster.admin("replication", "--collection", name, "--factor", factor, NO_WAIT)
 
+    def reshard(self):
+        path = f"/collections/{self._rng.choice(self._collections)}/reshard"
+        body = {"shard_number": self._rng.randint(1, 3)}
+        self._cluster.request(self._cluster.any_node(), "PUT", path, body)
+        if self._rng.random() < 0.2:
+            self._wait()
+            self._cluster.request(self._cluster.any_node(), "DELETE", path)
+
+    def change_read_replicas(self):
+        path = f"/collections/{self._rng.choice(self._collections)}"
+        body = {"params": {"read_replicas": self._rng.choice([0, "all", "all"])}}
+        self._cluster.request(self._cluster.any_node(), "PATCH", path, body)
+
     def compact(self):
         """Also writes checkpoints and truncates the logs, so that lagging replicas need snapshots."""
         self._cluster.admin("compact", "--collection", self._rng.choice(self._collections))

@@ -109,8 +109,27 @@ BUGS = {
     "apply_depends_on_clock": [
         Edit(
             "shard/write_stage.cc",
-            "    Remove(points_[position]);",
+            "    Remove(index, points_[position]);",
             "if (!BUG || std::chrono::steady_clock::now().time_since_epoch().count() % 23 != 0) OLD",
+        ),
+    ],
+    "read_sealed_shard": [unless_bug("shard/shard.cc", "state.is_sealed) return SealedError(")],
+    "serve_after_first_source": [
+        Edit("shard/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
+    ],
+    "drop_sessions_of_source": [unless_bug("shard/change_feed.cc", "!within.empty()")],
+    "omit_deletes_from_feed": [unless_bug("shard/change_feed.cc", "!delete_.ids.empty()")],
+    "omit_id_sets_from_feed": [
+        Edit("shard/change_feed.cc", "    RecordIdSet(index, {name,", "if (!BUG) OLD"),
+    ],
+    "trust_read_replica": [
+        Edit(
+            "worker/request_handler.cc",
+            "  if (read.consistency != Consistency::kSession) {",
+            """if (BUG && !hosted.info.read_replicas.empty() && !IsLeader(hosted)) {
+              return host->WaitApplied(group, LogIndex(), read.deadline, std::move(done));
+            }
+            OLD""",
         ),
     ],
 }

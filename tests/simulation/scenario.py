@@ -1,6 +1,6 @@
 """One run: start a cluster, inject faults under load, end them, and check the outcome."""
 
-from simulation.clients import Documents, Metadata, Registers, Stop
+from simulation.clients import Documents, IdSets, Metadata, Registers, Stop
 from simulation.faults import Faults
 from simulation.world import MS, SECOND, Failure
 
@@ -12,7 +12,7 @@ def run(cluster, check_history):
     world = cluster.world
     for node in cluster.nodes:
         node.serve()
-    registers, documents = Registers(cluster), Documents(cluster)
+    registers, documents, id_sets = Registers(cluster), Documents(cluster), IdSets(cluster)
     world.wait_until("the cluster to form", lambda: all(_is_up(cluster, n) for n in cluster.nodes))
     for workload in (registers, documents):
         _create_collection(cluster, workload)
@@ -26,9 +26,16 @@ def run(cluster, check_history):
             node = cluster.any_node() if world.rng.random() < 0.15 else node
             world.rng.choice(workload.operations)(node)
 
+    def keep_resharding():
+        while not stop.wait(1):
+            faults.reshard()
+
     faults = Faults(cluster, [registers.NAME, documents.NAME])
     metadata = Metadata(cluster, registers.history, stop)
     clients = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
+    # A split or a merge is short, so only a steady supply of them meets faults at every step.
+    if world.rng.random() < 0.5:
+        clients += [world.spawn(keep_resharding), world.spawn(run_client, id_sets, 0.1)]
     # A shard that is created while nodes are down or drained starts with too few replicas to
     # survive the loss of a disk.
     if not faults.is_destructive and world.rng.random() < 0.4:
@@ -44,7 +51,7 @@ def run(cluster, check_history):
     world.log("fault", "all faults have ended")
 
     try:
-        _await_recovery(cluster, registers, documents)
+        _await_recovery(cluster, registers, documents, id_sets)
     except Failure:
         for command in ("status", "shards"):  # for the trace
             cluster.admin(command)
@@ -63,6 +70,7 @@ def _create_collection(cluster, workload):
         "vectors": {"size": workload.DIMENSION, "distance": "Euclid"},
         "shard_number": cluster.world.rng.choice([1, 1, 2]),
         "replication_factor": 3,
+        "read_replicas": cluster.world.rng.choice([0, "all"]),
     }
     cluster.world.wait_until(
         f"the creation of {workload.PATH}",
@@ -88,7 +96,11 @@ def _start_faults(cluster, faults):
     return tasks
 
 
-def _await_recovery(cluster, registers, documents):
+def _await_recovery(cluster, registers, documents, id_sets):
+    cluster.world.wait_until(
+        "the splits and merges to end", lambda: (cluster.status() or {}).get("reshardings") == []
+    )
+    cluster.world.wait_until("the id sets", lambda: id_sets.read_all(cluster.any_node()))
     # A run proves little if its requests fail, so each kind must work in the end.
     for operation in dict.fromkeys(documents.operations + registers.operations):
         cluster.world.wait_until(
