@@ -105,6 +105,13 @@ chaos: ## inject random faults into a cluster and check linearizability (needs r
 	@PYTHONPATH=python $(VENV)/bin/python tests/cluster/chaos.py $(if $(SEED),--seed $(SEED)) \
 		$(if $(MINUTES),--minutes $(MINUTES)) $(if $(NODES),--nodes $(NODES))
 
+.PHONY: elasticity
+elasticity: ## grow a cluster to seven nodes and shrink it to three under load; plots build/elasticity.png
+	@scripts/install-deps build test
+	@scripts/build release vectron check_history
+	@scripts/test-environment $(VENV)
+	@PYTHONPATH=python $(VENV)/bin/python tests/cluster/elasticity.py
+
 .PHONY: simulate planted-bugs
 SIMULATOR = PYTHONPATH=tests:tests/cluster $(VENV)/bin/python -m simulation
 

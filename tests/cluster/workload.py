@@ -25,14 +25,17 @@ class Workload:
     """Runs clients from `start` until `stop`. Each client is pinned to one of `nodes`.
 
     A request without a response after `timeout_s` has an unknown outcome. If `metadata` is true, a
-    MetadataWorkload also runs and adds to the same history.
+    MetadataWorkload also runs and adds to the same history. A client waits `pause_s` before each
+    request.
     """
 
-    def __init__(self, nodes, clients=6, seed=1, timeout_s=30, metadata=False):
+    def __init__(self, nodes, clients=6, seed=1, timeout_s=30, metadata=False, pause_s=0):
         self.nodes = nodes
         self.clients = clients
         self.seed = seed
         self.timeout_s = timeout_s
+
+        self.pause_s = pause_s
         self.lines = []  # the history, one JSON operation per line
         self.writes = []  # (begin, end) of each acknowledged write
         self.failures = []  # (time, client, error)
@@ -97,7 +100,7 @@ class Workload:
         rng = random.Random(self.seed * 1000 + number)
         node = self.nodes[number % len(self.nodes)]
         connection = None
-        while not self._stop.is_set():
+        while not self._stop.wait(self.pause_s):
             if connection is None:
                 connection = http.client.HTTPConnection(
                     node.host, node.fixed_ports["http"], timeout=self.timeout_s
