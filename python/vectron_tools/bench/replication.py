@@ -44,9 +44,10 @@ class Layout(NamedTuple):
 
     nodes: int
     shards: int
+    has_read_replicas: bool = False  # on all nodes without a voter
 
     def __str__(self):
-        return f"{self.nodes}x{self.shards}"
+        return f"{self.nodes}x{self.shards}{'r' * self.has_read_replicas}"
 
 
 def cpu_seconds(cluster):
@@ -151,6 +152,7 @@ class Bench:
             "vectors": {"size": self.data.base.dimension, "distance": "Cosine"},
             "shard_number": layout.shards,
             "replication_factor": replicas,
+            **({"read_replicas": "all"} if layout.has_read_replicas else {}),
         }
         cluster.nodes[0].call("PUT", COLLECTION, settings)
         cluster.wait_healthy(replicas)
@@ -227,20 +229,20 @@ def table_rows(result):
 
 
 def parse_layout(text):
-    match = re.fullmatch(r"([1-9]\d*)x([1-9]\d*)", text)
+    match = re.fullmatch(r"([1-9]\d*)x([1-9]\d*)(r?)", text)
     if not match:
         raise argparse.ArgumentTypeError(f"'{text}' is not NODESxSHARDS, such as 3x16")
-    return Layout(int(match[1]), int(match[2]))
+    return Layout(int(match[1]), int(match[2]), bool(match[3]))
 
 
-def parse_arguments():
-    parser = make_parser("replication", __doc__)
+def parse_arguments(name="replication", description=__doc__, **defaults):
+    parser = make_parser(name, description)
     parser.add_argument("texts", type=pathlib.Path, help="text data set (see bench/README.md)")
     parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
     parser.add_argument(
         "--layouts",
         type=lambda text: [parse_layout(each) for each in text.split(",")],
-        help=f"NODESxSHARDS,... (default: {FULL['layouts']})",
+        help=f"NODESxSHARDS,..., with an r for read replicas (default: {FULL['layouts']})",
     )
     parser.add_argument("--rows", type=int, help="points to load (default: all)")
     parser.add_argument("--rounds", type=int, help="rounds per workload")
@@ -250,7 +252,7 @@ def parse_arguments():
         "--ef", type=int, default=24, help="hnsw_ef of the searches; 0: the default"
     )
     parser.add_argument("--quick", action="store_true", help="fewer points and shorter rounds")
-    parser.set_defaults(**(QUICK if parser.parse_args().quick else FULL))
+    parser.set_defaults(**(QUICK if parser.parse_args().quick else FULL) | defaults)
     arguments = parser.parse_args()
     arguments.binary = arguments.binary or [DEFAULT_BINARY]
     return arguments

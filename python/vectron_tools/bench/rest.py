@@ -78,10 +78,14 @@ def request(method, path, body):
 def send_all(server, requests, clients):
     """Sends encoded requests in a closed loop over `clients` connections.
 
+    `server` may be a list of servers, over which the connections are spread.
+
     Returns the latency of each, in seconds. Uses one thread and does not decode the responses, to
     take little CPU from the server. Raises BenchError unless every status is 200.
     """
     requests = iter(requests)
+
+    servers = server if isinstance(server, list) else [server]
     sent_at, latencies = {}, []
     with contextlib.ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
@@ -94,8 +98,9 @@ def send_all(server, requests, clients):
                 sent_at[connection] = time.perf_counter()
                 connection.sendall(data)
 
-        for _ in range(clients):
-            connection = socket.create_connection((server.host, server.http_port))
+        for number in range(clients):
+            target = servers[number % len(servers)]
+            connection = socket.create_connection((target.host, target.http_port))
             stack.enter_context(connection).setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             selector.register(connection, selectors.EVENT_READ, bytearray())
             send_next(connection)
