@@ -71,6 +71,8 @@ nav:
   - Operations:
       - operations/deployment.md
       - operations/cluster.md
+
+      - operations/scaling.md
       - operations/security.md
       - operations/api-keys.md
       - operations/backup.md
