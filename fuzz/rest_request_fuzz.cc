@@ -89,10 +89,11 @@ void CheckReads(std::string_view body) {
     CheckQuery(query->tree);
   }
   VECTRON_CHECK(!ParseQueryGroups(body).ok() || IsJson(body));
-  VECTRON_CHECK(!ParseMatrix(body).ok() || IsJson(body));
+  vectron::Tenants tenants;
+  VECTRON_CHECK(!ParseMatrix(body, &tenants).ok() || IsJson(body));
   VECTRON_CHECK(!ParseRetrieve(body).ok() || IsJson(body));
   VECTRON_CHECK(!ParseScroll(body).ok() || IsJson(body));
-  VECTRON_CHECK(!ParseCount(body).ok() || IsJson(body));
+  VECTRON_CHECK(!ParseCount(body, &tenants).ok() || IsJson(body));
 }
 
 }  // namespace

@@ -6,7 +6,6 @@ vectron_library(vectron_auth
     jwt.cc
     rate_limiter.cc
     session.cc
-    tenant_scope.cc
   DEPS vectron_gateway
   PRIVATE_DEPS vectron_jwt OpenSSL::Crypto)
 
@@ -16,5 +15,4 @@ vectron_test(auth_test
     audit_log_test.cc
     jwt_test.cc
     rate_limiter_test.cc
-    tenant_scope_test.cc
   DEPS vectron_auth vectron_gateway_testing OpenSSL::Crypto)

@@ -64,6 +64,9 @@ AccessControl::AccessControl(AccessControlOptions options)
 StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestAuthInfo& auth_info) {
   Principal principal;
   const Status status = Identify(CredentialOf(auth_info), &principal);
+  // More credentials do not give a tenant a larger share of the node.
+  if (const auto& tenant = principal.permissions.tenant)
+    principal.client = ClientIdOf("tenant:" + *tenant);
   if (principal.client == ClientId()) {
     // Anonymous clients differ only in their IP addresses.
     const std::string_view ip = auth_info.peer.substr(0, auth_info.peer.rfind(':'));

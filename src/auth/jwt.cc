@@ -128,8 +128,8 @@ std::string_view IntendedClaim(std::string_view name) {
 // have only claims that are known not to be meant as permissions.
 Status CheckForMisspelledClaims(simdjson::dom::object claims) {
   static constexpr std::string_view kKnownClaims[] = {
-      "access", "tenant", "value_exists", "subject", "sub", "iss",  "aud",
-      "azp",    "exp",    "nbf",          "iat",     "jti", "name", "email"};
+      "access", "tenant", "tenant_limits", "value_exists", "subject", "sub",  "iss",  "aud",
+      "azp",    "exp",    "nbf",           "iat",          "jti",     "name", "email"};
   Claim access;
   const bool has_access = FindClaim(claims, "access", &access);
   for (const auto [name, value] : claims) {
@@ -220,15 +220,31 @@ StatusOr<Principal::RequiredPoint> ReadRequiredPoint(Claim claim) {
   return required_point;
 }
 
+Status ReadTenantLimits(Claim claim, model::TenantLimits* limits) {
+  simdjson::dom::object members;
+  if (claim.get(members) != simdjson::SUCCESS) return InvalidArgument("expected an object");
+  for (const auto [key, value] : members) {
+    const auto* const field = limits->GetDescriptor()->FindFieldByName(std::string(key));
+    if (field == nullptr)
+      return InvalidArgument(fmt::format("'{}' is not a limit", key.substr(0, 64)));
+    uint64_t limit = 0;
+    if (value.get(limit) != simdjson::SUCCESS)
+      return InvalidArgument(fmt::format("'{}' is not an unsigned integer", key));
+    limits->GetReflection()->SetUInt64(limits, field, limit);
+  }
+  return OkStatus();
+}
+
 Status ReadTenant(Claim claim, Principal* principal) {
-  VECTRON_ASSIGN_OR_RETURN(const auto pair, ReadKeyAndValue(claim));
-  TenantBinding& tenant = principal->permissions.tenant.emplace();
-  tenant.field = pair.first;
-  if (const auto* text = std::get_if<std::string>(&pair.second)) tenant.value = *text;
-  if (const auto* number = std::get_if<int64_t>(&pair.second)) tenant.value = *number;
+  if (std::string_view name; claim.get(name) == simdjson::SUCCESS) {
+    principal->permissions.tenant = name;
+  } else if (uint64_t number = 0; claim.get(number) == simdjson::SUCCESS) {
+    principal->permissions.tenant = std::to_string(number);
+  } else {
+    return InvalidArgument("expected a string or an unsigned integer");
+  }
   principal->index_admin_collections.clear();
-  // Validate the permissions with the same rules as an API key's. If the claim's value is a
-  // boolean, `tenant.value` stays empty, which the validation rejects.
+  // Validate the permissions with the same rules as an API key's.
   return ValidateApiKey({.name = "jwt",
                          .secret_hash = std::string(kApiKeyHashBytes, '\0'),
                          .permissions = principal->permissions});
@@ -268,6 +284,12 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret,
   // A null tenant is rejected, because it probably indicates a bug in the issuer.
   if (claims["tenant"].get(claim) == simdjson::SUCCESS) {
     VECTRON_RETURN_IF_ERROR(Annotate(ReadTenant(claim, &principal), "tenant"));
+  }
+  if (FindClaim(claims, "tenant_limits", &claim)) {
+    if (!principal.permissions.tenant.has_value())
+      return InvalidArgument("'tenant_limits' needs a 'tenant'");
+    VECTRON_RETURN_IF_ERROR(
+        Annotate(ReadTenantLimits(claim, &principal.tenant_limits), "tenant_limits"));
   }
   return principal;
 }

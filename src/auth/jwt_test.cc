@@ -110,10 +110,12 @@ TEST(JwtTest, RejectsInvalidAndUnsupportedClaims) {
            R"({"access":[{"collection":"a","access":"r","payload":{"user":1}}]})",
            R"({"value_exists":{"collection":"users"}})",
            // A token without "access" gets manage access, which a tenant's token must not have.
-           R"({"tenant":{"key":"t","value":"a"}})",
+           R"({"tenant":"a"})",
            R"({"access":"r","tenant":null})",
-           R"({"access":"r","tenant":{"key":"t","value":true}})",
-           R"({"access":"r","tenant":{"key":"a.b","value":1}})",
+           R"({"access":"r","tenant":true})",
+           R"({"access":"r","tenant":""})",
+           R"({"access":"r","tenant_limits":{"max_points":1}})",
+           R"({"access":"r","tenant":"a","tenant_limits":{"max_point":1}})",
        }) {
     EXPECT_EQ(ReasonOf(Verify(SignJwt(claims)).status()), Reason::kUnauthenticated) << claims;
   }

@@ -8,6 +8,7 @@
 #include "base/fair_share.h"
 #include "model/api_key.h"
 #include "model/payload/filter_ref.h"
+#include "model/settings.h"
 
 namespace vectron::auth {
 
@@ -20,6 +21,8 @@ struct Principal {
   bool is_anonymous = false;
   // Collections whose payload indexes may be changed without manage access.
   std::set<std::string> index_admin_collections = {};
+  // A JWT's `tenant_limits` claim, which overrides the collection's limits on its tenant.
+  model::TenantLimits tenant_limits = {};
   // A JWT's `value_exists` claim: the token is valid only while a point in `collection` matches
   // `filter`.
   struct RequiredPoint {

@@ -3,14 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
+#include <map>
 #include <utility>
 #include <variant>
 
 #include "auth/change_description.h"
-#include "gateway/batch_write.h"
-#include "gateway/catalog_snapshot.h"
-#include "gateway/merge.h"
-#include "gateway/partial_write.h"
+#include "base/sha256.h"
+#include "gateway/tenancy.h"
 #include "model/validation.h"
 
 namespace vectron::auth {
@@ -23,36 +23,12 @@ Status ValueExistsClaimError() {
   return MakeError(Reason::kUnauthenticated, "invalid JWT: no point matches 'value_exists'");
 }
 
-// For an upsert or a vector update that has no condition, returns the number of points that it must
-// change. Returns 0 for all other writes, which may legitimately skip points.
-size_t RequiredChangeCount(const WriteOp& op) {
-  const auto* upsert = std::get_if<UpsertPoints>(&op);
-  const auto* update = std::get_if<UpdateVectors>(&op);
-  const bool is_unconditional =
-      upsert != nullptr ? upsert->mode == UpdateMode::kUpsert && upsert->condition.empty()
-                        : update != nullptr && update->condition.empty();
-  return is_unconditional ? gateway::DeduplicateIds(gateway::IdsOf(op)).size() : 0;
-}
-
-// A tenant's requests carry a tenant filter, which matches only that tenant's points. A shard
-// silently skips the points of a write that do not match this filter. This function wraps `done` so
-// that a write that changed fewer than `required_count` points fails with PERMISSION_DENIED.
-Callback<gateway::MergedWriteResult> FailOnSkippedPoints(
-    size_t required_count, Callback<gateway::MergedWriteResult> done) {
-  return [required_count,
-          done = std::move(done)](StatusOr<gateway::MergedWriteResult> result) mutable {
-    if (!result.ok() || !result->status.ok() || result->changed_count >= required_count) {
-      return done(std::move(result));
-    }
-    const Status denial = MakeError(
-        Reason::kPermissionDenied,
-        fmt::format("{} of the ids are in use by points that do not belong to this tenant",
-                    required_count - result->changed_count));
-    if (result->changed_count == 0) return done(denial);
-    result->status =
-        gateway::PartialWriteError(denial, "the other points were written", result->changed_count);
-    done(std::move(result));
-  };
+// A tenant's write sessions get ids of their own, so that it can neither read the outcome of
+// another's write nor make that write look like a retry.
+uint64_t SessionIdOf(std::string_view tenant, uint64_t session) {
+  const std::string digest = Sha256Hex(fmt::format("{} {}", session, tenant));
+  std::from_chars(digest.data(), digest.data() + 2 * sizeof(session), session, 16);
+  return session | 1;
 }
 
 // Describes the data that `op` removes. Returns "" if it only adds or changes data.
@@ -72,7 +48,6 @@ Session::Session(AccessControl* control, gateway::Gateway* gateway, Principal pr
       gateway_(gateway),
       principal_(std::move(principal)),
       is_authenticated_(!principal_.required_point.has_value()) {
-  if (principal_.permissions.tenant.has_value()) tenant_.emplace(*principal_.permissions.tenant);
   if (control_.options_.audit == nullptr) return;
   operation_ = auth_info.operation;
   peer_ = auth_info.peer;
@@ -80,16 +55,25 @@ Session::Session(AccessControl* control, gateway::Gateway* gateway, Principal pr
 
 void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
   if (is_authenticated()) return done(OkStatus());
-  // A JWT with a `value_exists` claim is valid only while some point matches the claim, so look for
-  // one. Origin::kInternalRead exempts this read from the collection's request limits (strict
-  // mode).
+  FindRequiredPoint(tenant().has_value() ? Tenants{*tenant()} : Tenants(), deadline,
+                    std::move(done));
+}
+
+void Session::FindRequiredPoint(Tenants tenants, Deadline deadline,
+                                absl::AnyInvocable<void(Status)> done) {
+  const bool has_tenant = !tenants.empty();
   gateway_->Scroll(
       principal_.required_point->collection,
       {.limit = 1, .filter = principal_.required_point->filter}, {},
-      {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
-      [self = shared_from_this(),
+      {.deadline = deadline,
+       .origin = RequestOptions::Origin::kInternalRead,
+       .tenants = std::move(tenants)},
+      [self = shared_from_this(), has_tenant, deadline,
        done = std::move(done)](const StatusOr<gateway::RecordsResult>& page) mutable {
         Status status = page.status();
+        // The collection is not multi-tenant.
+        if (has_tenant && ReasonOf(status) == Reason::kInvalidArgument)
+          return self->FindRequiredPoint({}, deadline, std::move(done));
         if (page.ok() ? page->records.empty() : ReasonOf(status) == Reason::kCollectionNotFound) {
           status = ValueExistsClaimError();
         }
@@ -110,7 +94,7 @@ Status Session::CheckIdentity() const {
 
 Status Session::CheckGlobal(Access access) const {
   VECTRON_RETURN_IF_ERROR(CheckIdentity());
-  if (principal_.permissions.global >= access && !tenant_.has_value()) return OkStatus();
+  if (principal_.permissions.global >= access && !tenant().has_value()) return OkStatus();
   return MakeError(Reason::kPermissionDenied,
                    fmt::format("the operation needs global {} access", AccessName(access)));
 }
@@ -142,25 +126,54 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
 
 // If the collection does not exist, access is checked against the requested name, so that a denial
 // does not reveal whether the collection exists.
-Status Session::Guard::Admit(const std::string& name, const cluster::CollectionInfo* info) {
+Status Session::Guard::Admit(const std::string& name, const cluster::CollectionInfo* info,
+                             const Tenants& tenants) {
   VECTRON_RETURN_IF_ERROR(
       session_.CheckCollection(access_, info != nullptr ? info->config.name : name, name));
-  return info != nullptr ? session_.CheckRateLimit(access_, *info) : OkStatus();
+  if (info == nullptr) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(session_.CheckTenants(name, *info, tenants));
+  return session_.CheckRateLimits(access_, *info, tenants);
 }
 
-Status Session::CheckRateLimit(Access access, const cluster::CollectionInfo& info) {
+Status Session::CheckTenants(const std::string& name, const cluster::CollectionInfo& info,
+                             const Tenants& tenants) const {
+  if (!tenant().has_value()) return OkStatus();
+  if (!info.config.is_multitenant) {
+    return MakeError(
+        Reason::kPermissionDenied,
+        fmt::format("the credential is bound to a tenant, but collection '{}' is not multi-tenant",
+                    name));
+  }
+  if (tenants.size() == 1 && tenants.front() == *tenant()) return OkStatus();
+  return MakeError(Reason::kPermissionDenied,
+                   fmt::format("the credential is only for tenant '{}'", *tenant()));
+}
+
+Status Session::CheckRateLimits(Access access, const cluster::CollectionInfo& info,
+                                const Tenants& tenants) {
+  const auto count = [&](const auto& limits, std::string_view name) -> Status {
+    const uint64_t limit =
+        access == Access::kRead ? limits.read_rate_limit() : limits.write_rate_limit();
+    if (limit == 0) return OkStatus();
+    std::string bucket = fmt::format("{} {} {}", AccessName(access), info.id.value(), name);
+    MutexLock lock(mutex_);
+    if (counted_limits_.contains(bucket)) return OkStatus();
+    const std::string limit_name =
+        name.empty() ? fmt::format("the collection's {} rate limit", AccessName(access))
+                     : fmt::format("the {} rate limit of tenant '{}'", AccessName(access), name);
+    VECTRON_RETURN_IF_ERROR(control_.collection_rate_limiter_.Admit(
+        bucket, limit, limit_name, control_.options_.clock->Now()));
+    counted_limits_.insert(std::move(bucket));
+    return OkStatus();
+  };
+  // A request that its tenant's limit rejects must not use up the limit that all tenants share.
+  for (const std::string& name : tenants) {
+    if (is_tenant_administration_ && !tenant().has_value()) break;
+    VECTRON_RETURN_IF_ERROR(
+        count(gateway::EffectiveLimits(info, name, &principal_.tenant_limits), name));
+  }
   const model::StrictMode& mode = info.attributes.strict_mode;
-  const uint64_t limit = access == Access::kRead ? mode.read_rate_limit() : mode.write_rate_limit();
-  if (!mode.enabled() || limit == 0) return OkStatus();
-  MutexLock lock(mutex_);
-  const std::pair<CollectionId, Access> limit_key(info.id, access);
-  if (std::count(counted_limits_.begin(), counted_limits_.end(), limit_key) > 0) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(control_.collection_rate_limiter_.Admit(
-      fmt::format("{} {}", AccessName(access), info.id.value()), limit,
-      fmt::format("the collection's {} rate limit", AccessName(access)),
-      control_.options_.clock->Now()));
-  counted_limits_.push_back(limit_key);
-  return OkStatus();
+  return mode.enabled() ? count(mode, "") : OkStatus();
 }
 
 Status Session::RequireGlobalAccess(Access access) {
@@ -177,13 +190,9 @@ void Session::AttachGuard(Access access, const std::string& collection, RequestO
       access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
   options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
   options->client = principal_.client;
-  options->is_tenant_scoped = tenant_.has_value();
-  if (tenant_.has_value()) options->subrequest_gateway = this;
+  options->tenant_limits = &principal_.tenant_limits;
+  if (tenant().has_value() && options->tenants.empty()) options->tenants = {*tenant()};
   *done = WithDenialAudit(collection, std::move(*done));
-}
-
-FilterRef Session::Restrict(FilterRef filter) const {
-  return tenant_.has_value() ? tenant_->Restrict(std::move(filter)) : std::move(filter);
 }
 
 // Auditing ------------------------------------------------------------------
@@ -253,7 +262,8 @@ void Session::ListCollections(Deadline deadline,
                     StatusOr<std::vector<cluster::CollectionInfo>> infos) mutable {
         if (infos.ok()) {
           std::erase_if(*infos, [&self](const cluster::CollectionInfo& info) {
-            return self->principal_.AccessTo(info.config.name) == Access::kNone;
+            return self->principal_.AccessTo(info.config.name) == Access::kNone ||
+                   (self->tenant().has_value() && !info.config.is_multitenant);
           });
         }
         done(std::move(infos));
@@ -286,7 +296,7 @@ void Session::GetCollectionReport(std::string name, Deadline deadline,
           self->CheckCollection(Access::kRead, report.ok() ? report->info.config.name : name, name);
       if (!status.ok()) return done(status);
     }
-    if (!report.ok() || !self->tenant_.has_value()) return done(std::move(report));
+    if (!report.ok() || !self->tenant().has_value()) return done(std::move(report));
     self->CountTenantPoints(*std::move(report), deadline, std::move(done));
   };
   gateway_->GetCollection(std::move(name), deadline, std::move(authorize));
@@ -324,76 +334,50 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
   if (principal_.HighestAccess() < Access::kWrite) {
     return done(CheckCollection(Access::kWrite, collection, collection));
   }
-  if (tenant_.has_value()) {
-    return WriteAsTenant(std::move(collection), std::move(op), std::move(options), std::move(done));
-  }
+  if (std::holds_alternative<DeleteTenant>(op)) MarkTenantAdministration();
+  uint64_t& session = options.write_session.session;
+  if (tenant().has_value() && session != 0) session = SessionIdOf(*tenant(), session);
+  done = WithRemovalAudit(collection, op, /*has_filter=*/false, std::move(done));
   gateway_->Write(std::move(collection), std::move(op), std::move(options), std::move(done));
 }
 
 Callback<gateway::MergedWriteResult> Session::OnWriteByFilter(
     const std::string& collection, const WriteOp& op, Callback<gateway::MergedWriteResult> done) {
-  const std::string_view removal = RemovalOf(op);
-  if (removal.empty() || control_.options_.audit == nullptr) return done;
-  return
-      [self = shared_from_this(), subject = fmt::format("{} by filter in {}", removal, collection),
-       done = std::move(done)](StatusOr<gateway::MergedWriteResult> result) mutable {
-        if (result.ok()) {
-          self->RecordChange(fmt::format("{}: {} points", subject, result->changed_count),
-                             result->status);
-        } else if (ReasonOf(result.status()) == Reason::kOutcomeUnknown) {
-          self->RecordChange(subject, result.status());
-        }
-        done(std::move(result));
-      };
+  return WithRemovalAudit(collection, op, /*has_filter=*/true, std::move(done));
 }
 
-void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions options,
-                            Callback<gateway::MergedWriteResult> done) {
-  const size_t required_count = RequiredChangeCount(op);
-  if (Status status = tenant_->RestrictWrite(&op); !status.ok()) return done(status);
-  const bool supports_condition =
-      std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
-  // If the operation supports a condition, RestrictWrite has added the tenant filter to it. If
-  // `options.expected_versions` is set, the write is one batch of a write by filter: its ids come
-  // from a Scroll with the tenant filter, and the shards skip points that changed after that
-  // Scroll. Any other write by id still has to be restricted to the tenant's points.
-  if (!supports_condition && options.expected_versions == nullptr) {
-    const std::vector<PointId> ids = gateway::IdsOf(op);
-    if (!ids.empty()) {
-      return WriteTenantPoints(std::move(collection), std::move(op), ids, std::move(options),
-                               std::move(done));
-    }
-  }
-  gateway_->Write(std::move(collection), std::move(op), std::move(options),
-                  FailOnSkippedPoints(required_count, std::move(done)));
-}
-
-// Converts a write by id into a write by filter, so that the tenant filter applies to it. Other
-// tenants' points are treated as missing: a delete ignores them, and the other operations fail.
-void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
-                                RequestOptions options, Callback<gateway::MergedWriteResult> done) {
-  if (options.write_session.session != 0) {
-    return done(InvalidArgument(
-        "a tenant credential can use a write session only to upsert points or update vectors"));
-  }
-  options.origin = RequestOptions::Origin::kFilteredWrite;
-  gateway::EnsureCatalogSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation,
-                                 &options.catalog);
-  auto write = [self = shared_from_this(), collection, op = std::move(op), ids, options,
-                done = std::move(done)](const StatusOr<gateway::RecordsResult>& result) mutable {
-    if (!result.ok()) return done(result.status());
-    std::vector<PointId> found;
-    for (const Record& record : result->records) found.push_back(record.id);
-    std::sort(found.begin(), found.end());
-    for (const PointId& id : ids) {
-      if (std::holds_alternative<DeletePoints>(op)) break;
-      if (!std::binary_search(found.begin(), found.end(), id)) return done(PointNotFound(id));
-    }
-    if (found.empty()) return done(gateway::MergedWriteResult{.token = result->token});
-    gateway::RunWrite(self.get(), std::move(collection), {std::move(op), HasIdFilter(found)},
-                      std::move(options), std::move(done));
+Callback<gateway::MergedWriteResult> Session::WithRemovalAudit(
+    const std::string& collection, const WriteOp& op, bool has_filter,
+    Callback<gateway::MergedWriteResult> done) {
+  if (control_.options_.audit == nullptr) return done;
+  std::map<size_t, std::string> subjects;  // By step.
+  const auto add = [&](size_t step, const WriteOp& removal) {
+    if (!RemovalOf(removal).empty())
+      subjects[step] = fmt::format("{} by filter in {}", RemovalOf(removal), collection);
   };
-  Get(std::move(collection), ids, {}, std::move(options), std::move(write));
+  if (has_filter) add(0, op);
+  if (const auto* deletion = std::get_if<DeleteTenant>(&op))
+    subjects[0] = fmt::format("delete tenant {} in {}", deletion->tenant, collection);
+  if (const auto* batch = std::get_if<AtomicBatch>(&op)) {
+    for (size_t i = 0; i < batch->steps.size(); ++i) {
+      if (!batch->steps[i].filter.empty()) add(i, batch->steps[i].op);
+    }
+  }
+  if (subjects.empty()) return done;
+  return [self = shared_from_this(), subjects = std::move(subjects),
+          done = std::move(done)](StatusOr<gateway::MergedWriteResult> result) mutable {
+    const Status& status = result.ok() ? result->status : result.status();
+    for (const auto& [step, subject] : subjects) {
+      if (result.ok() && (status.ok() || result->changed_count > 0)) {
+        const uint64_t count =
+            result->step_counts.empty() ? result->changed_count : result->step_counts[step];
+        self->RecordChange(fmt::format("{}: {} points", subject, count), status);
+      } else if (ReasonOf(status) == Reason::kOutcomeUnknown) {
+        self->RecordChange(subject, status);
+      }
+    }
+    done(std::move(result));
+  };
 }
 
 void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots, TextRole role,
@@ -412,7 +396,6 @@ void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots
 void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                      RequestOptions options, Callback<gateway::SearchResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  for (SearchQuery& query : queries) query.filter = Restrict(std::move(query.filter));
   gateway_->Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
                    std::move(done));
 }
@@ -420,49 +403,13 @@ void Session::Search(std::string collection, std::vector<SearchQuery> queries, S
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
                   RequestOptions options, Callback<gateway::RecordsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  if (!tenant_.has_value()) {
-    return gateway_->Get(std::move(collection), std::move(ids), std::move(select),
-                         std::move(options), std::move(done));
-  }
-  if (ids.size() < 2 || !select.includes_payload_or_vectors() ||
-      options.origin != RequestOptions::Origin::kClient) {
-    return GetTenantPoints(std::move(collection), std::move(ids), std::move(select),
-                           std::move(options), std::move(done));
-  }
-  // First find which ids belong to the tenant, and fetch the contents of only those points. If
-  // other tenants' points were fetched and dropped afterwards, they would count toward the response
-  // size limit. A tenant could then request such a point together with its own points of known
-  // size, and infer the length of any of its fields from whether the limit is exceeded.
-  auto fetch = [self = shared_from_this(), collection, select = std::move(select), options,
-                done = std::move(done)](StatusOr<gateway::RecordsResult> result) mutable {
-    if (!result.ok() || result->records.empty()) return done(std::move(result));
-    std::vector<PointId> found;
-    for (const Record& record : result->records) found.push_back(record.id);
-    options.must_offload = true;
-    self->GetTenantPoints(std::move(collection), std::move(found), std::move(select),
-                          std::move(options), std::move(done));
-  };
-  GetTenantPoints(std::move(collection), std::move(ids), {}, std::move(options), std::move(fetch));
-}
-
-void Session::GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
-                              RequestOptions options, Callback<gateway::RecordsResult> done) {
-  auto drop_other_tenants = [self = shared_from_this(), select, done = std::move(done)](
-                                StatusOr<gateway::RecordsResult> result) mutable {
-    const Status status = result.ok()
-                              ? self->tenant_->DropOtherTenantsRecords(select, &result->records)
-                              : result.status();
-    status.ok() ? done(std::move(result)) : done(status);
-  };
-  gateway_->Get(std::move(collection), std::move(ids), tenant_->WithTenantField(std::move(select)),
-                std::move(options), std::move(drop_other_tenants));
+  gateway_->Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
+                std::move(done));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,
                      RequestOptions options, Callback<gateway::RecordsResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  if (tenant_.has_value() && !query.id_set.empty()) return done(IdSetAccessDenied());
-  query.filter = Restrict(std::move(query.filter));
   gateway_->Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
                    std::move(done));
 }
@@ -470,23 +417,14 @@ void Session::Scroll(std::string collection, ScrollQuery query, Select select,
 void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
                     Callback<gateway::CountResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  gateway_->Count(std::move(collection), Restrict(std::move(filter)), std::move(options),
-                  std::move(done));
+  gateway_->Count(std::move(collection), std::move(filter), std::move(options), std::move(done));
 }
 
 void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                         Callback<gateway::MergedAggregationResult> done) {
   AttachGuard(Access::kRead, collection, &options, &done);
-  if (tenant_.has_value() && std::holds_alternative<IdSetAggregation>(query.spec)) {
-    return done(IdSetAccessDenied());
-  }
-  query.filter = Restrict(std::move(query.filter));
   gateway_->Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
 }
-
-// Query, QueryGroups and QueryMatrix need not add the tenant filter. The gateway executes them as
-// calls to Search, Get, Scroll, Count, Aggregate and FindCollection. For a tenant, AttachGuard
-// routes those calls back through this session, which restricts them to the tenant's points.
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchResult> done) {

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -12,7 +13,6 @@
 
 #include "auth/access_control.h"
 #include "auth/principal.h"
-#include "auth/tenant_scope.h"
 #include "base/mutex.h"
 #include "gateway/gateway.h"
 
@@ -22,8 +22,8 @@ namespace vectron::auth {
 // that the principal may not make fails with PERMISSION_DENIED. A call that exceeds a collection's
 // rate limit fails with RATE_LIMITED. Listings omit what the principal may not see.
 //
-// A tenant is a principal that may access only the points that match its tenant filter. The session
-// adds that filter to the tenant's reads.
+// A principal that is bound to a tenant may use only multi-tenant collections, and only that tenant
+// in them. Its calls are for that tenant unless they name another.
 //
 // Thread-safe. Pending calls keep the session alive.
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
@@ -38,6 +38,10 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done);
   bool is_authenticated() const { return is_authenticated_.load(); }
   ClientId client() const { return principal_.client; }
+  const model::TenantLimits& tenant_limits() const { return principal_.tenant_limits; }
+  // Marks the request as one that inspects, exports or deletes a tenant. The tenant's rate limits
+  // then apply only to its own credentials, so that it cannot lock out an administrator.
+  void MarkTenantAdministration() { is_tenant_administration_ = true; }
 
   // Authorizes a cluster-wide operation that bypasses the gateway. Always fails for a tenant
   // credential. A denial is recorded in the audit log.
@@ -98,13 +102,16 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   class Guard final : public gateway::CollectionGuard {
    public:
     Guard(Session* session, Access access) : session_(*session), access_(access) {}
-    Status Admit(const std::string& name, const cluster::CollectionInfo* info) override;
+    Status Admit(const std::string& name, const cluster::CollectionInfo* info,
+                 const Tenants& tenants) override;
 
    private:
     Session& session_;
     const Access access_;
   };
 
+  // Looks for the point that a `value_exists` claim requires, among those of `tenants`.
+  void FindRequiredPoint(Tenants tenants, Deadline deadline, absl::AnyInvocable<void(Status)> done);
   Status CheckIdentity() const;
   Status CheckGlobal(Access access) const;
   // Checks access to `collection`. `name` is the collection name or alias that the client sent. The
@@ -112,12 +119,14 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Status CheckCollection(Access access, const std::string& collection,
                          const std::string& name) const;
   Status CheckChange(const cluster::ClusterChange& change) const;
-  // Counts this request once toward the collection's read or write rate limit.
-  Status CheckRateLimit(Access access, const cluster::CollectionInfo& info);
+  Status CheckTenants(const std::string& name, const cluster::CollectionInfo& info,
+                      const Tenants& tenants) const;
+  // Counts this request once toward the read or write rate limit of each tenant and the collection.
+  Status CheckRateLimits(Access access, const cluster::CollectionInfo& info,
+                         const Tenants& tenants);
 
-  // Sets the Guard through which the gateway authorizes the call, and wraps `done` to audit a
-  // denial. For a tenant, also routes a query's internal reads through this session, which adds
-  // the tenant filter to them.
+  // Sets the Guard through which the gateway authorizes the call, supplies the principal's tenant,
+  // and wraps `done` to audit a denial.
   template <typename T>
   void AttachGuard(Access access, const std::string& collection, gateway::RequestOptions* options,
                    Callback<T>* done);
@@ -131,24 +140,21 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   // the audit log. Later denials are skipped, because nested calls each report the same error.
   bool RecordDenial(std::string_view subject, const Status& status);
 
-  void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,
-                     Callback<gateway::MergedWriteResult> done);
-  void WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
-                         gateway::RequestOptions options,
-                         Callback<gateway::MergedWriteResult> done);
-  void GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
-                       gateway::RequestOptions options, Callback<gateway::RecordsResult> done);
+  // Wraps `done` so that it audits a write if that can remove any number of points.
+  Callback<gateway::MergedWriteResult> WithRemovalAudit(const std::string& collection,
+                                                        const WriteOp& op, bool has_filter,
+                                                        Callback<gateway::MergedWriteResult> done);
+
   void GetCollectionReport(std::string name, Deadline deadline,
                            Callback<gateway::CollectionInfoWithStats> done);
   void CountTenantPoints(gateway::CollectionInfoWithStats report, Deadline deadline,
                          Callback<gateway::CollectionInfoWithStats> done);
   void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
-  FilterRef Restrict(FilterRef filter) const;
+  const std::optional<std::string>& tenant() const { return principal_.permissions.tenant; }
 
   AccessControl& control_;
   gateway::Gateway* const gateway_;  // May be null unless RequestAuthInfo::needs_gateway was set.
   const Principal principal_;
-  std::optional<const TenantScope> tenant_;
   std::string operation_;  // operation_ and peer_ are set only if there is an audit log.
   std::string peer_;
   Guard read_guard_{this, Access::kRead};
@@ -156,9 +162,10 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
 
   std::atomic<bool> is_authenticated_;
   std::atomic<bool> was_denied_{false};
+  std::atomic<bool> is_tenant_administration_{false};
   Mutex mutex_;
   // The rate limits toward which this request has already been counted.
-  std::vector<std::pair<CollectionId, Access>> counted_limits_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::string> counted_limits_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::auth

@@ -48,6 +48,8 @@ struct RestoreOptions {
   bool replace = false;
   // Fails with INVALID_ARGUMENT instead of replacing a collection that has other vector fields.
   bool requires_same_vectors = false;
+  // Whether points that are due are kept until expiry is resumed in the collection's settings.
+  bool pauses_expiry = false;
   bool api_keys = false;  // Whether to restore the named API keys whose names are not in use.
 };
 

@@ -192,8 +192,11 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
   for (size_t i = 0; i < plans.size(); ++i) {
     const RestorePlan& plan = plans[i];
     job->SetPhase(fmt::format("publishing '{}'", plan.config.name));
+    cluster::CollectionAttributes attributes = plan.source->settings.attributes;
+    if (options.pauses_expiry && IsActive(attributes.policies.expiry()))
+      attributes.policies.mutable_expiry()->set_paused(true);
     const Status published = staged[i]->Publish({.name = plan.config.name,
-                                                 .attributes = plan.source->settings.attributes,
+                                                 .attributes = std::move(attributes),
                                                  .aliases = plan.source->aliases,
                                                  .replace = options.replace});
     if (!published.ok()) return annotate_with_collection(published, plan);

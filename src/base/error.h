@@ -53,6 +53,9 @@ enum class Reason {
   kUnauthenticated,   // The credential is missing, invalid or expired.
   kPermissionDenied,  // The credential does not allow the operation.
   kRateLimited,       // Rejected without effect. See the detail "retry_after_ms".
+  kQuotaExceeded,     // The write would take a tenant above its quota. Rejected without effect.
+  kNotAtomic,         // A batch cannot be applied as one log entry. Rejected without effect.
+  kConditionFailed,   // A condition has aborted a batch. Rejected without effect.
   // Protocol errors, reported before the request is parsed.
   kUnknownRoute,      // Unknown HTTP path or gRPC method.
   kMethodNotAllowed,  // The path does not support this HTTP method.

@@ -14,8 +14,9 @@ constexpr std::chrono::milliseconds kAbandonedPollPeriod{25};
 
 }  // namespace
 
-SchedulingKey SchedulingKeyOf(std::string_view collection) {
-  return std::hash<std::string_view>()(collection) | 1;
+SchedulingKey SchedulingKeyOf(std::string_view collection, std::string_view tenant) {
+  const std::hash<std::string_view> hash;
+  return (hash(collection) + 31 * hash(tenant)) | 1;
 }
 
 FairExecutor::FairExecutor(Runtime* runtime, Options options)

@@ -17,14 +17,15 @@
 
 namespace vectron {
 
-// Tasks with the same key share one queue of a FairExecutor. A key usually stands for a collection.
+// Tasks with the same key share one queue of a FairExecutor. A key usually stands for a collection,
+// or for one tenant of it.
 using SchedulingKey = uint64_t;
 // The key for the placement driver's tasks. Callers that do not need fairness between collections
 // also use it for all their tasks.
 inline constexpr SchedulingKey kSystemSchedulingKey = 0;
-// Hashes a collection name to an odd number, so the result is never kSystemSchedulingKey.
-// Collections whose hashes collide merely share a queue.
-SchedulingKey SchedulingKeyOf(std::string_view collection);
+// Hashes the names to an odd number, so the result is never kSystemSchedulingKey. Those whose
+// hashes collide merely share a queue.
+SchedulingKey SchedulingKeyOf(std::string_view collection, std::string_view tenant = {});
 
 // A thread pool in which long tasks with one scheduling key cannot starve tasks with another key.
 //

@@ -156,6 +156,8 @@ void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
   out->set_metadata(settings.attributes.metadata);
   *out->mutable_strict_mode() = settings.attributes.strict_mode;
   *out->mutable_declared() = settings.attributes.declared;
+  *out->mutable_policies() = settings.attributes.policies;
+  out->set_is_multitenant(config.is_multitenant);
 }
 
 StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
@@ -185,8 +187,9 @@ StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
   config.replication_factor = in.replication_factor();
   config.is_replication_provisional = in.is_replication_provisional();
   config.read_replicas = {in.read_replica_count(), in.read_replica_label()};
+  config.is_multitenant = in.is_multitenant();
   return CollectionSettings{std::move(config),
-                            {in.metadata(), in.strict_mode(), in.declared()},
+                            {in.metadata(), in.strict_mode(), in.declared(), in.policies()},
                             FromProto(in.initial_ranges())};
 }
 
@@ -367,14 +370,7 @@ void ToProto(const ApiKey& key, pb::ApiKey* out) {
     grant->set_collection(collection);
     grant->set_access(static_cast<uint32_t>(access));
   }
-  if (!key.permissions.tenant.has_value()) return;
-  const TenantBinding& tenant = *key.permissions.tenant;
-  out->set_tenant_field(tenant.field);
-  if (const auto* text = std::get_if<std::string>(&tenant.value)) {
-    out->set_tenant_text(*text);
-  } else {
-    out->set_tenant_integer(std::get<int64_t>(tenant.value));
-  }
+  if (key.permissions.tenant.has_value()) out->set_tenant(*key.permissions.tenant);
 }
 
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in) {
@@ -385,14 +381,7 @@ StatusOr<ApiKey> FromProto(const pb::ApiKey& in) {
     VECTRON_ASSIGN_OR_RETURN(key.permissions.collections[grant.collection()],
                              AccessOf(grant.access()));
   }
-  if (in.has_tenant_text()) {
-    key.permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_text()};
-  } else if (in.has_tenant_integer()) {
-    key.permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
-  } else if (!in.tenant_field().empty()) {
-    // Ignoring a tenant field that has no value would give the key access to all tenants.
-    return Malformed("tenant value");
-  }
+  if (in.has_tenant()) key.permissions.tenant = in.tenant();
   return key;
 }
 
@@ -403,6 +392,7 @@ void ToProto(const PublishCollection& change, pb::PublishCollection* out) {
   out->set_metadata(change.attributes.metadata);
   *out->mutable_strict_mode() = change.attributes.strict_mode;
   *out->mutable_declared() = change.attributes.declared;
+  *out->mutable_policies() = change.attributes.policies;
   for (const std::string& alias : change.aliases) out->add_aliases(alias);
   out->set_replace(change.replace);
 }
@@ -411,7 +401,7 @@ PublishCollection FromProto(const pb::PublishCollection& in) {
   return {.staging_name = in.staging_name(),
           .id = CollectionId(in.id()),
           .name = in.name(),
-          .attributes = {in.metadata(), in.strict_mode(), in.declared()},
+          .attributes = {in.metadata(), in.strict_mode(), in.declared(), in.policies()},
           .aliases = {in.aliases().begin(), in.aliases().end()},
           .replace = in.replace()};
 }

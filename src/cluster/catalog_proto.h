@@ -72,8 +72,7 @@ StatusOr<ChangeSettings> FromProto(const pb::ChangeSettings& in);
 void ToProto(const ChangeAliases& change, pb::ChangeAliases* out);
 ChangeAliases FromProto(const pb::ChangeAliases& in);
 
-// FromProto checks only that the access levels are valid, and that the tenant value is set if
-// `tenant_field` is set. ValidateApiKey checks the rest.
+// FromProto checks only that the access levels are valid. ValidateApiKey checks the rest.
 void ToProto(const ApiKey& key, pb::ApiKey* out);
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in);
 

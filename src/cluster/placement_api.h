@@ -100,6 +100,7 @@ struct CollectionAttributes {
   std::string metadata;  // User-defined: a JSON object or an empty string.
   model::StrictMode strict_mode = {};
   model::DeclaredSettings declared = {};
+  model::Policies policies = {};
 
   bool operator==(const CollectionAttributes&) const = default;
 };
@@ -111,6 +112,7 @@ inline Status ValidateAttributes(const CollectionAttributes& attributes) {
     VECTRON_RETURN_IF_ERROR(Annotate(ValidateJsonObject(attributes.metadata, limits), "metadata"));
   }
   VECTRON_RETURN_IF_ERROR(ValidateStrictMode(attributes.strict_mode));
+  VECTRON_RETURN_IF_ERROR(ValidatePolicies(attributes.policies));
   return ValidateDeclaredSettings(attributes.declared);
 }
 
@@ -255,6 +257,9 @@ struct ReplicaReport {
   bool is_filled = false;      // It was the target of a resharding, and all its feeds have ended.
   bool is_sealed = false;
   FeedReport feed = {};
+  // Ascending hashes that each stand for an equal part of the data. Only for a multi-tenant
+  // collection, whose data is not spread evenly over the hashes. Empty until they are known.
+  std::vector<uint64_t> hash_quantiles = {};
 };
 
 // What a node has for data. All zero if it is unknown.
@@ -281,6 +286,7 @@ struct HeartbeatRequest {
   bool has_resource_alarm = false;  // The disk is full or stalled, or the memory limit is reached.
   VersionRange versions = {};
   NodeResources resources = {};
+  int64_t wall_time_ms = 0;  // By the node's own clock.
 };
 
 // Asks a shard's leader to transfer leadership. Ignored unless the current Raft term is `term`.
@@ -292,9 +298,17 @@ struct LeaderTransfer {
   bool operator==(const LeaderTransfer&) const = default;
 };
 
+// Bounds on the current time in milliseconds since the Unix epoch, which hold even if one node's
+// clock is wrong: the lower and the upper median of the nodes' clocks.
+struct TimeBounds {
+  int64_t earliest_ms = 0;
+  int64_t latest_ms = 0;
+};
+
 struct HeartbeatResponse {
   uint64_t map_version = 0;  // A worker with an older map fetches the new one.
   std::vector<LeaderTransfer> transfers = {};
+  std::optional<TimeBounds> time = {};  // Absent until enough nodes have sent their time.
 };
 
 // The version of a data directory. The node advances it at every start and periodically, and

@@ -38,6 +38,7 @@ struct ReadOptions {
   // use. The worker's own limits apply as well.
   std::optional<uint64_t> work_max = {};
   std::optional<uint64_t> memory_bytes_max = {};
+  std::string tenant = {};  // If not empty, the read sees only this tenant.
 };
 
 struct WriteRequest {
@@ -50,6 +51,7 @@ struct WriteRequest {
   // The hashes for which this request is the write's part. After a merge, they can be fewer than
   // the shard's, and the shard can receive several parts of one write.
   HashRange range = {};
+  std::vector<TenantUsage> quotas = {};  // The shard's part of each quota, sorted by tenant.
 };
 
 // An immutable, reference-counted list of search queries. The per-shard requests of a search share

@@ -33,6 +33,7 @@ vectron_library(vectron_gateway
     settings_change.cc
     shard_call.cc
     strict_mode.cc
+    tenancy.cc
     text_embedding.cc
     write_request.cc
     write_sessions.cc

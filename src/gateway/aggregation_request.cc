@@ -18,16 +18,37 @@ void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, ui
   if (limit != 0 && counts->size() > limit) counts->resize(limit);
 }
 
+// Returns the first `limit` tenants of all parts. A tenant that spans shards is listed by each.
+std::vector<TenantUsage> MergeTenants(const std::vector<Part<AggregationOperation>*>& parts,
+                                      uint32_t limit) {
+  std::map<std::string_view, TenantUsage> sums;
+  for (const Part<AggregationOperation>* part : parts) {
+    for (const TenantUsage& usage : part->outcome->aggregation.tenants) {
+      TenantUsage& sum = sums[usage.tenant];
+      sum = {usage.tenant, sum.point_count + usage.point_count, sum.size_bytes + usage.size_bytes};
+      if (sums.size() > limit) sums.erase(std::prev(sums.end()));
+    }
+  }
+  std::vector<TenantUsage> merged;
+  for (auto& [name, sum] : sums) merged.push_back(std::move(sum));
+  return merged;
+}
+
 }  // namespace
 
 AggregationOperation::AggregationOperation(std::string collection, AggregationQuery query,
                                            RequestOptions options,
                                            InstrumentedCallback<MergedAggregationResult> reply)
-    : OperationBase{std::move(collection), std::move(options)},
+    : BroadcastRead{{std::move(collection), std::move(options)}},
       query_(std::move(query)),
       reply_(std::move(reply)) {}
 
 Status AggregationOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
+  const auto* const set = std::get_if<IdSetAggregation>(&query_.spec);
+  if (info.config.is_multitenant && set != nullptr && !set->name.empty() &&
+      options.tenants.size() != 1) {
+    return TenantRequiredError(collection);
+  }
   return ValidateAggregation(info.config, query_);
 }
 
@@ -38,7 +59,7 @@ void AggregationOperation::Begin(Core&, const CollectionView& collection) {
   auto* spec = std::get_if<FieldAggregation>(&sent_query_.spec);
   if (spec == nullptr) return;
   spec->merges_uuids = HasUuidIndex(collection->payload_schema, spec->path);
-  if (collection->shards.size() == 1) return;
+  if (HasOnePart(collection)) return;
   // Ask each shard for the counts of all values, and apply the limit after merging. A value can be
   // among the most frequent overall without being among the most frequent in every shard.
   limit_ = std::exchange(spec->limit, 0);
@@ -47,8 +68,9 @@ void AggregationOperation::Begin(Core&, const CollectionView& collection) {
 void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part,
                                 Deadline deadline,
                                 Callback<cluster::AggregationResponse> done) const {
-  worker.Aggregate({part.Route(), ShardReadOptions(part, options, deadline), sent_query_},
-                   std::move(done));
+  worker.Aggregate(
+      {part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_query_},
+      std::move(done));
 }
 
 void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOperation>*>& all) {
@@ -64,6 +86,10 @@ void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOpera
   result.token = SessionTokenOf(parts);
   if (parts.size() == 1) {
     result.aggregation = std::move(parts[0]->outcome->aggregation);
+    return reply_(std::move(result));
+  }
+  if (const auto* spec = std::get_if<TenantAggregation>(&query_.spec)) {
+    result.aggregation.tenants = MergeTenants(parts, spec->limit);
     return reply_(std::move(result));
   }
   std::map<AggregationValue, uint64_t> counts;

@@ -9,11 +9,9 @@
 namespace vectron::gateway {
 
 // Runs an aggregation on every shard and sums the counts (see FanOut).
-class AggregationOperation : public OperationBase {
+class AggregationOperation : public BroadcastRead {
  public:
-  using Input = NoInput;
   using Response = cluster::AggregationResponse;
-  static constexpr bool kIsWrite = false;
 
   AggregationOperation(std::string collection, AggregationQuery query, RequestOptions options,
                        InstrumentedCallback<MergedAggregationResult> reply);
@@ -23,11 +21,6 @@ class AggregationOperation : public OperationBase {
   }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
-  NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
-      NoInput, const ShardPointers& shards) const {
-    return OnePartPerShard(shards);
-  }
   void Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
             Callback<cluster::AggregationResponse> done) const;
   size_t MemoryBytesPerShard() const { return query_.filter.ByteSize(); }

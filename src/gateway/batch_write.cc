@@ -18,7 +18,7 @@ namespace {
 struct Batch {
   DataGateway* gateway = nullptr;
   std::string collection;
-  std::vector<WriteRequest> requests;
+  BatchRequest request;
   RequestOptions options;
   Callback<BatchResult> done;
   CallbackWrapper wrap_callback;
@@ -50,7 +50,7 @@ struct Batch {
 // and whichever sets it second continues the batch.
 void ContinueBatch(const std::shared_ptr<Batch>& batch) {
   BatchResult& result = batch->result;
-  while (result.status.ok() && result.done.size() < batch->requests.size()) {
+  while (result.status.ok() && result.done.size() < batch->request.writes.size()) {
     const auto returned_or_completed = std::make_shared<std::atomic<bool>>(false);
     Callback<MergedWriteResult> on_written =
         [batch, returned_or_completed](StatusOr<MergedWriteResult> written) {
@@ -58,17 +58,41 @@ void ContinueBatch(const std::shared_ptr<Batch>& batch) {
           if (returned_or_completed->exchange(true)) ContinueBatch(batch);
         };
     if (batch->wrap_callback) on_written = batch->wrap_callback(std::move(on_written));
-    RunWrite(batch->gateway, batch->collection, std::move(batch->requests[result.done.size()]),
-             batch->options, std::move(on_written));
+    RunWrite(batch->gateway, batch->collection,
+             std::move(batch->request.writes[result.done.size()]), batch->options,
+             std::move(on_written));
     if (!returned_or_completed->exchange(true)) return;
   }
   batch->done(std::move(result));
+}
+
+void StartBatch(const std::shared_ptr<Batch>& batch) {
+  BatchRequest& request = batch->request;
+  if (request.writes.empty()) return ContinueBatch(batch);
+  request.must_be_atomic |= request.aborts_on_failed_condition;
+  WriteOp op = AtomicBatch{request.must_be_atomic ? std::move(request.writes) : request.writes,
+                           request.aborts_on_failed_condition};
+  Callback<MergedWriteResult> on_written = [batch](StatusOr<MergedWriteResult> written) {
+    const Status& status = written.ok() ? written->status : written.status();
+    if (ReasonOf(status) == Reason::kNotAtomic && !batch->request.must_be_atomic)
+      return ContinueBatch(batch);
+    BatchResult result{.status = status, .is_atomic = true};
+    if (status.ok()) {
+      result.token = written->token;
+      for (const uint64_t count : written->step_counts)
+        result.done.push_back({.changed_count = count, .token = result.token});
+    }
+    batch->done(std::move(result));
+  };
+  if (batch->wrap_callback) on_written = batch->wrap_callback(std::move(on_written));
+  batch->gateway->Write(batch->collection, std::move(op), batch->options, std::move(on_written));
 }
 
 }  // namespace
 
 void RunWrite(DataGateway* gateway, std::string collection, WriteRequest request,
               RequestOptions options, Callback<MergedWriteResult> done) {
+  if (!request.tenants.empty()) options.tenants = request.tenants;
   std::vector<TextSlot> slots;
   TakeTexts(&request.op, &slots);
   if (!slots.empty()) {
@@ -99,18 +123,18 @@ void RunWrite(DataGateway* gateway, std::string collection, WriteRequest request
                 std::move(options), std::move(done));
 }
 
-void RunWrites(DataGateway* gateway, std::string collection, std::vector<WriteRequest> requests,
+void RunWrites(DataGateway* gateway, std::string collection, BatchRequest request,
                RequestOptions options, Callback<BatchResult> done, CallbackWrapper wrap_callback) {
   options.write_session = {};
   // All writes of the batch use the same version of the collection's metadata. The version is fixed
   // once a shard or the placement driver has confirmed that it is current.
   EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   const auto batch =
-      std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
+      std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(request),
                                     std::move(options), std::move(done), std::move(wrap_callback)});
   std::vector<TextSlot> slots;
-  for (WriteRequest& request : batch->requests) TakeTexts(&request.op, &slots);
-  if (slots.empty()) return ContinueBatch(batch);
+  for (WriteRequest& write : batch->request.writes) TakeTexts(&write.op, &slots);
+  if (slots.empty()) return StartBatch(batch);
   // The writes must not use a snapshot that was taken before the wait for the provider.
   RequestOptions embed_options = batch->options;
   embed_options.catalog = nullptr;
@@ -119,7 +143,7 @@ void RunWrites(DataGateway* gateway, std::string collection, std::vector<WriteRe
                    if (!embedded.ok()) return batch->done(embedded.status());
                    batch->options.embedding_models = std::move(embedded->models);
                    batch->embedding_memory = std::move(embedded->memory);
-                   ContinueBatch(batch);
+                   StartBatch(batch);
                  });
 }
 

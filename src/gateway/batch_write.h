@@ -11,14 +11,18 @@
 
 namespace vectron::gateway {
 
-// A write to the points listed in `op` or, if `filter` is not empty, to the points that match it
-// (see WriteByFilter).
-struct WriteRequest {
-  WriteOp op;
-  FilterRef filter = {};
-};
+// A write by filter outside a batch is not atomic (see WriteByFilter). If the request has tenants,
+// they replace RequestOptions::tenants.
+using WriteRequest = WriteStep;
+
 void RunWrite(DataGateway* gateway, std::string collection, WriteRequest request,
               RequestOptions options, Callback<MergedWriteResult> done);
+
+struct BatchRequest {
+  std::vector<WriteRequest> writes;
+  bool must_be_atomic = false;
+  bool aborts_on_failed_condition = false;  // See AtomicBatch. Implies `must_be_atomic`.
+};
 
 struct BatchResult {
   std::vector<MergedWriteResult> done;  // The results of the operations that succeeded, in order.
@@ -26,13 +30,16 @@ struct BatchResult {
   // The read-your-writes token for all committed changes, including any that the failed operation
   // committed before it failed.
   SessionToken token;
+  bool is_atomic = false;  // Whether the operations succeeded or failed as one.
 };
 using CallbackWrapper = std::function<Callback<MergedWriteResult>(Callback<MergedWriteResult>)>;
-// Runs `requests` in order and stops at the first failure. Each is a separate write that sees the
-// previous ones. `options.write_session`, which deduplicates a client's retries, is ignored. If
-// `wrap_callback` is not null, it wraps the callback of each write, for example to start the next
-// write on another thread.
-void RunWrites(DataGateway* gateway, std::string collection, std::vector<WriteRequest> requests,
+// Runs the writes as one AtomicBatch if they fall on one shard. Otherwise it fails with NOT_ATOMIC
+// if the batch must be atomic, or else runs them one by one and stops at the first failure.
+//
+// `options.write_session`, which deduplicates a client's retries, is ignored. If `wrap_callback` is
+// not null, it wraps the callback of each write, for example to start the next write on another
+// thread.
+void RunWrites(DataGateway* gateway, std::string collection, BatchRequest request,
                RequestOptions options, Callback<BatchResult> done,
                CallbackWrapper wrap_callback = nullptr);
 

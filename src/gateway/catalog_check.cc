@@ -47,6 +47,7 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   probe.catalog = snapshot;
   probe.origin = RequestOptions::Origin::kInternalRead;
   probe.guard = nullptr;  // The probe returns no data.
+  probe.tenants.clear();
   StatsOperation read(
       name, FilterRef(), std::move(probe),
       [snapshot, done = std::move(done)](const StatusOr<CollectionInfoWithStats>&) mutable {

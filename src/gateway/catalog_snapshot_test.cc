@@ -109,9 +109,10 @@ TEST_F(StaleGatewayTest, CachedMapWithPendingChangeIsRefreshedBeforeUse) {
 TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
   int step = 0;
   const auto result = Await<BatchResult>([&](auto done) {
-    RunWrites(gateway_.get(), kName, {{PointsOnLine(0, 10)}, {PointsOnLine(10, 10)}}, {},
-              std::move(done), [&](Callback<MergedWriteResult> on_written) {
-                if (++step == 2) FenceAndMoveAlias();
+    RunWrites(gateway_.get(), kName, {.writes = {{PointsOnLine(0, 10)}, {PointsOnLine(10, 10)}}},
+              {}, std::move(done), [&](Callback<MergedWriteResult> on_written) {
+                // The first step is the attempt to be atomic.
+                if (++step == 3) FenceAndMoveAlias();
                 EXPECT_EQ(List(), OkStatus());
                 return on_written;
               });

@@ -1,5 +1,7 @@
 #include "gateway/collection_requests.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
 #include <memory>
@@ -90,6 +92,43 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
                    });
   };
   gateway->ChangeCluster(std::move(change), deadline, std::move(wait_until_built));
+}
+
+void CreateShardKey(Gateway* gateway, std::string collection, uint32_t replication_factor,
+                    Deadline deadline, Callback<bool> done) {
+  gateway->FindCollection(
+      collection, {.deadline = deadline},
+      [=, done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
+        if (!info.ok()) return done(info.status());
+        if (!info->config.is_multitenant) return done(NotMultitenantError(collection));
+        if (replication_factor <= info->config.replication_factor) return done(true);
+        done(MakeError(
+            Reason::kUnsupported,
+            "all tenants have the replication factor of their collection; raise that instead"));
+      });
+}
+
+void ListShardKeys(Gateway* gateway, std::string collection, Deadline deadline,
+                   Callback<Tenants> done) {
+  static constexpr uint32_t kCountMax = 100'000;
+  auto list = [=, done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
+    if (!info.ok()) return done(info.status());
+    if (!info->config.is_multitenant) return done(Tenants());
+    gateway->Aggregate(
+        collection, {TenantAggregation{.limit = kCountMax + 1}}, {.deadline = deadline},
+        [done = std::move(done)](const StatusOr<MergedAggregationResult>& result) mutable {
+          if (!result.ok()) return done(result.status());
+          Tenants names;
+          for (const TenantUsage& usage : result->aggregation.tenants)
+            names.push_back(usage.tenant);
+          if (names.size() <= kCountMax) return done(std::move(names));
+          done(MakeError(Reason::kResponseTooLarge,
+                         fmt::format("there are more than {} tenants; list them in pages with GET "
+                                     "/collections/NAME/tenants",
+                                     kCountMax)));
+        });
+  };
+  gateway->FindCollection(std::move(collection), {.deadline = deadline}, std::move(list));
 }
 
 void ListAliases(Gateway* gateway, std::string collection, Deadline deadline,

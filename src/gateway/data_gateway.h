@@ -20,7 +20,6 @@
 namespace vectron::gateway {
 
 class CatalogSnapshot;
-class DataGateway;
 
 // Decides whether a request may use a collection. The gateway calls it whenever the request or one
 // of its stages (the internal reads that make up a query) resolves a collection name. The guard
@@ -33,7 +32,8 @@ class CollectionGuard {
   // `name` is a collection's name or an alias, and `info` is null if no such collection exists.
   // If the gateway's metadata turns out to be outdated, the gateway calls Admit again, unless Admit
   // returned RATE_LIMITED.
-  virtual Status Admit(const std::string& name, const cluster::CollectionInfo* info) = 0;
+  virtual Status Admit(const std::string& name, const cluster::CollectionInfo* info,
+                       const Tenants& tenants) = 0;
 };
 
 // An embedding model that a request used for a vector field.
@@ -75,11 +75,11 @@ struct RequestOptions {
   // The metadata shared by all stages of one client request. If null, the request creates its own.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
   std::shared_ptr<CollectionGuard> guard = nullptr;  // Null allows every collection.
-  // If not null, a query sends its stages to this wrapper of the gateway, which may apply access
-  // restrictions to them. Must remain valid until the callback runs.
-  DataGateway* subrequest_gateway = nullptr;
-  // Whether the caller's credential restricts the request and its stages to one tenant's points.
-  bool is_tenant_scoped = false;
+  // The tenants that the request is for, sorted and distinct. Without any, a read covers all
+  // tenants, and a write must have qualified ids.
+  Tenants tenants = {};
+  // Limits that the caller's credential carries for its tenant, or null. `guard` keeps them alive.
+  const model::TenantLimits* tenant_limits = nullptr;
   // If true, reads normalize the returned vectors of fields that use the cosine metric, as Qdrant
   // does. If false, they return the vectors as they were written.
   bool normalize_cosine = false;
@@ -102,6 +102,7 @@ struct MergedWriteResult {
     WriteResult result;
   };
   std::vector<CommittedPart> committed_parts = {};
+  std::vector<uint64_t> step_counts = {};  // See WriteResult.
 };
 
 // Counts a request's result against its memory budget until the REST or gRPC handler has encoded
@@ -150,6 +151,8 @@ struct SearchResult {
   // each hit, which describes the root. A query with an error has no hits.
   std::map<size_t, std::vector<PrefetchResult>> prefetch_results = {};
   std::map<size_t, QueryError> errors = {};
+  // If one shard found all hits, they reflect at least this index of its log.
+  std::optional<LogIndex> read_index = {};
 };
 
 // The result of a distance matrix query.
@@ -239,7 +242,7 @@ class DataGateway {
                            Callback<DistanceMatrixResult> done) = 0;
 
   // RunWrite calls this when a client's write by filter begins, and then uses the returned callback
-  // in place of `done`. A wrapper of the gateway otherwise sees only the write's separate batches.
+  // in place of `done`. A wrapper of the gateway otherwise sees only the write's separate pages.
   virtual Callback<MergedWriteResult> OnWriteByFilter(const std::string& /*collection*/,
                                                       const WriteOp& /*op*/,
                                                       Callback<MergedWriteResult> done) {

@@ -88,7 +88,8 @@ class FanOut final : public ShardCall::Owner {
     CatalogSnapshot::Resolution resolved = catalog().Resolve(op_.collection, core_.routing());
     Status rejection;
     if (op_.options.guard != nullptr) {
-      rejection = op_.options.guard->Admit(op_.collection, resolved.collection.info);
+      rejection =
+          op_.options.guard->Admit(op_.collection, resolved.collection.info, op_.options.tenants);
     }
     if (!rejection.ok()) {
       // Other rejections are rechecked against current metadata below. These two are not: an
@@ -125,6 +126,8 @@ class FanOut final : public ShardCall::Owner {
   CatalogSnapshot& catalog() { return *op_.options.catalog; }
 
   Status Validate(const CollectionView& collection) {
+    if (!op_.options.tenants.empty() && !collection->config.is_multitenant)
+      return NotMultitenantError(op_.collection);
     const BudgetScope scope(memory_.budget());
     VECTRON_RETURN_IF_ERROR(EnforceStrictMode(
         *collection.info, op_.options,
@@ -153,29 +156,30 @@ class FanOut final : public ShardCall::Owner {
       // Reserve time to return the results of the shards that did respond.
       context_.deadline = now + (context_.deadline - now) / 10 * 9;
     }
-    Status charge_status = ChargeRequestCopies(collection->shards);
+    const ShardPointers shards = ShardsOfTenants(*collection.info, op_.options.tenants);
+    // A read sends one copy for each tenant of a shard.
+    const size_t copy_count =
+        std::max(shards.size(), Op::kIsWrite ? 0 : op_.options.tenants.size());
+    Status charge_status = ChargeRequestCopies(shards, copy_count);
     if (!charge_status.ok()) return op_.Fail(core_, std::move(charge_status));
     // Even cheap reads would block the caller's thread for too long if many shards ran them inline.
     constexpr size_t kInlineShardsMax = 8;
-    if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
+    if (copy_count > kInlineShardsMax) op_.options.must_offload = true;
     op_.Begin(core_, collection);
-    ShardPointers shards;
-    shards.reserve(collection->shards.size());
-    for (const cluster::ShardInfo& shard : collection->shards) shards.push_back(&shard);
     MakeParts(collection, op_.TakeInput(), shards, &parts_);
     VECTRON_CHECK(!parts_.empty());
     pending_parts_.store(parts_.size(), std::memory_order_relaxed);
     StartAll(&parts_);
   }
 
-  Status ChargeRequestCopies(const std::vector<cluster::ShardInfo>& shards) {
+  Status ChargeRequestCopies(const ShardPointers& shards, size_t copy_count) {
     VECTRON_RETURN_IF_ERROR(memory_.Add(op_.MemoryBytesToSplit()));
-    if (shards.size() == 1) return OkStatus();
-    const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
-      return shard.copy_count() != 1 || shard.replicas[0].node != core_.options().node;
+    if (copy_count == 1) return OkStatus();
+    const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto* shard) {
+      return shard->copy_count() != 1 || shard->replicas[0].node != core_.options().node;
     });
-    return memory_.Add(shards.size() * op_.MemoryBytesPerShard() +
-                       remote_count * op_.MemoryBytesPerRemoteShard());
+    return memory_.Add(copy_count * op_.MemoryBytesPerShard() +
+                       remote_count * copy_count / shards.size() * op_.MemoryBytesPerRemoteShard());
   }
 
   void MakeParts(const CollectionView& collection, typename Op::Input input,
@@ -227,10 +231,8 @@ class FanOut final : public ShardCall::Owner {
       part->resharded = collection;
       return OnFinished(call, MetadataChangedError(op_.collection));
     }
-    ShardPointers shards;
-    for (const cluster::ShardInfo& shard : collection->shards) {
-      if (shard.range.Overlaps(part->range())) shards.push_back(&shard);
-    }
+    ShardPointers shards = ShardsOfTenants(*collection.info, op_.options.tenants);
+    std::erase_if(shards, [&](const auto* shard) { return !shard->range.Overlaps(part->range()); });
     MakeParts(collection, std::move(part->input), shards, &part->children);
     for (PartType& child : part->children) child.TakeOverFrom(*part);
     pending_parts_.fetch_add(part->children.size() - 1, std::memory_order_acq_rel);
@@ -246,7 +248,7 @@ class FanOut final : public ShardCall::Owner {
     if (Op::kIsWrite || parts_.size() == 1 || memory_.bytes() <= kInlineMergeBytesMax) {
       return OnAllPartsFinished();
     }
-    core_.RunOnComputePool(SchedulingKeyOf(op_.collection), op_.options.budget,
+    core_.RunOnComputePool(SchedulingKeyOfRequest(op_.collection, op_.options), op_.options.budget,
                            [this, self = shared_from_this()] { OnAllPartsFinished(); });
   }
 

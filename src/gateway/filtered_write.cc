@@ -16,6 +16,7 @@
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
 #include "model/payload/filter_ref.h"
+#include "model/write_op.h"
 
 namespace vectron::gateway {
 namespace {
@@ -91,11 +92,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     RequestOptions options = options_;
     options.expected_versions = std::move(versions);
     WriteOp op = op_;
-    std::visit(
-        [&](auto& body) {
-          if constexpr (requires { body.ids; }) body.ids = ids;
-        },
-        op);
+    if (std::vector<PointId>* const op_ids = MutableIdsOf(&op)) *op_ids = ids;
     gateway_.Write(collection_, std::move(op), std::move(options),
                    [self = shared_from_this(), ids](StatusOr<MergedWriteResult> result) {
                      self->OnWritten(ids, std::move(result));

@@ -80,8 +80,8 @@ TEST_F(FilteredWriteTest, FailedBatchCountsThePointsWrittenOnOtherShards) {
     };
   };
   const auto result = Await<BatchResult>([&](auto done) {
-    RunWrites(gateway_.get(), kName, {{PointsOnLine(0, 10)}, {PointsOnLine(10, 50)}}, {},
-              std::move(done), fail_after_first);
+    RunWrites(gateway_.get(), kName, {.writes = {{PointsOnLine(0, 10)}, {PointsOnLine(10, 50)}}},
+              {}, std::move(done), fail_after_first);
   });
   ASSERT_TRUE(result.ok());
   EXPECT_GT(Count(), 10u);

@@ -16,11 +16,13 @@
 #include "gateway/query/query_plan.h"
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
+#include "gateway/tenancy.h"
 #include "gateway/text_embedding.h"
 #include "gateway/verify_or_compact_request.h"
 #include "gateway/write_request.h"
 #include "model/cluster_version.h"
 #include "model/vector_values.h"
+#include "model/write_op.h"
 
 namespace vectron::gateway {
 namespace {
@@ -31,6 +33,11 @@ using std::chrono::milliseconds;
 // falls back to this node's local view of the cluster, which may be stale.
 constexpr std::chrono::seconds kPlacementStatusTimeout{2};
 constexpr std::chrono::seconds kRefreshAfterChangeTimeout{1};
+
+// Within one tenant, clients give the start of a page as a plain id.
+void QualifyCursor(const RequestOptions& options, PointId* id) {
+  if (options.tenants.size() == 1) *id = id->WithTenant(options.tenants.front());
+}
 
 class GatewayImpl final : public Gateway {
  public:
@@ -57,7 +64,12 @@ class GatewayImpl final : public Gateway {
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<MergedWriteResult> done) override {
     options.deadline = WriteDeadline(options.deadline);
-    const bool needs_count = !WrittenPoints(op).empty() && HasSizeLimit(collection);
+    if (Status status = QualifyWrite(options.tenants, &op); !status.ok()) return done(status);
+    // The guard must see every tenant that the write names, wherever it does so.
+    if (Tenants tenants = TenantsOf(op); !tenants.empty()) options.tenants = std::move(tenants);
+    bool has_points = false;
+    ForEachOp(op, [&](const WriteOp& step) { has_points |= !WrittenPoints(step).empty(); });
+    const bool needs_count = has_points && HasSizeLimit(collection);
     const Deadline deadline = options.deadline;
     WriteOperation write(std::move(collection), std::move(op), std::move(options),
                          WithMetrics(Operation::kWrite, std::move(done)));
@@ -87,6 +99,9 @@ class GatewayImpl final : public Gateway {
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
               RequestOptions options, Callback<SearchResult> done) override {
     options.deadline = ReadDeadline(options.deadline);
+    for (SearchQuery& query : queries) {
+      if (query.after.has_value()) QualifyCursor(options, &query.after->id);
+    }
     done = WithBudget(collection, &options, std::move(done));
     RunOperation(&core_, SearchOperation(std::move(collection), std::move(queries),
                                          std::move(select), std::move(options),
@@ -96,6 +111,7 @@ class GatewayImpl final : public Gateway {
   void Get(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
            Callback<RecordsResult> done) override {
     options.deadline = ReadDeadline(options.deadline);
+    if (Status status = QualifyIds(options.tenants, &ids); !status.ok()) return done(status);
     done = WithBudget(collection, &options, std::move(done));
     RunOperation(
         &core_,
@@ -107,6 +123,13 @@ class GatewayImpl final : public Gateway {
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
               Callback<RecordsResult> done) override {
     options.deadline = ReadDeadline(options.deadline);
+    if (query.from.has_value()) QualifyCursor(options, &*query.from);
+    if (options.tenants.size() == 1) {
+      done = [done = std::move(done)](StatusOr<RecordsResult> page) mutable {
+        if (page.ok() && page->next.has_value()) page->next = page->next->WithoutTenant();
+        done(std::move(page));
+      };
+    }
     done = WithBudget(collection, &options, std::move(done));
     RunOperation(&core_, ScrollOperation(std::move(collection), std::move(query), std::move(select),
                                          std::move(options),
@@ -143,9 +166,9 @@ class GatewayImpl final : public Gateway {
     options.deadline = ReadDeadline(options.deadline);
     const bool isolates_errors =
         std::any_of(queries.begin(), queries.end(), std::mem_fn(&QueryTree::may_fail_alone));
-    if (!isolates_errors && std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
-      DataGateway* const stages = GatewayForStages(options);
-      return RunQueries(stages, core_.options().runtime, core_.limits(), std::move(collection),
+    if (MoveTenantsToOptions(&queries, &options) && !isolates_errors &&
+        std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
+      return RunQueries(this, core_.options().runtime, core_.limits(), std::move(collection),
                         std::move(queries), std::move(select), std::move(options),
                         WithMetrics(Operation::kQuery, std::move(done)));
     }
@@ -154,15 +177,15 @@ class GatewayImpl final : public Gateway {
                                                                  const RequestOptions& stage,
                                                                  Callback<SearchResult> finish) {
       core_.RunOnComputePool(
-          SchedulingKeyOf(collection), stage.budget,
+          SchedulingKeyOfRequest(collection, stage), stage.budget,
           [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
             if (isolates_errors) {
-              return RunQueriesIsolatingErrors(GatewayForStages(stage), core_.options().runtime,
-                                               core_.limits(), collection, std::move(trees), select,
-                                               stage, std::move(finish));
+              return RunQueriesIsolatingErrors(this, core_.options().runtime, core_.limits(),
+                                               collection, std::move(trees), select, stage,
+                                               std::move(finish));
             }
-            RunQueries(GatewayForStages(stage), core_.options().runtime, core_.limits(), collection,
-                       std::move(trees), select, stage, std::move(finish));
+            RunQueries(this, core_.options().runtime, core_.limits(), collection, std::move(trees),
+                       select, stage, std::move(finish));
           });
     };
     if (options.origin == RequestOptions::Origin::kInternalRead) {
@@ -181,8 +204,7 @@ class GatewayImpl final : public Gateway {
                                                 const RequestOptions& stage,
                                                 Callback<GroupsResult> finish) {
       auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
-        RunGroups(GatewayForStages(stage), core_.limits(), collection, groups, select, stage,
-                  std::move(finish));
+        RunGroups(this, core_.limits(), collection, groups, select, stage, std::move(finish));
       };
       if (groups.lookup_collection.empty()) return search(true);
       // After grouping, the query fetches one point per group from `lookup_collection`. By then it
@@ -202,8 +224,7 @@ class GatewayImpl final : public Gateway {
         collection, std::move(query), std::move(options),
         std::mem_fn(&StrictModeChecker::CheckMatrix),
         [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
-          ComputeDistanceMatrix(GatewayForStages(stage), core_.limits(), collection, matrix, stage,
-                                std::move(finish));
+          ComputeDistanceMatrix(this, core_.limits(), collection, matrix, stage, std::move(finish));
         },
         std::move(done));
   }
@@ -365,7 +386,7 @@ class GatewayImpl final : public Gateway {
   Callback<Result> WithBudget(std::string_view collection, RequestOptions* options,
                               Callback<Result> done) {
     const bool is_subrequest = options->budget != nullptr;
-    return [this, is_subrequest, scheduling_key = SchedulingKeyOf(collection),
+    return [this, is_subrequest, scheduling_key = SchedulingKeyOfRequest(collection, *options),
             budget = core_.BudgetOf(options),
             done = std::move(done)](StatusOr<Result> result) mutable {
       if (result.ok()) {
@@ -478,7 +499,8 @@ class GatewayImpl final : public Gateway {
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
     VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     CollectionView view = options.catalog->Resolve(name, core_.routing()).collection;
-    if (options.guard != nullptr) VECTRON_RETURN_IF_ERROR(options.guard->Admit(name, view.info));
+    if (options.guard != nullptr)
+      VECTRON_RETURN_IF_ERROR(options.guard->Admit(name, view.info, options.tenants));
     if (!view) return CollectionNotFound(name);
     return view;
   }
@@ -493,10 +515,6 @@ class GatewayImpl final : public Gateway {
     const model::StrictMode& mode = view->attributes.strict_mode;
     return mode.enabled() &&
            (mode.has_max_points_count() || mode.has_max_collection_vector_size_bytes());
-  }
-
-  DataGateway* GatewayForStages(const RequestOptions& options) {
-    return options.subrequest_gateway != nullptr ? options.subrequest_gateway : this;
   }
 
   // Replaces the texts in `request` with vectors, and then calls run(request, options, done).

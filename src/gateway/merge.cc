@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/interruptible_sort.h"
 #include "model/payload/order.h"
+#include "model/write_op.h"
 
 namespace vectron::gateway {
 namespace {
@@ -46,18 +47,25 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op
     parts.emplace_back(shards[0], std::move(op));
     return parts;
   }
+  if (std::holds_alternative<AtomicBatch>(op)) {
+    const std::vector<PointId> ids = IdsOf(op);
+    parts.emplace_back(shards[ids.empty() ? 0 : ShardIndexOf(shards, ids.front())], std::move(op));
+    return parts;
+  }
   std::visit(
-      [&](auto& typed_op) {
-        auto pieces = SplitItems(std::exchange(ItemsOf(typed_op), {}), shards);
-        for (size_t i = 0; i < shards.size(); ++i) {
-          // An id set is a named list of ids for use in filters. Every shard must know that the set
-          // exists, so a change to it also goes to shards that own none of the ids.
-          constexpr bool kGoesToEveryShard =
-              std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>;
-          if (pieces[i].empty() && !kGoesToEveryShard) continue;
-          auto piece = typed_op;  // Copies the operation's other fields.
-          ItemsOf(piece) = std::move(pieces[i]);
-          parts.emplace_back(shards[i], std::move(piece));
+      [&]<typename Op>(Op& typed_op) {
+        if constexpr (!HasItems<Op>) {
+          for (const cluster::ShardInfo* shard : shards) parts.emplace_back(shard, typed_op);
+        } else {
+          auto pieces = SplitItems(std::exchange(ItemsOf(typed_op), {}), shards);
+          for (size_t i = 0; i < shards.size(); ++i) {
+            // An id set is a named list of ids for use in filters. Every shard must know that the
+            // set exists, so a change to it also goes to shards that own none of the ids.
+            if (pieces[i].empty() && !std::is_same_v<Op, ChangeIdSet>) continue;
+            auto piece = typed_op;  // Copies the operation's other fields.
+            ItemsOf(piece) = std::move(pieces[i]);
+            parts.emplace_back(shards[i], std::move(piece));
+          }
         }
       },
       op);
@@ -68,9 +76,11 @@ WriteOp JoinWrite(std::vector<WriteOp> pieces) {
   WriteOp joined_op = std::move(pieces.front());
   std::visit(
       [&]<typename Op>(Op& typed_op) {
-        for (size_t i = 1; i < pieces.size(); ++i) {
-          for (auto& item : ItemsOf(std::get<Op>(pieces[i])))
-            ItemsOf(typed_op).push_back(std::move(item));
+        if constexpr (HasItems<Op>) {
+          for (size_t i = 1; i < pieces.size(); ++i) {
+            for (auto& item : ItemsOf(std::get<Op>(pieces[i])))
+              ItemsOf(typed_op).push_back(std::move(item));
+          }
         }
       },
       joined_op);
@@ -92,14 +102,10 @@ std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds
 }
 
 std::vector<PointId> IdsOf(const WriteOp& op) {
+  // Changing an id set does not modify any points.
+  if (std::holds_alternative<ChangeIdSet>(op)) return {};
   std::vector<PointId> ids;
-  std::visit(
-      [&](const auto& typed_op) {
-        // Changing an id set does not modify any points.
-        if constexpr (std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>) return;
-        for (const auto& item : ItemsOf(typed_op)) ids.push_back(IdOf(item));
-      },
-      op);
+  ForEachId(op, [&ids](const PointId& id) { ids.push_back(id); });
   return DeduplicateIds(std::move(ids));
 }
 

@@ -14,7 +14,8 @@ namespace vectron::gateway {
 
 // Splits `op` by id hash, preserving the order of points and ids. `shards` must be sorted by range
 // and cover the hash of every id in `op`. Shards that get no points are omitted, unless `op` is a
-// ChangeIdSet, which goes to every shard.
+// ChangeIdSet or a DeleteTenant, which go to every shard. An AtomicBatch goes whole to the shard of
+// its first id.
 std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
                                                                       const ShardPointers& shards);
 std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds(

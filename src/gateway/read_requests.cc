@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <memory>
 
@@ -35,6 +36,12 @@ Status MergeWithBudget(const RequestOptions& options, const Merge& merge) {
   const BudgetScope scope(options.budget.get());
   merge();
   return ChargeWorkOrFail(0);
+}
+
+// The tenants of a shard share its vector indexes, so the work done in them depends on the others.
+SearchExplanation VisiblePartOf(SearchExplanation explanation, const RequestOptions& options) {
+  if (!options.tenants.empty()) explanation.compared_count = explanation.vector_read_count = 0;
+  return explanation;
 }
 
 // The points to read in the fetch phase (see SearchOperation). The collection `id` prevents reading
@@ -203,11 +210,18 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
 
 }  // namespace
 
-std::vector<std::pair<const cluster::ShardInfo*, NoInput>> OnePartPerShard(
-    const ShardPointers& shards) {
-  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> parts;
+std::vector<std::pair<const cluster::ShardInfo*, std::string>> BroadcastRead::Split(
+    const std::string&, const ShardPointers& shards) const {
+  std::vector<HashRange> ranges;
+  for (const std::string& tenant : options.tenants) ranges.push_back(TenantRange(tenant));
+  std::vector<std::pair<const cluster::ShardInfo*, std::string>> parts;
   parts.reserve(shards.size());
-  for (const cluster::ShardInfo* shard : shards) parts.emplace_back(shard, NoInput{});
+  for (const cluster::ShardInfo* shard : shards) {
+    if (ranges.empty()) parts.emplace_back(shard, std::string());
+    for (size_t i = 0; i < ranges.size(); ++i) {
+      if (ranges[i].Overlaps(shard->range)) parts.emplace_back(shard, options.tenants[i]);
+    }
+  }
   return parts;
 }
 
@@ -221,13 +235,14 @@ Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
 }
 
 cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOptions& options,
-                                      Deadline deadline) {
+                                      Deadline deadline, std::string_view tenant) {
   cluster::ReadOptions read{.consistency = options.consistency,
                             .deadline = deadline,
                             .cancelled = options.cancelled,
                             .must_offload = options.must_offload,
                             .work_max = options.budget->work_left(),
-                            .memory_bytes_max = options.budget->memory_bytes_left()};
+                            .memory_bytes_max = options.budget->memory_bytes_left(),
+                            .tenant = std::string(tenant)};
   if (options.consistency != Consistency::kSession) return read;
   ShardId newest;
   for (const cluster::ShardInfo& shard : call.collection()->shards)
@@ -249,7 +264,7 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
 SearchOperation::SearchOperation(std::string collection, std::vector<SearchQuery> queries,
                                  Select select, RequestOptions options,
                                  InstrumentedCallback<SearchResult> reply)
-    : OperationBase{std::move(collection), std::move(options)},
+    : BroadcastRead{{std::move(collection), std::move(options)}},
       queries_(std::move(queries)),
       select_(std::move(select)),
       reply_(std::move(reply)) {}
@@ -265,6 +280,8 @@ Status SearchOperation::Validate(const cluster::CollectionInfo& info, const Limi
   VECTRON_RETURN_IF_ERROR(ValidateSelect(config, select_));
   for (size_t i = 0; i < queries_.size(); ++i) {
     Status status = ValidateSearch(config, queries_[i]);
+    if (status.ok() && queries_[i].after.has_value())
+      status = ValidateCursor(config, queries_[i].after->id);
     if (!status.ok()) {
       return queries_.size() == 1 ? status : Annotate(status, fmt::format("query {}", i));
     }
@@ -287,13 +304,13 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   for (const VectorConfig& vector : collection->config.vectors) {
     ef_search_.push_back(vector.hnsw.ef_search);
   }
-  fetch_top_hits_ = collection->shards.size() > 1 && select_.includes_payload_or_vectors() &&
+  fetch_top_hits_ = !HasOnePart(collection) && select_.includes_payload_or_vectors() &&
                     attempt_ < kReadAttemptsMax;
 }
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
                            Deadline deadline, Callback<cluster::SearchResponse> done) const {
-  worker.Search({part.Route(), ShardReadOptions(part, options, deadline), sent_queries_,
+  worker.Search({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_queries_,
                  fetch_top_hits_ ? Select{} : select_, ef_search_},
                 std::move(done));
 }
@@ -315,7 +332,8 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
     }
     const Status& status = part->outcome.status();
     if (!options.allow_partial || !IsShardFailure(status)) return reply_(status);
-    result.missing_shards.push_back(part->shard().id);
+    if (failed == nullptr || failed->shard().id != part->shard().id)
+      result.missing_shards.push_back(part->shard().id);
     failed = part;
   }
   if (succeeded == nullptr) return reply_(failed->outcome.status());
@@ -340,11 +358,13 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
     std::vector<SearchExplanation>& explanations = part->outcome->explanations;
     for (size_t i = 0; i < explanations.size() && i < queries_.size(); ++i) {
       if (!queries_[i].params.explain()) continue;
-      result->explanations.push_back({i, part->shard().id, std::move(explanations[i])});
+      result->explanations.push_back(
+          {i, part->shard().id, VisiblePartOf(std::move(explanations[i]), options)});
     }
   }
   if (parts.size() == 1) {
     result->results = std::move(parts[0]->outcome->results);
+    result->read_index = parts[0]->outcome->read_index;
     return;
   }
   if (fetch_top_hits_) {
@@ -435,7 +455,21 @@ Status GetOperation::Validate(const cluster::CollectionInfo& info, const Limits&
                      fmt::format("collection '{}' was replaced during the read", collection));
   }
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
+  for (const PointId& id : ids_) {
+    if (!id.has_tenant()) continue;
+    if (!info.config.is_multitenant) return NotMultitenantError(collection);
+    const Tenants& tenants = options.tenants;
+    if (!tenants.empty() && !std::binary_search(tenants.begin(), tenants.end(), id.tenant())) {
+      return InvalidArgument(
+          fmt::format("point {} is not in a tenant of the request", id.ToString()));
+    }
+  }
   return ValidateIds(ids_);
+}
+
+void GetOperation::Begin(Core&, const CollectionView& collection) {
+  searches_tenants_ = collection->config.is_multitenant &&
+                      !std::all_of(ids_.begin(), ids_.end(), std::mem_fn(&PointId::has_tenant));
 }
 
 size_t GetOperation::MemoryBytesToSplit() const {
@@ -451,12 +485,16 @@ std::vector<PointId> GetOperation::TakeInput() {
 
 std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> GetOperation::Split(
     std::vector<PointId> ids, const ShardPointers& shards) const {
-  return SplitIds(std::move(ids), shards);
+  if (!searches_tenants_) return SplitIds(std::move(ids), shards);
+  std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> parts;
+  for (const cluster::ShardInfo* shard : shards) parts.emplace_back(shard, ids);
+  return parts;
 }
 
 void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& part,
                         Deadline deadline, Callback<cluster::GetResponse> done) const {
-  worker.Get({part.Route(), ShardReadOptions(part, options, deadline), part.input, select_},
+  worker.Get({part.Route(), ShardReadOptions(part, options, deadline, SoleTenantOf(options)),
+              part.input, select_},
              std::move(done));
 }
 
@@ -477,7 +515,11 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
       }
       std::move(records.begin(), records.end(), std::back_inserter(found));
     }
-    result.records = OrderByIds(ids_, std::move(found));
+    if (searches_tenants_) {
+      std::sort(found.begin(), found.end(),
+                [](const auto& a, const auto& b) { return a.id < b.id; });
+    }
+    result.records = searches_tenants_ ? std::move(found) : OrderByIds(ids_, std::move(found));
   }
   done_(std::move(result));
 }
@@ -485,7 +527,7 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
 ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Select select,
                                  RequestOptions options, InstrumentedCallback<RecordsResult> reply,
                                  int attempt)
-    : OperationBase{std::move(collection), std::move(options)},
+    : BroadcastRead{{std::move(collection), std::move(options)}},
       query_(std::move(query)),
       select_(std::move(select)),
       reply_(std::move(reply)),
@@ -493,6 +535,11 @@ ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Sele
 
 Status ScrollOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
+  if (query_.from.has_value()) VECTRON_RETURN_IF_ERROR(ValidateCursor(info.config, *query_.from));
+  const bool lacks_tenant = options.origin == RequestOptions::Origin::kFilteredWrite
+                                ? options.tenants.empty()
+                                : !query_.id_set.empty() && options.tenants.size() != 1;
+  if (info.config.is_multitenant && lacks_tenant) return TenantRequiredError(collection);
   return ValidateScroll(query_);
 }
 
@@ -502,19 +549,19 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
   // A page may end early to stay within the memory budget. This is not allowed if the scroll is a
   // stage of a query, because the query does not request further pages.
   if (options.origin != RequestOptions::Origin::kInternalRead) {
-    page_memory_bytes_max_ =
-        options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
+    const size_t part_count = Split({}, ShardsOfTenants(*collection.info, options.tenants)).size();
+    page_memory_bytes_max_ = options.budget->memory_bytes_left() / 2 / part_count + 1;
   }
   // A point may stop matching the filter between the two phases, so a filtered scroll in id order
   // reads everything in the first phase. A scroll with `order_by` or `sample_seed` can use a fetch
   // phase even with a filter, because it restarts if the version of a point has changed.
-  fetch_records_ = collection->shards.size() > 1 && select_.includes_payload_or_vectors() &&
+  fetch_records_ = !HasOnePart(collection) && select_.includes_payload_or_vectors() &&
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kReadAttemptsMax;
 }
 
 void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
                            Deadline deadline, Callback<cluster::ScrollResponse> done) const {
-  worker.Scroll({part.Route(), ShardReadOptions(part, options, deadline), sent_query_,
+  worker.Scroll({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_query_,
                  fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
@@ -526,7 +573,8 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   std::vector<ScrollPage*> pages;
   for (Part<ScrollOperation>* part : parts) {
     const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
-    if (explanation.has_value()) result.explanations.push_back({0, part->shard().id, *explanation});
+    if (explanation.has_value())
+      result.explanations.push_back({0, part->shard().id, VisiblePartOf(*explanation, options)});
   }
   if (IsOrdered(query_)) return FinishOrdered(core, parts, pages, std::move(result));
   ScrollPage page;
@@ -579,13 +627,13 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
 
 StatsOperation::StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
                                Callback<CollectionInfoWithStats> done)
-    : OperationBase{std::move(collection), std::move(options)},
+    : BroadcastRead{{std::move(collection), std::move(options)}},
       filter_(std::move(filter)),
       done_(std::move(done)) {}
 
 void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part,
                           Deadline deadline, Callback<cluster::CountResponse> done) const {
-  worker.Count({part.Route(), ShardReadOptions(part, options, deadline), sent_filter_},
+  worker.Count({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_filter_},
                std::move(done));
 }
 

@@ -29,21 +29,34 @@ SessionToken SessionTokenOf(const std::vector<Part<Op>*>& parts) {
   SessionToken token;
   token.seen.reserve(parts.size());
   for (const Part<Op>* part : parts) {
-    if (part->outcome.ok()) token.seen.emplace_back(part->shard().id, part->outcome->seen_index);
+    if (!part->outcome.ok()) continue;
+    // The parts of one shard are adjacent.
+    if (token.seen.empty() || token.seen.back().first != part->shard().id)
+      token.seen.emplace_back(part->shard().id, LogIndex());
+    token.seen.back().second = std::max(token.seen.back().second, part->outcome->seen_index);
   }
   return token;
 }
 
-// The input type of reads that send the same request to every shard.
-using NoInput = std::monostate;
+// Base class of the reads that send the same request to each shard, once for each of the request's
+// tenants there.
+struct BroadcastRead : OperationBase {
+  using Input = std::string;  // The tenant, or the empty name.
+  static constexpr bool kIsWrite = false;
+
+  std::string TakeInput() const { return {}; }
+  std::vector<std::pair<const cluster::ShardInfo*, std::string>> Split(
+      const std::string&, const ShardPointers& shards) const;
+  bool HasOnePart(const CollectionView& collection) const {
+    return options.tenants.size() <= 1 &&
+           ShardsOfTenants(*collection.info, options.tenants).size() == 1;
+  }
+};
 
 // The maximum number of attempts for a search or scroll. These operations first find point ids, and
 // then fetch the points in a second phase. They restart if a point changes or a shard fails between
 // the phases. The last attempt uses a single phase.
 inline constexpr int kReadAttemptsMax = 3;
-
-std::vector<std::pair<const cluster::ShardInfo*, NoInput>> OnePartPerShard(
-    const ShardPointers& shards);
 
 // Returns RESPONSE_TOO_LARGE if the hits exceed Limits::response_bytes_max in total.
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
@@ -51,7 +64,7 @@ Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
 
 // Returns the options for sending `call` to its shard.
 cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOptions& options,
-                                      Deadline deadline);
+                                      Deadline deadline, std::string_view tenant);
 
 // Searches every shard and merges the top k hits.
 //
@@ -59,11 +72,9 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
 // payloads and vectors of the merged top k, from replicas that are at least as up to date as in the
 // first phase. If one of those points was modified or deleted in between, the search restarts. The
 // last attempt reads payloads and vectors together with the hits, so they always match the scores.
-class SearchOperation : public OperationBase {
+class SearchOperation : public BroadcastRead {
  public:
-  using Input = NoInput;
   using Response = cluster::SearchResponse;
-  static constexpr bool kIsWrite = false;
 
   SearchOperation(std::string collection, std::vector<SearchQuery> queries, Select select,
                   RequestOptions options, InstrumentedCallback<SearchResult> reply);
@@ -73,11 +84,6 @@ class SearchOperation : public OperationBase {
   }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
-  NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
-      NoInput, const ShardPointers& shards) const {
-    return OnePartPerShard(shards);
-  }
   void Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
             Callback<cluster::SearchResponse> done) const;
   size_t MemoryBytesPerShard() const { return MemoryBytes(select_); }
@@ -103,7 +109,8 @@ class SearchOperation : public OperationBase {
   bool fetch_top_hits_ = false;
 };
 
-// Fetches points by id, in request order and without duplicates.
+// Fetches points by id, in request order and without duplicates. In a multi-tenant collection, an
+// id without a tenant stands for that id in every tenant, and the result is then in id order.
 class GetOperation : public OperationBase {
  public:
   using Input = std::vector<PointId>;
@@ -123,7 +130,7 @@ class GetOperation : public OperationBase {
   // Only the limit on the timeout applies to reads by id.
   Status CheckStrictMode(const StrictModeChecker&) const { return OkStatus(); }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
-  void Begin(Core&, const CollectionView&) {}
+  void Begin(Core&, const CollectionView& collection);
   std::vector<PointId> TakeInput();
   std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> Split(
       std::vector<PointId> ids, const ShardPointers& shards) const;
@@ -139,15 +146,14 @@ class GetOperation : public OperationBase {
   Select select_;
   Callback<RecordsResult> done_;
   std::optional<CollectionId> source_collection_;
+  bool searches_tenants_ = false;
 };
 
 // Reads one page of points. With several shards, payloads and vectors are fetched in a second
 // phase, except on the last attempt, as in SearchOperation.
-class ScrollOperation : public OperationBase {
+class ScrollOperation : public BroadcastRead {
  public:
-  using Input = NoInput;
   using Response = cluster::ScrollResponse;
-  static constexpr bool kIsWrite = false;
 
   ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
                   InstrumentedCallback<RecordsResult> reply, int attempt = 1);
@@ -157,11 +163,6 @@ class ScrollOperation : public OperationBase {
   }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
-  NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
-      NoInput, const ShardPointers& shards) const {
-    return OnePartPerShard(shards);
-  }
   void Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
             Callback<cluster::ScrollResponse> done) const;
   size_t MemoryBytesPerShard() const { return query_.filter.ByteSize() + MemoryBytes(select_); }
@@ -183,11 +184,9 @@ class ScrollOperation : public OperationBase {
 };
 
 // Sums the statistics of all shards.
-class StatsOperation : public OperationBase {
+class StatsOperation : public BroadcastRead {
  public:
-  using Input = NoInput;
   using Response = cluster::CountResponse;
-  static constexpr bool kIsWrite = false;
 
   // `filter` affects only the point count.
   StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
@@ -203,11 +202,6 @@ class StatsOperation : public OperationBase {
     collection_ = collection;
     sent_filter_ = filter_;
     AddIndexOptions(collection->payload_schema, &sent_filter_);
-  }
-  NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
-      NoInput, const ShardPointers& shards) const {
-    return OnePartPerShard(shards);
   }
   void Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
             Callback<cluster::CountResponse> done) const;

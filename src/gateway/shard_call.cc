@@ -172,9 +172,12 @@ void ShardCall::OnNewMap(const cluster::ClusterMapPtr& map) {
 
 void ShardCall::Fail() {
   // If an earlier attempt of a write got no response, a later error normally leaves the outcome
-  // unknown. POINT_NOT_FOUND is the exception. The shard returns it only after applying the
-  // write's log entry, and retries are deduplicated, so it is the result of all attempts.
-  if (maybe_applied_ && ReasonOf(error_) != Reason::kPointNotFound) return GiveUp();
+  // unknown. These are the exceptions. The shard returns them only after applying the write's log
+  // entry, and retries are deduplicated, so they are the result of all attempts.
+  const Reason reason = ReasonOf(error_);
+  const bool is_outcome = reason == Reason::kPointNotFound || reason == Reason::kQuotaExceeded ||
+                          reason == Reason::kConditionFailed;
+  if (maybe_applied_ && !is_outcome) return GiveUp();
   maybe_applied_ = false;
   owner()->OnFinished(this, AnnotateWithShard(*shard_, error_));
 }

@@ -16,11 +16,10 @@
 #include "gateway/core.h"
 #include "gateway/data_gateway.h"
 #include "gateway/routing.h"
+#include "gateway/tenancy.h"
 #include "model/fence.h"
 
 namespace vectron::gateway {
-
-using ShardPointers = std::vector<const cluster::ShardInfo*>;
 
 // The node that served a read, for each shard with several replicas.
 using ServingNodeByShard = absl::flat_hash_map<ShardId, NodeId>;

@@ -159,7 +159,7 @@ Status StrictModeChecker::CheckFieldIsIndexed(const PayloadPath& path,
 }
 
 Status StrictModeChecker::CheckTenantFilter(const FilterRef& filter) const {
-  if (!mode_.require_tenant_filter() || options_.is_tenant_scoped) return OkStatus();
+  if (!mode_.require_tenant_filter() || !options_.tenants.empty()) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const Filter parsed, CompileFilter(filter));
   std::vector<std::string> keys;
   for (const auto& [key, index] : info_.payload_schema) {
@@ -176,7 +176,7 @@ Status StrictModeChecker::CheckTenantFilter(const FilterRef& filter) const {
 
 // A query's filter also applies to its prefetches, and it returns only points that they found.
 Status StrictModeChecker::CheckTenantFilter(const QueryTree& tree) const {
-  Status status = CheckTenantFilter(tree.filter);
+  Status status = tree.tenants.empty() ? CheckTenantFilter(tree.filter) : OkStatus();
   if (status.ok() || tree.prefetches.empty()) return status;
   for (const QueryTree& prefetch : tree.prefetches)
     VECTRON_RETURN_IF_ERROR(CheckTenantFilter(prefetch));
@@ -303,6 +303,12 @@ Status StrictModeChecker::CheckCollectionSize(const ShardStats& stats) const {
 }
 
 Status StrictModeChecker::CheckWrite(const WriteOp& op) const {
+  if (const auto* batch = std::get_if<AtomicBatch>(&op)) {
+    for (const WriteStep& step : batch->steps) {
+      VECTRON_RETURN_IF_ERROR(CheckFilter(step.filter, FilterUse::kUpdate));
+      VECTRON_RETURN_IF_ERROR(CheckWrite(step.op));
+    }
+  }
   for (const Point& point : WrittenPoints(op)) {
     for (const NamedVector& vector : point.vectors)
       VECTRON_RETURN_IF_ERROR(CheckVectorSize(vector));

@@ -10,6 +10,7 @@
 #include "gateway/core.h"
 #include "gateway/embedder.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/tenancy.h"
 #include "model/validation.h"
 
 namespace vectron::gateway {
@@ -103,7 +104,8 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
   // Does every check that needs no provider, so that a rejected request costs nothing there.
   Status Plan(const CollectionView& collection) {
     if (options_.guard != nullptr) {
-      VECTRON_RETURN_IF_ERROR(options_.guard->Admit(collection_, collection.info));
+      VECTRON_RETURN_IF_ERROR(
+          options_.guard->Admit(collection_, collection.info, options_.tenants));
     }
     if (!collection) return CollectionNotFound(collection_);
     groups_.clear();
@@ -165,7 +167,7 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
 
   // The rest of the request must not run on a thread of the embedder, which other texts wait for.
   void Finish(StatusOr<EmbedResult> result) {
-    core_.RunOnComputePool(SchedulingKeyOf(collection_), options_.budget,
+    core_.RunOnComputePool(SchedulingKeyOfRequest(collection_, options_), options_.budget,
                            [done = std::move(done_), result = std::move(result)]() mutable {
                              done(std::move(result));
                            });

@@ -11,6 +11,7 @@
 #include "model/payload/filter_index_options.h"
 #include "model/validation.h"
 #include "model/vector_values.h"
+#include "model/write_op.h"
 
 namespace vectron::gateway {
 namespace {
@@ -31,16 +32,6 @@ Status ValidateSession(const WriteSession& session) {
   return OkStatus();
 }
 
-// Returns the operation's condition, or null if this type of operation has none.
-FilterRef* ConditionOf(WriteOp* op) {
-  return std::visit(
-      [](auto& body) -> FilterRef* {
-        if constexpr (requires { body.condition; }) return &body.condition;
-        return nullptr;
-      },
-      *op);
-}
-
 // Formats ids for an error message, such as `point 3` or `points 3, "a", 17 and 4 more`.
 std::string FormatPointIds(const std::vector<PointId>& ids) {
   constexpr size_t kShown = 5;
@@ -56,8 +47,8 @@ std::string FormatPointIds(const std::vector<PointId>& ids) {
 // outcome takes precedence over a definite failure. The id lists in `result` must be complete.
 Status FailedWriteStatus(const MergedWriteResult& result, const Status& worst) {
   const bool is_partial = !result.token.seen.empty();  // Some shard committed its part.
-  // If a shard committed but `done` is empty, the write changed a named set of ids (ChangeIdSet)
-  // instead of points, so there are no point ids to report.
+  // If a shard committed but `done` is empty, the write is a ChangeIdSet or a DeleteTenant, so
+  // there are no point ids to report.
   if (is_partial && result.done.empty()) {
     return PartialWriteError(worst, "the change was applied on only some shards; retry it",
                              result.changed_count);
@@ -94,9 +85,10 @@ Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limit
 }
 
 void WriteOperation::Begin(Core& core, const CollectionView& collection) {
-  if (FilterRef* condition = ConditionOf(&op_)) {
-    original_condition_ = *condition;
-    AddIndexOptions(collection->payload_schema, condition);
+  original_filters_.clear();
+  for (FilterRef* filter : FiltersOf(&op_)) {
+    original_filters_.push_back(*filter);
+    AddIndexOptions(collection->payload_schema, filter);
   }
   if (session_.session == 0) session_ = options.write_session;
   if (session_.session != 0) return;
@@ -106,7 +98,8 @@ void WriteOperation::Begin(Core& core, const CollectionView& collection) {
 
 void WriteOperation::RestoreInput(std::vector<WriteOp> pieces) {
   op_ = JoinWrite(std::move(pieces));
-  if (FilterRef* condition = ConditionOf(&op_)) *condition = std::move(original_condition_);
+  auto original = original_filters_.begin();
+  for (FilterRef* filter : FiltersOf(&op_)) *filter = *original++;
 }
 
 std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split(
@@ -116,6 +109,10 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split
 
 void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
+  // After a split, only the shards know whether their source has applied the batch.
+  if (const auto* batch = std::get_if<AtomicBatch>(&part.input); batch && !part.maybe_applied()) {
+    if (Status status = CheckBatchFits(*batch, part.range()); !status.ok()) return done(status);
+  }
   // If set, options.expected_versions holds the version of each point when the caller read it, and
   // the shard must skip points that have changed since. A version is the log index of the point's
   // last change. Sending only the highest version is enough: all of a shard's versions were read
@@ -129,7 +126,8 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
   // Send a copy, because the part may be retried.
   WriteOp op = part.input;
   RoundVectorsToDatatype(part.collection()->config, &op);
-  worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index, part.range()},
+  worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index, part.range(),
+                QuotasOfShard(*part.collection().info, part.shard().range, options)},
                std::move(done));
 }
 
@@ -155,6 +153,7 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
   for (const Part<WriteOperation>* part : parts) {
     if (part->outcome.ok()) {
       result.changed_count += part->outcome->changed_count;
+      result.step_counts = part->outcome->step_counts;
       result.token.seen.emplace_back(part->shard().id, part->outcome->index);
       if (options.expected_versions != nullptr) {
         result.committed_parts.push_back({IdsOf(part->input), *part->outcome});

@@ -38,7 +38,7 @@ class WriteOperation : public OperationBase {
  private:
   WriteOp op_;
   std::optional<ShardStats> stored_;
-  FilterRef original_condition_;  // For a conditional write, the filter as the client sent it.
+  std::vector<FilterRef> original_filters_;  // FiltersOf the write, as the client sent them.
   InstrumentedCallback<MergedWriteResult> reply_;
   WriteSession session_;
   WriteSessionManager::Ticket ticket_;  // Empty if the client supplied its own session.

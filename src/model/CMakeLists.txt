@@ -18,6 +18,7 @@ vectron_library(vectron_model
     select.cc
     settings.cc
     shard_file.cc
+    tenant.cc
     text/analysis_json.cc
     text/bm25.cc
     text/ngrams.cc
@@ -26,6 +27,7 @@ vectron_library(vectron_model
     text/unicode.cc
     validation.cc
     vector_values.cc
+    write_op.cc
     write_codec.cc
   DEPS vectron_base vectron_proto_internal vectron_proto_model vectron_icu vectron_stemmer
        OpenSSL::Crypto)

@@ -24,19 +24,6 @@ bool IsPlainName(std::string_view name, size_t bytes_max, std::string_view punct
          });
 }
 
-Status ValidateTenant(const TenantBinding& tenant) {
-  if (!IsPlainName(tenant.field, kTenantBytesMax, "_-")) {
-    return InvalidArgument(absl::StrCat("the tenant field must be a top-level payload key of 1 to ",
-                                        kTenantBytesMax, " letters, digits, '_' or '-'"));
-  }
-  const auto* text = std::get_if<std::string>(&tenant.value);
-  if (text != nullptr && (text->empty() || text->size() > kTenantBytesMax)) {
-    return InvalidArgument(
-        absl::StrCat("the tenant value must have 1 to ", kTenantBytesMax, " bytes"));
-  }
-  return OkStatus();
-}
-
 Status ValidatePermissions(const Permissions& permissions) {
   if (permissions.collections.size() > kApiKeyCollectionsMax) {
     return InvalidArgument(

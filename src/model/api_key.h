@@ -9,6 +9,7 @@
 #include <variant>
 
 #include "base/error.h"
+#include "model/tenant.h"
 
 namespace vectron {
 
@@ -26,20 +27,13 @@ enum class Access : uint8_t {
 std::string_view AccessName(Access access);
 std::optional<Access> AccessFromName(std::string_view name);
 
-// Confines a credential to the points whose top-level payload field `field` equals `value`.
-struct TenantBinding {
-  std::string field;
-  std::variant<std::string, int64_t> value;
-
-  bool operator==(const TenantBinding&) const = default;
-};
-
 struct Permissions {
   Access global = Access::kNone;  // Applies to every collection.
   // Keyed by collection name, never by alias. The access level for a collection is the higher of
   // its entry here and `global`.
   std::map<std::string, Access> collections = {};
-  std::optional<TenantBinding> tenant = std::nullopt;  // Incompatible with kManage.
+  // Confines the credential to this tenant of multi-tenant collections. Incompatible with kManage.
+  std::optional<std::string> tenant = std::nullopt;
 
   bool operator==(const Permissions&) const = default;
 };
@@ -61,8 +55,6 @@ inline constexpr size_t kApiKeysMax = 4096;  // Per cluster.
 inline constexpr size_t kApiKeyNameBytesMax = 64;
 inline constexpr size_t kApiKeyCollectionsMax = 64;
 inline constexpr size_t kApiKeyHashBytes = 32;
-// Limits TenantBinding::field, and TenantBinding::value if that is a string.
-inline constexpr size_t kTenantBytesMax = 256;
 
 // Returns "vk_" and 256 bits from OpenSSL's secure generator, in hexadecimal.
 std::string GenerateApiKeySecret();

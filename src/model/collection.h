@@ -138,6 +138,7 @@ struct CollectionConfig {
   // cluster has that many. Set by the placement driver.
   bool is_replication_provisional = false;
   ReadReplicaConfig read_replicas = {};
+  bool is_multitenant = false;  // See model/tenant.h.
 
   bool operator==(const CollectionConfig&) const = default;
 };

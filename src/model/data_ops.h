@@ -84,18 +84,51 @@ struct ChangeIdSet {
     kRename = 4,  // Renames the set `source`, which must exist, to `name`.
     kDelete = 5,  // Succeeds even if the set does not exist.
   };
-  std::string name;
+  std::string name;  // The gateway qualifies both names (QualifyName).
   Kind kind = Kind::kReplace;
   std::vector<PointId> ids = {};  // For kReplace, kAdd and kRemove. At most kIdSetChangeIdsMax.
   std::string source = {};        // For kRename.
 };
 
-using WriteOp =
-    std::variant<UpsertPoints, DeletePoints, SetPayload, OverwritePayload, DeletePayloadKeys,
-                 ClearPayload, UpdateVectors, DeleteVectors, ChangeIdSet>;
+// Deletes all points and id sets of a tenant.
+struct DeleteTenant {
+  std::string tenant;
+};
 
-// Returns the points or the ids of one of the operations above, whichever it has.
+struct WriteStep;
+
+// Several writes to the points of one shard, in one log entry. Each step sees the earlier ones. If
+// a step fails, none has any effect, and no read sees only some of them (ADR 82).
+struct AtomicBatch {
+  std::vector<WriteStep> steps;
+  // Whether to fail with CONDITION_FAILED where a step would skip a point because of its `mode` or
+  // `condition`.
+  bool aborts_on_failed_condition = false;
+  // The shard's leader fills in the ids of the steps that have a filter, as of this log index. The
+  // batch fails with UNAVAILABLE if a later write may have changed which points match.
+  LogIndex read_index = {};
+};
+
+using WriteOp = std::variant<UpsertPoints, DeletePoints, SetPayload, OverwritePayload,
+                             DeletePayloadKeys, ClearPayload, UpdateVectors, DeleteVectors,
+                             ChangeIdSet, DeleteTenant, AtomicBatch>;
+
+// A write to the points listed in `op` or, if `filter` is not empty, to the points that match it.
+struct WriteStep {
+  WriteOp op;
+  FilterRef filter = {};
+  Tenants tenants = {};  // For the filter, and for the ids that have no tenant yet.
+};
+
+// The operations that list points or ids: all but DeleteTenant and AtomicBatch.
 template <typename Op>
+concept HasItems = requires(Op op) {
+  op.points;
+}
+|| requires(Op op) { op.ids; };
+
+// Returns the points or the ids of an operation, whichever it has.
+template <HasItems Op>
 auto& ItemsOf(Op& op) {
   if constexpr (requires { op.points; }) {
     return op.points;
@@ -111,6 +144,7 @@ struct WriteResult {
   // Number of points inserted, replaced, deleted or modified. For an id set, the number of ids
   // added or removed. For the deletion of an id set, 1 if it existed.
   uint64_t changed_count = 0;
+  std::vector<uint64_t> step_counts = {};  // For an AtomicBatch, the count of each step.
 };
 
 // The parts of a point that a response includes in addition to its id.
@@ -225,7 +259,7 @@ struct ScoredRecord {
 
 // Returns the approximate size in memory, which counts toward the request's memory budget.
 inline size_t MemoryBytes(const Record& record) {
-  return sizeof(ScoredRecord) + (record.id.is_number() ? 0 : record.id.text().size()) +
+  return sizeof(ScoredRecord) + record.id.key_bytes() +
          record.vectors.size() * sizeof(NamedVector) + ContentBytes(record);
 }
 inline size_t MemoryBytes(const ScoredRecord& hit) { return MemoryBytes(hit.record); }
@@ -282,9 +316,14 @@ struct SparseIndexAggregation {
 struct IdSetAggregation {
   std::string name;  // Empty selects all sets.
 };
+// Lists tenants in name order.
+struct TenantAggregation {
+  std::string from = {};  // Inclusive.
+  uint32_t limit = 100;
+};
 struct AggregationQuery {
-  std::variant<FieldAggregation, SparseIndexAggregation, IdSetAggregation> spec;
-  FilterRef filter = {};  // Must be empty for an IdSetAggregation.
+  std::variant<FieldAggregation, SparseIndexAggregation, IdSetAggregation, TenantAggregation> spec;
+  FilterRef filter = {};  // Must be empty for the last two.
 };
 // uint64_t is used only for integers above INT64_MAX.
 using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
@@ -296,6 +335,7 @@ struct AggregationResult {
   // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an
   // IdSetAggregation, sorted by set name.
   std::vector<std::pair<AggregationValue, uint64_t>> counts;
+  std::vector<TenantUsage> tenants = {};  // For a TenantAggregation.
 };
 
 enum class Consistency {

@@ -10,9 +10,6 @@
 namespace vectron {
 namespace {
 
-constexpr char kNumberTag = 0;
-constexpr char kTextTag = 1;
-
 void AppendBigEndian(uint64_t value, std::string* out) {
   for (int shift = 56; shift >= 0; shift -= 8) out->push_back(static_cast<char>(value >> shift));
 }
@@ -33,29 +30,40 @@ Status PointId::ValidateText(std::string_view text) {
 
 StatusOr<PointId> PointId::FromString(std::string_view text) {
   VECTRON_RETURN_IF_ERROR(ValidateText(text));
-  return PointId(std::string(text));
+  return PointId(text);
 }
 
-uint64_t PointId::ShardingHash() const {
-  if (is_number()) {
+PointId PointId::WithTenant(std::string_view tenant) const {
+  PointId id(number_);
+  id.key_ = KeyPrefixOf(tenant).append(key_, TenantPrefixBytes());
+  return id;
+}
+
+std::string PointId::KeyPrefixOf(std::string_view tenant) {
+  if (tenant.empty()) return {};
+  return std::string(1, kTenantTag).append(tenant).append(1, '\0');
+}
+
+uint64_t PointId::Hash() const {
+  if (key_.empty()) {
     char key[9] = {kNumberTag};
     const uint64_t big_endian = __builtin_bswap64(number());
     static_assert(std::endian::native == std::endian::little);
     std::memcpy(key + 1, &big_endian, sizeof(big_endian));
     return XXH3_64bits(key, sizeof(key));
   }
-  const std::string key = Key();
-  return XXH3_64bits(key.data(), key.size());
+  return XXH3_64bits_withSeed(key_.data(), key_.size(), number_);
+}
+
+uint64_t PointId::ShardingHash() const {
+  return has_tenant() ? TenantRange(tenant()).first | Hash() >> 32 : Hash();
 }
 
 void PointId::AppendKey(std::string* key) const {
-  if (is_number()) {
-    key->push_back(kNumberTag);
-    AppendBigEndian(number(), key);
-  } else {
-    key->push_back(kTextTag);
-    key->append(text());
-  }
+  key->append(key_);
+  if (!is_number()) return;
+  key->push_back(kNumberTag);
+  AppendBigEndian(number_, key);
 }
 
 std::string PointId::Key() const {
@@ -65,27 +73,26 @@ std::string PointId::Key() const {
 }
 
 StatusOr<PointId> PointId::FromKey(std::string_view key) {
-  if (key.size() == 9 && key[0] == kNumberTag) {
-    uint64_t value = 0;
-    for (size_t i = 1; i < 9; ++i) value = (value << 8) | static_cast<unsigned char>(key[i]);
-    return PointId(value);
+  size_t prefix_bytes = 0;
+  if (key.starts_with(kTenantTag)) {
+    const size_t end = key.find('\0');
+    if (end >= 2 && end <= kTenantBytesMax + 1) prefix_bytes = end + 1;
   }
-  if (key.size() >= 2 && key.size() <= kPointIdBytesMax + 1 && key[0] == kTextTag) {
-    return PointId(std::string(key.substr(1)));
+  const std::string_view rest = key.substr(prefix_bytes);
+  PointId id;
+  if (rest.size() == 9 && rest[0] == kNumberTag) {
+    for (const char byte : rest) id.number_ = id.number_ << 8 | static_cast<unsigned char>(byte);
+    id.key_ = key.substr(0, prefix_bytes);
+  } else if (rest.size() >= 2 && rest.size() <= kPointIdBytesMax + 1 && rest[0] == kTextTag) {
+    id.key_ = key;
+  } else {
+    return Corruption("a stored point id is malformed");
   }
-  return Corruption("a stored point id is malformed");
+  return id;
 }
 
 std::string PointId::ToString() const {
   return is_number() ? std::to_string(number()) : fmt::format("\"{}\"", text());
-}
-
-std::strong_ordering PointId::operator<=>(const PointId& other) const {
-  if (is_number() != other.is_number()) {
-    return is_number() ? std::strong_ordering::less : std::strong_ordering::greater;
-  }
-  if (is_number()) return number() <=> other.number();
-  return text().compare(other.text()) <=> 0;
 }
 
 }  // namespace vectron

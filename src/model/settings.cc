@@ -5,6 +5,9 @@
 
 #include <string_view>
 
+#include "model/payload/path.h"
+#include "model/tenant.h"
+
 namespace vectron {
 namespace {
 
@@ -57,6 +60,26 @@ Status ValidateDeclaredSettings(const model::DeclaredSettings& settings) {
   return CheckAttributeSize("the collection's config", settings);
 }
 
+Status ValidatePolicies(const model::Policies& policies) {
+  const model::Expiry& expiry = policies.expiry();
+  if (expiry.ttl_seconds() > UINT32_MAX) {
+    return InvalidArgument(fmt::format("expiry.ttl_seconds must be at most {}", UINT32_MAX));
+  }
+  if (!expiry.field().empty()) {
+    VECTRON_RETURN_IF_ERROR(Annotate(PayloadPath::Parse(expiry.field()).status(), "expiry.field"));
+  }
+  for (const auto& entry : policies.tenant_overrides())
+    VECTRON_RETURN_IF_ERROR(ValidateTenant(entry.first));
+  return CheckAttributeSize("the list of tenants with limits of their own", policies);
+}
+
+model::TenantLimits LimitsOfTenant(const model::Policies& policies, const std::string& tenant) {
+  model::TenantLimits limits = policies.tenant_limits();
+  const auto own = policies.tenant_overrides().find(tenant);
+  if (own != policies.tenant_overrides().end()) limits.MergeFrom(own->second);
+  return limits;
+}
+
 namespace model {
 
 bool operator==(const StrictMode& a, const StrictMode& b) {
@@ -64,6 +87,14 @@ bool operator==(const StrictMode& a, const StrictMode& b) {
 }
 
 bool operator==(const DeclaredSettings& a, const DeclaredSettings& b) {
+  return google::protobuf::util::MessageDifferencer::Equals(a, b);
+}
+
+bool operator==(const Policies& a, const Policies& b) {
+  return google::protobuf::util::MessageDifferencer::Equals(a, b);
+}
+
+bool operator==(const Expiry& a, const Expiry& b) {
   return google::protobuf::util::MessageDifferencer::Equals(a, b);
 }
 

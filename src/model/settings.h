@@ -11,14 +11,25 @@ namespace vectron {
 // gateway keeps them in memory.
 inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
 
-// Both fail with INVALID_ARGUMENT or LIMIT_EXCEEDED, and name the invalid setting.
+// These fail with INVALID_ARGUMENT or LIMIT_EXCEEDED, and name the invalid setting.
 Status ValidateStrictMode(const model::StrictMode& mode);
 Status ValidateDeclaredSettings(const model::DeclaredSettings& settings);
+Status ValidatePolicies(const model::Policies& policies);
+
+// Returns the limits of one tenant: the collection's, with the tenant's overrides.
+model::TenantLimits LimitsOfTenant(const model::Policies& policies, const std::string& tenant);
+
+// Returns whether points expire by this rule.
+inline bool IsActive(const model::Expiry& expiry) {
+  return !expiry.paused() && (expiry.ttl_seconds() > 0 || !expiry.field().empty());
+}
 
 namespace model {
 
 bool operator==(const StrictMode& a, const StrictMode& b);
 bool operator==(const DeclaredSettings& a, const DeclaredSettings& b);
+bool operator==(const Policies& a, const Policies& b);
+bool operator==(const Expiry& a, const Expiry& b);
 
 }  // namespace model
 }  // namespace vectron

@@ -12,6 +12,7 @@
 #include "base/json_object.h"
 #include "model/payload/filter.h"
 #include "model/vector_values.h"
+#include "model/write_op.h"
 
 namespace vectron {
 namespace {
@@ -314,11 +315,17 @@ Status Validate(const CollectionConfig& config, const DeleteVectors& op, const L
 }
 
 Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
-  VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.name));
+  VECTRON_RETURN_IF_ERROR(ValidateIdSetName(UnqualifiedName(op.name)));
+  const std::string_view tenant = TenantOfName(op.name);
+  if (std::any_of(op.ids.begin(), op.ids.end(),
+                  [&](const PointId& id) { return id.tenant() != tenant; }) ||
+      (!op.source.empty() && TenantOfName(op.source) != tenant)) {
+    return InvalidArgument("an id set and its ids belong to one tenant");
+  }
   const bool has_ids =
       op.kind != ChangeIdSet::Kind::kRename && op.kind != ChangeIdSet::Kind::kDelete;
   if (op.kind == ChangeIdSet::Kind::kRename) {
-    VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.source));
+    VECTRON_RETURN_IF_ERROR(ValidateIdSetName(UnqualifiedName(op.source)));
     if (op.source == op.name) return InvalidArgument("an id set cannot be renamed to itself");
   }
   if (!has_ids && !op.ids.empty())
@@ -326,6 +333,44 @@ Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
   if (op.ids.empty()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(ValidateCount("ids", op.ids.size(), kIdSetChangeIdsMax));
   return ValidateIds(op.ids);
+}
+
+Status Validate(const CollectionConfig&, const DeleteTenant& op, const Limits&) {
+  return ValidateTenant(op.tenant);
+}
+
+Status ValidateStep(const CollectionConfig& config, const WriteStep& step, const Limits& limits) {
+  if (step.filter.empty()) return ValidateWrite(config, step.op, limits);
+  VECTRON_RETURN_IF_ERROR(CompileFilter(step.filter).status());
+  // Check the rest of the operation with a stand-in for the points that will match.
+  WriteOp op = step.op;
+  std::vector<PointId>* const ids = MutableIdsOf(&op);
+  if (ids == nullptr || !ids->empty()) return InvalidArgument("the operation cannot have a filter");
+  ids->push_back(PointId().WithTenant(step.tenants.empty() ? "" : step.tenants.front()));
+  return ValidateWrite(config, op, limits);
+}
+
+Status Validate(const CollectionConfig& config, const AtomicBatch& op, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateCount("operations", op.steps.size(), limits.batch_queries_max));
+  size_t id_count = 0;
+  for (size_t i = 0; i < op.steps.size(); ++i) {
+    const Status status = ValidateStep(config, op.steps[i], limits);
+    if (!status.ok()) return Annotate(status, fmt::format("operations[{}]", i));
+    id_count += CountIds(op.steps[i].op);
+  }
+  return ValidateWriteSize(id_count, limits);
+}
+
+// Checks that the write is qualified exactly if the collection is multi-tenant.
+Status ValidateQualification(const CollectionConfig& config, const WriteOp& op) {
+  bool is_valid = true;
+  const auto check = [&](bool has_tenant) { is_valid &= has_tenant == config.is_multitenant; };
+  ForEachId(op, [&](const PointId& id) { check(id.has_tenant()); });
+  if (const auto* set = std::get_if<ChangeIdSet>(&op)) check(!TenantOfName(set->name).empty());
+  if (std::holds_alternative<DeleteTenant>(op)) check(true);
+  if (is_valid) return OkStatus();
+  return config.is_multitenant ? TenantRequiredError(config.name)
+                               : NotMultitenantError(config.name);
 }
 
 Status ValidateExamples(const VectorConfig& config, const ExampleScoring& examples) {
@@ -366,6 +411,7 @@ bool HasTarget(const SearchQuery& query) {
 }  // namespace
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateQualification(config, op));
   return std::visit([&](const auto& typed) { return Validate(config, typed, limits); }, op);
 }
 
@@ -426,6 +472,8 @@ Status ValidateScroll(const ScrollQuery& query) {
 
 Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query) {
   VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
+  if (std::holds_alternative<TenantAggregation>(query.spec) && !config.is_multitenant)
+    return NotMultitenantError(config.name);
   const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
   if (spec == nullptr) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));
@@ -446,8 +494,9 @@ Status ValidateIds(const std::vector<PointId>& ids) {
 }
 
 Status PointNotFound(const PointId& id) {
-  return MakeError(Reason::kPointNotFound, fmt::format("there is no point {}", id.ToString()),
-                   {{"missing_point", id.is_number() ? std::to_string(id.number()) : id.text()}});
+  return MakeError(
+      Reason::kPointNotFound, fmt::format("there is no point {}", id.ToString()),
+      {{"missing_point", id.is_number() ? std::to_string(id.number()) : std::string(id.text())}});
 }
 
 StatusOr<const VectorConfig*> FindVectorConfig(const CollectionConfig& config,

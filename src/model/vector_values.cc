@@ -4,6 +4,8 @@
 #include <cmath>
 #include <variant>
 
+#include "model/write_op.h"
+
 namespace vectron {
 namespace {
 
@@ -43,13 +45,15 @@ void RoundVectorsToDatatype(const CollectionConfig& config, WriteOp* op) {
   const auto round = [](const VectorConfig& vector, std::span<float> row) {
     RoundToDatatype(vector.datatype, row);
   };
-  std::visit(
-      [&](auto& body) {
-        if constexpr (requires { body.points; }) {
-          for (Point& point : body.points) ForEachDenseRow(config, point.vectors, round);
-        }
-      },
-      *op);
+  ForEachOp(*op, [&](WriteOp& step) {
+    std::visit(
+        [&](auto& body) {
+          if constexpr (requires { body.points; }) {
+            for (Point& point : body.points) ForEachDenseRow(config, point.vectors, round);
+          }
+        },
+        step);
+  });
 }
 
 void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVector>* vectors) {

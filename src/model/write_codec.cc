@@ -25,6 +25,7 @@ void EncodePoint(const Point& point, internal::Point* out) {
     }
   }
   if (!point.payload.empty()) out->set_payload(point.payload);
+  out->set_written_at_s(point.written_at_s);
 }
 
 template <typename Message>
@@ -77,6 +78,20 @@ struct WriteOpEncoder {
     out->set_kind(static_cast<uint32_t>(op.kind));
     out->set_source(op.source);
   }
+  void operator()(const DeleteTenant& op) const {
+    command->mutable_delete_tenant()->set_tenant(op.tenant);
+  }
+  void operator()(const AtomicBatch& op) const {
+    internal::AtomicBatch* const out = command->mutable_atomic_batch();
+    for (const WriteStep& step : op.steps) {
+      internal::AtomicBatch::Step* const message = out->add_steps();
+      EncodeWriteOp(step.op, message->mutable_command());
+      if (!step.filter.empty()) *message->mutable_filter() = step.filter.message();
+      for (const std::string& tenant : step.tenants) message->add_tenants(tenant);
+    }
+    out->set_aborts_on_failed_condition(op.aborts_on_failed_condition);
+    out->set_read_index(op.read_index.value());
+  }
   void operator()(const ClearPayload& op) const {
     EncodeIds(op.ids, command->mutable_clear_payload());
   }
@@ -84,16 +99,15 @@ struct WriteOpEncoder {
 
 template <typename Message>
 StatusOr<PointId> DecodeId(const Message& message) {
-  switch (message.id_case()) {
-    case Message::kNumber:
-      return PointId(message.number());
-    case Message::kText:
-      if (message.text().empty() || message.text().size() > kPointIdBytesMax) break;
-      return PointId(message.text());
-    default:
-      break;
+  PointId id(message.number());
+  if (!message.has_number()) {
+    if (message.text().empty() || message.text().size() > kPointIdBytesMax)
+      return InvalidArgument("invalid point id");
+    id = PointId(message.text());
   }
-  return InvalidArgument("invalid point id");
+  if (message.tenant().empty()) return id;
+  VECTRON_RETURN_IF_ERROR(ValidateTenant(message.tenant()));
+  return id.WithTenant(message.tenant());
 }
 
 template <typename Message>
@@ -129,6 +143,7 @@ Status DecodePoints(const Message& message, std::vector<Point>* points) {
       VECTRON_RETURN_IF_ERROR(DecodeArray(vector.indices(), &point.vectors.back().indices));
     }
     point.payload = encoded.payload();
+    point.written_at_s = encoded.written_at_s();
   }
   return OkStatus();
 }
@@ -154,7 +169,40 @@ StatusOr<WriteOp> DecodeIdSetChange(const internal::ChangeIdSet& message) {
   return WriteOp(std::move(op));
 }
 
+StatusOr<WriteOp> DecodeBatch(const internal::AtomicBatch& message) {
+  AtomicBatch batch{{}, message.aborts_on_failed_condition(), LogIndex(message.read_index())};
+  for (const internal::AtomicBatch::Step& step : message.steps()) {
+    const internal::ShardCommand& command = step.command();
+    if (command.has_atomic_batch() || command.has_change_id_set() || command.has_delete_tenant())
+      return InvalidArgument("a batch can only write points");
+    VECTRON_ASSIGN_OR_RETURN(WriteOp op, DecodeWriteOp(command));
+    for (const std::string& tenant : step.tenants())
+      VECTRON_RETURN_IF_ERROR(ValidateTenant(tenant));
+    batch.steps.push_back({std::move(op), FilterRef::Of(step.filter()),
+                           Tenants(step.tenants().begin(), step.tenants().end())});
+  }
+  return WriteOp(std::move(batch));
+}
+
 }  // namespace
+
+StatusOr<PointId> DecodePointId(const internal::PointId& message) { return DecodeId(message); }
+
+void EncodeTenantUsage(const std::vector<TenantUsage>& usages, TenantUsageMessages* out) {
+  for (const TenantUsage& usage : usages) {
+    internal::TenantUsage* const message = out->Add();
+    message->set_tenant(usage.tenant);
+    message->set_point_count(usage.point_count);
+    message->set_size_bytes(usage.size_bytes);
+  }
+}
+
+std::vector<TenantUsage> DecodeTenantUsage(const TenantUsageMessages& messages) {
+  std::vector<TenantUsage> usages;
+  for (const internal::TenantUsage& message : messages)
+    usages.push_back({message.tenant(), message.point_count(), message.size_bytes()});
+  return usages;
+}
 
 void EncodeWriteOp(const WriteOp& op, internal::ShardCommand* out) {
   std::visit(WriteOpEncoder{out}, op);
@@ -210,6 +258,11 @@ StatusOr<WriteOp> DecodeWriteOp(const internal::ShardCommand& command) {
     }
     case internal::ShardCommand::kChangeIdSet:
       return DecodeIdSetChange(command.change_id_set());
+    case internal::ShardCommand::kAtomicBatch:
+      return DecodeBatch(command.atomic_batch());
+    case internal::ShardCommand::kDeleteTenant:
+      VECTRON_RETURN_IF_ERROR(ValidateTenant(command.delete_tenant().tenant()));
+      return WriteOp(DeleteTenant{command.delete_tenant().tenant()});
     case internal::ShardCommand::OP_NOT_SET:
       break;
   }

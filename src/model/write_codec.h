@@ -29,9 +29,15 @@ void EncodePointId(const PointId& id, Message* out) {
   if (id.is_number()) {
     out->set_number(id.number());
   } else {
-    out->set_text(id.text());
+    out->set_text(id.text().data(), id.text().size());
   }
+  if (id.has_tenant()) out->set_tenant(id.tenant().data(), id.tenant().size());
 }
+StatusOr<PointId> DecodePointId(const internal::PointId& message);
+
+using TenantUsageMessages = google::protobuf::RepeatedPtrField<internal::TenantUsage>;
+void EncodeTenantUsage(const std::vector<TenantUsage>& usages, TenantUsageMessages* out);
+std::vector<TenantUsage> DecodeTenantUsage(const TenantUsageMessages& messages);
 
 inline void EncodeRange(const HashRange& range, internal::HashRange* out) {
   out->set_first(range.first);

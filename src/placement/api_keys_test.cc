@@ -51,11 +51,9 @@ TEST(ApiKeysTest, LimitsTheNumberOfKeys) {
 }
 
 TEST(ApiKeysTest, CommandAndCheckpointEncodingsPreserveEveryField) {
-  const Permissions permissions{
-      Access::kRead, {{"a", Access::kWrite}}, TenantBinding{"team", int64_t{0}}};
+  const Permissions permissions{Access::kRead, {{"a", Access::kWrite}}, "acme"};
   ApiKey key{"app", HashApiKeySecret("app"), 5, 6, permissions, 7};
-  for (const TenantBinding& tenant :
-       {*permissions.tenant, TenantBinding{"team", std::string("x")}}) {
+  for (const auto& tenant : {permissions.tenant, std::optional<std::string>()}) {
     key.permissions.tenant = tenant;
     const Command create{1, CreateApiKey{key}};
     EXPECT_EQ(DecodeCommand(EncodeCommand(create)).value(), create);

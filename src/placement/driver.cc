@@ -716,6 +716,11 @@ StatusOr<cluster::HeartbeatResponse> Driver::RecordHeartbeat(
       "this node", request.versions, catalog->cluster_version, Reason::kInvalidArgument));
   if (liveness_.OnHeartbeat(request, Now())) WakeScheduler();
   cluster::HeartbeatResponse response{catalog->map_version};
+  const bool is_alone =
+      std::all_of(catalog->nodes.begin(), catalog->nodes.end(), [&](const auto& other) {
+        return other.first == request.node || other.second.state == cluster::NodeState::kRemoved;
+      });
+  response.time = liveness_.WallTime(is_alone ? 1 : 2, Now());
   const auto transfers = transfers_.find(request.node);
   if (transfers != transfers_.end()) response.transfers = transfers->second;
   CompletePending();

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "model/resharding.h"
+#include "model/tenant.h"
 
 namespace vectron::placement {
 namespace {
@@ -45,6 +46,38 @@ Groups ShardsOf(const ClusterView& view, const cluster::CollectionInfo& collecti
 
 HashRange RangeOf(Groups shards) {
   return {shards.front().shard->range.first, shards.back().shard->range.last};
+}
+
+// Returns the part of the shard's data whose hashes are in `range`, in [0, 1].
+double ShareOf(const Group& shard, const HashRange& range) {
+  const HashRange& whole = shard.shard->range;
+  if (!whole.Overlaps(range)) return 0;
+  const std::vector<uint64_t>& quantiles = shard.leader_report()->hash_quantiles;
+  if (quantiles.empty()) return whole.Intersection(range).Fraction() / whole.Fraction();
+  const auto count = std::count_if(quantiles.begin(), quantiles.end(),
+                                   [&](uint64_t hash) { return range.Contains(hash); });
+  return static_cast<double>(count) / static_cast<double>(quantiles.size());
+}
+
+// Divides a shard of a multi-tenant collection into up to `count` ranges with similar amounts of
+// data. A tenant is divided only if it nearly fills a shard by itself.
+std::vector<HashRange> SplitBetweenTenants(const Group& shard, double fullness, size_t count) {
+  constexpr double kWholeTenantFullnessMax = 0.9;
+  const std::vector<uint64_t>& quantiles = shard.leader_report()->hash_quantiles;
+  std::vector<HashRange> ranges = {shard.shard->range};
+  for (size_t i = 1; i < count && !quantiles.empty(); ++i) {
+    uint64_t cut = quantiles[quantiles.size() * i / count];
+    const HashRange tenant = TenantRangeAt(cut);
+    if (ShareOf(shard, tenant) * fullness <= kWholeTenantFullnessMax) {
+      cut = tenant.first > std::max(ranges.back().first, quantiles.front()) ? tenant.first
+                                                                            : tenant.last + 1;
+    }
+    const HashRange rest = ranges.back();
+    if (cut <= rest.first || cut > std::min(rest.last, quantiles.back())) continue;
+    ranges.back().last = cut - 1;
+    ranges.push_back({cut, rest.last});
+  }
+  return ranges;
 }
 
 // A resharding that should happen.
@@ -244,6 +277,10 @@ class CollectionPlanner {
         report->stats.point_count < count) {
       return std::nullopt;
     }
+    if (collection_.config.is_multitenant) {
+      Wish wish{{&largest, 1}, SplitBetweenTenants(largest, fullness(largest), count)};
+      return wish.ranges.size() < 2 ? std::nullopt : std::optional(std::move(wish));
+    }
     return Wish{{&largest, 1}, SplitHashRange(largest.shard->range, static_cast<uint32_t>(count))};
   }
 
@@ -328,7 +365,8 @@ class CollectionPlanner {
         return fmt::format("the new shards need {} healthy {} with room, and the cluster has {}",
                            replica_count, replica_count == 1 ? "worker" : "workers", worker_count);
       }
-      target.footprint = total.Times(range.Fraction() / RangeOf(wish.sources).Fraction());
+      for (const Group& source : wish.sources)
+        target.footprint += source.footprint.Times(ShareOf(source, range));
       std::vector<size_t> nodes;
       while (nodes.size() < replica_count) {
         const std::optional<size_t> node = selector.Select(

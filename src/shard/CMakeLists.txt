@@ -1,14 +1,18 @@
 vectron_library(vectron_shard
   SOURCES
     background_runner.cc
+    batch_tracker.cc
     batch_wait_policy.cc
+
     change_feed.cc
     checkpoint_policy.cc
     checkpointer.cc
     command.cc
     compaction.cc
+    expiry_scan.cc
     fields/column.cc
     fields/facet_counter.cc
+    fields/payload_index_cache.cc
     fields/payload_indexes.cc
     fields/geo_column.cc
     fields/version_set.cc
@@ -35,6 +39,7 @@ vectron_library(vectron_shard
     state_holder.cc
     store.cc
     stored_vectors.cc
+    tenant_table.cc
     vector_field_index.cc
     write_outcome.cc
     write_stage.cc

@@ -93,6 +93,7 @@ class BatchReader {
     if (view.header.version > version_max) return OkStatus();
     const std::string key = id.Key();
     Point& point = upsert_.points.emplace_back(Point{std::move(id), {}, std::string(view.payload)});
+    point.written_at_s = view.header.written_at_s;
     VECTRON_ASSIGN_OR_RETURN(point.vectors,
                              store_.ReadVectors(key, view.header, {}, snapshot_.get()));
     bytes_ += key.size() + point.payload.size();
@@ -110,12 +111,16 @@ class BatchReader {
       if (!change.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()))) {
         return Corruption("a recorded change is malformed");
       }
-      if (change.change_case() != Change::kPointKey) {
+      if (change.change_case() == Change::kPointKey) {
+        VECTRON_RETURN_IF_ERROR(ReadPointChange(change));
+      } else if (const std::string& name = change.has_set_ids()
+                                               ? change.set_ids().change_id_set().name()
+                                               : change.id_set();
+                 TenantRange(TenantOfName(name)).Overlaps(range_)) {
         // A change to an id set needs a batch of its own.
         if (step_count_ > 0) break;
         return change.has_set_ids() ? ReadIdSetChange(change) : ReadIdSet(change.id_set());
       }
-      VECTRON_RETURN_IF_ERROR(ReadPointChange(change));
       cursor_.set_change(cursor_.change() + 1);
     }
     return it->status();
@@ -158,7 +163,7 @@ class BatchReader {
           return false;
         }
         ++step_count_;
-        if (!id.is_number()) bytes_ += id.text().size();
+        bytes_ += id.key_bytes();
         if (IsInRange(id)) page.ids.push_back(std::move(id));
         return true;
       }));

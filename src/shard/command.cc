@@ -39,6 +39,9 @@ Status DecodeFeed(pb::FeedBatch* batch, Command* command) {
   for (const pb::ShardCommand& write : batch->writes()) {
     StatusOr<WriteOp> op = DecodeWriteOp(write);
     if (!op.ok()) return Malformed(std::string(op.status().message()));
+    if (std::holds_alternative<AtomicBatch>(*op) || std::holds_alternative<DeleteTenant>(*op)) {
+      return Malformed("a feed cannot have this operation");
+    }
     if (std::holds_alternative<ChangeIdSet>(*op) && batch->writes_size() > 1) {
       return Malformed("a change to an id set shares its batch");
     }
@@ -63,6 +66,8 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   command->set_catalog_version(header.catalog.version);
   command->set_via_alias(header.catalog.via_alias);
   command->set_max_mod_index(header.max_mod_index);
+  command->set_time_s(header.time_s);
+  EncodeTenantUsage(header.quotas, command->mutable_quotas());
   if (header.range != HashRange{}) EncodeRange(header.range, command->mutable_range());
   if (header.descriptor != nullptr) {
     EncodeDescriptor(*header.descriptor, command->mutable_shard_descriptor());
@@ -129,6 +134,8 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   header.scan_bytes_max = message->scan_bytes_max();
   header.range_version = message->range_version();
   header.max_mod_index = message->max_mod_index();
+  header.time_s = message->time_s();
+  header.quotas = DecodeTenantUsage(message->quotas());
   header.catalog = {message->catalog_version(), message->via_alias()};
   if (message->has_range()) header.range = DecodeRange(message->range());
   if (message->has_handover()) decoded.handover = message->handover();
@@ -152,11 +159,16 @@ std::string EncodeWriteResult(uint64_t changed_count) {
   return std::string(reinterpret_cast<const char*>(&changed_count), sizeof(changed_count));
 }
 
-StatusOr<uint64_t> DecodeWriteResult(std::string_view result) {
-  uint64_t changed_count = 0;
-  if (result.size() != sizeof(changed_count)) return Corruption("malformed write result");
-  std::memcpy(&changed_count, result.data(), sizeof(changed_count));
-  return changed_count;
+StatusOr<uint64_t> DecodeWriteResult(std::string_view result, std::vector<uint64_t>* step_counts) {
+  if (result.empty() || result.size() % sizeof(uint64_t) != 0)
+    return Corruption("malformed write result");
+  uint64_t total = 0;
+  for (uint64_t count = 0; !result.empty(); result.remove_prefix(sizeof(count))) {
+    std::memcpy(&count, result.data(), sizeof(count));
+    if (step_counts != nullptr) step_counts->push_back(count);
+    total += count;
+  }
+  return total;
 }
 
 }  // namespace vectron::shard

@@ -38,7 +38,9 @@ struct CommandHeader {
   // Version of the cluster map that was used to route the write. When the entry is applied, this is
   // checked against the shard's fence: the minimum version that the shard accepts (model/fence.h).
   CatalogLookup catalog = {};
-  HashRange range = {};  // See cluster::WriteRequest::range.
+  HashRange range = {};                  // See cluster::WriteRequest::range.
+  std::vector<TenantUsage> quotas = {};  // See cluster::WriteRequest::quotas.
+  uint32_t time_s = 0;                   // See RecordHeader::written_at_s.
 };
 
 struct Command {
@@ -72,8 +74,11 @@ std::string EncodeFeedCommand(internal::FeedBatch batch, const ShardDescriptor& 
 // version.
 StatusOr<Command> DecodeCommand(std::string_view command);
 
-// Encodes the result of a write: the number of points changed.
+// Encodes the result of a write: the number of points changed. The result of an AtomicBatch is
+// that of each step, concatenated.
 std::string EncodeWriteResult(uint64_t changed_count);
-StatusOr<uint64_t> DecodeWriteResult(std::string_view result);
+// Returns the sum. If `step_counts` is not null, it receives each number.
+StatusOr<uint64_t> DecodeWriteResult(std::string_view result,
+                                     std::vector<uint64_t>* step_counts = nullptr);
 
 }  // namespace vectron::shard

@@ -58,19 +58,13 @@ Status Compaction::Begin() {
   log_index_ = state_->applied();
   garbage_ = state_->store_state.garbage;
   store_sequence_ = state_->store->database().LatestSequence();
-  const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
-  if (payload_indexes == nullptr) return OkStatus();
-  // The payload indexes hold a store snapshot, which keeps deleted data from being purged.
-  // EndWriteBatch drops that snapshot. It normally runs after writes, but an idle shard has none.
-  payload_indexes->EndWriteBatch(log_index_);
+  state_->payload_indexes.DiscardViewsBefore(Next(log_index_));
   // Payload indexes shrink only when they are rebuilt. A rebuild delays filtered reads, so it
   // normally happens only once the indexes are mostly garbage. Under memory pressure, drop the
   // indexes here to force an earlier rebuild.
   if (memory_ != nullptr && memory_->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
-    MutexLock indexes_lock(state_->payload_indexes_mutex);
-    state_->payload_indexes = nullptr;
-    state_->prepared_filter = {};
+    state_->payload_indexes.Clear();
   }
   return OkStatus();
 }
@@ -110,11 +104,11 @@ Status Compaction::DefragmentIndex(size_t field_number) {
 Status Compaction::Relocate(size_t field_number, std::span<const PointId> ids) {
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state_->failure);
-  const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
+  PayloadIndexCache::Writer payload_indexes(&state_->payload_indexes);
   ++state_->relocations_begun;
   Status status;
-  for (const PointId& id : ids) status.Update(RelocateOne(field_number, id, payload_indexes.get()));
-  if (payload_indexes != nullptr) payload_indexes->EndWriteBatch(state_->applied());
+  for (const PointId& id : ids) status.Update(RelocateOne(field_number, id, &payload_indexes));
+  payload_indexes.EndWriteBatch(state_->applied());
   ++state_->relocations_ended;
   state_->index->Reclaim();
   return status;
@@ -123,7 +117,7 @@ Status Compaction::Relocate(size_t field_number, std::span<const PointId> ids) {
 // Moves one vector of point `id` to a new slot. For the vector index and the payload indexes, this
 // is the same as overwriting the point with identical content.
 Status Compaction::RelocateOne(size_t field_number, const PointId& id,
-                               PayloadIndexes* payload_indexes) {
+                               PayloadIndexCache::Writer* payload_indexes) {
   const Store& store = *state_->store;
   const std::string key = id.Key();
   VECTRON_ASSIGN_OR_RETURN(const auto records, store.ReadRecords({&key, 1}, nullptr));
@@ -133,10 +127,7 @@ Status Compaction::RelocateOne(size_t field_number, const PointId& id,
   VECTRON_ASSIGN_OR_RETURN(const auto values,
                            store.ReadVectors(key, record.header, {&name, 1}, nullptr));
   if (values.empty()) return OkStatus();
-  if (payload_indexes != nullptr) {
-    payload_indexes->Put(id, record.payload);
-    state_->index->ReportSlots(id, payload_indexes);
-  }
+  if (payload_indexes->Put(id, record.payload)) state_->index->ReportSlots(id, payload_indexes);
   state_->index->RetainVectors(id);
   return state_->index->Relocate(field_number, id, values.front(), payload_indexes);
 }

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "base/runtime.h"
+#include "shard/fields/payload_index_cache.h"
 #include "shard/shard.h"
 
 namespace vectron::shard {
@@ -45,7 +46,8 @@ class Compaction {
   Status PurgeIndex();
   Status DefragmentIndex(size_t field_number);
   Status Relocate(size_t field_number, std::span<const PointId> ids);
-  Status RelocateOne(size_t field_number, const PointId& id, PayloadIndexes* payload_indexes);
+  Status RelocateOne(size_t field_number, const PointId& id,
+                     PayloadIndexCache::Writer* payload_indexes);
   Status PurgeStore();
   // See Shard::DoIndexWork.
   bool DoIndexWork(size_t count_max);

@@ -21,6 +21,7 @@ IdTable::IdTable() : entries_(kCapacityMin) {}
 // Does not reuse PointId::ShardingHash. Each shard owns one contiguous range of ShardingHash
 // values, so the upper bits of that hash are nearly the same for all ids in this table.
 uint32_t IdTable::HashOf(const PointId& id) {
+  if (id.has_tenant()) return static_cast<uint32_t>(id.Hash());  // Routing uses the upper half.
   if (id.is_number()) {
     const uint64_t number = id.number();
     return static_cast<uint32_t>(XXH3_64bits_withSeed(&number, sizeof(number), 1) >> 32);

@@ -52,21 +52,23 @@ Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const
 
 bool PayloadIndexer::HasPayloadIndexes(const FilterRef& filter) const {
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
-  MutexLock lock(state->payload_indexes_mutex);
-  return state->prepared_filter == filter;
+  const PayloadIndexCache::EntryPtr entry = state->payload_indexes.Find("");
+  if (entry == nullptr) return filter.empty();
+  MutexLock lock(entry->mutex);
+  return entry->declared == filter;
 }
 
 uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
-  const std::shared_ptr<PayloadIndexes> payload_indexes = state->GetPayloadIndexes();
-  if (count == 0 || payload_indexes == nullptr) return count;
+  const PayloadIndexCache::EntryPtr entry = state->payload_indexes.Find("");
+  if (count == 0 || entry == nullptr) return count;
   // Columns are also built on demand, so an earlier read with a filter may have built them already.
   const StatusOr<Filter> parsed = CompileFilter(filter);
-  if (parsed.ok() && payload_indexes->HasRequiredColumns(*parsed, nullptr, {.end = UINT32_MAX}))
+  if (parsed.ok() && entry->indexes.HasRequiredColumns(*parsed, nullptr, {.end = UINT32_MAX}))
     return 0;
-  return count - std::min(count - 1, payload_indexes->scanned_count());
+  return count - std::min(count - 1, entry->indexes.scanned_count());
 }
 
 Status PayloadIndexer::Declare(const FilterRef& filter, FilterContext* filter_context) const {
@@ -91,8 +93,9 @@ void PayloadIndexer::SyncPayloadIndexes(const FilterRef& filter) {
           "shard {}: built payload indexes in {} ms", shard_id_.value(),
           std::chrono::duration_cast<std::chrono::milliseconds>(clock_->Now() - begin).count());
     }
-    MutexLock lock(state->payload_indexes_mutex);
-    if (state->payload_indexes == filter_context.payload_indexes) state->prepared_filter = filter;
+    if (filter_context.entry == nullptr) return;
+    MutexLock lock(filter_context.entry->mutex);
+    filter_context.entry->declared = filter;
   };
   background_.Start(prepare, pool_);
 }
@@ -102,66 +105,71 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
   std::vector<std::string> id_set_names;
   ForEachIdSet(filter_context->filter,
                [&](const std::string& name) { id_set_names.push_back(name); });
-  filter_context->payload_indexes = state.GetPayloadIndexes();
-  if (id_set_names.empty() && filter_context->payload_indexes != nullptr) {
-    filter_context->view = filter_context->payload_indexes->PublishedView();
+  const std::string_view tenant = filter_context->tenant;
+  PayloadIndexCache::EntryPtr& entry = filter_context->entry;
+  entry = state.payload_indexes.Find(tenant);
+  if (entry != nullptr) {
+    entry->was_read.store(true, std::memory_order_relaxed);
+    filter_context->payload_indexes = &entry->indexes;
+    filter_context->view = id_set_names.empty() ? entry->indexes.PublishedView() : nullptr;
     if (filter_context->view != nullptr) return OkStatus();
   }
+
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state.failure);
-  filter_context->payload_indexes = state.GetPayloadIndexes();
-  if (filter_context->payload_indexes == nullptr) {
-    filter_context->payload_indexes =
-        std::make_shared<PayloadIndexes>(state.store.get(), memory_, clock_);
-    VECTRON_RETURN_IF_ERROR(filter_context->payload_indexes->AssignInitialVersions(*state.index));
-    state.id_sets.Clear();
-    MutexLock indexes_lock(state.payload_indexes_mutex);
-    state.payload_indexes = filter_context->payload_indexes;
+  entry = state.payload_indexes.Find(tenant);
+  if (entry == nullptr) {
+    entry = std::make_shared<PayloadIndexCache::Entry>(state.store.get(), memory_, clock_,
+                                                       std::string(tenant));
+    VECTRON_RETURN_IF_ERROR(entry->indexes.AssignInitialVersions(*state.index));
+    state.payload_indexes.Insert(std::string(tenant), entry);
   }
+  filter_context->payload_indexes = &entry->indexes;
   if (id_set_names.empty()) {
-    filter_context->view = filter_context->payload_indexes->PublishView(state.applied());
+    filter_context->view = entry->indexes.PublishView(state.applied());
     return OkStatus();
   }
   StringMap<std::shared_ptr<const PayloadIndexes::VersionSet>> versions;
   for (const std::string& name : id_set_names) {
     auto found =
-        state.id_sets.Find(name, state.store->database(), *filter_context->payload_indexes);
+        entry->id_sets.Find(QualifyName(tenant, name), state.store->database(), entry->indexes);
     if (!found.ok()) return state.RecordIfCorrupt(found.status());
     versions[name] = *std::move(found);
   }
-  filter_context->view =
-      filter_context->payload_indexes->NewViewWithIdSets(std::move(versions), state.applied());
+  filter_context->view = entry->indexes.NewViewWithIdSets(std::move(versions), state.applied());
   return OkStatus();
 }
 
 Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
+  PayloadIndexCache::Entry& entry = *filter_context.entry;
   // Only one build runs at a time. If another thread is building, wait for it and return. The
   // caller then checks whether that build produced the needed columns.
   {
-    MutexLock lock(state.payload_indexes_mutex);
-    if (state.is_building_columns) {
-      while (state.is_building_columns) {
-        state.columns_built.WaitFor(state.payload_indexes_mutex, std::chrono::milliseconds(2));
+    MutexLock lock(entry.mutex);
+    if (entry.is_building) {
+      while (entry.is_building) {
+        entry.built.WaitFor(entry.mutex, std::chrono::milliseconds(2));
         VECTRON_RETURN_IF_ERROR(CheckBudget());
       }
       return OkStatus();
     }
-    state.is_building_columns = true;
+    entry.is_building = true;
   }
   const Status status = RunColumnBuild(state, filter_context);
-  MutexLock lock(state.payload_indexes_mutex);
-  state.is_building_columns = false;
-  state.columns_built.NotifyAll();
+  MutexLock lock(entry.mutex);
+  entry.is_building = false;
+  entry.built.NotifyAll();
   return status;
 }
 
 Status PayloadIndexer::RunColumnBuild(ShardState& state,
                                       const FilterContext& filter_context) const {
-  PayloadIndexes& payload_indexes = *filter_context.payload_indexes;
+  PayloadIndexes& payload_indexes = filter_context.entry->indexes;
   if (filter_context.declares_indexes) payload_indexes.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =
       payload_indexes.BeginBuild(filter_context.filter, filter_context.order_or_facet_path);
   FilterContext latest;
+  latest.tenant = filter_context.tenant;
   latest.view = filter_context.view;
   for (;;) {
     const uint32_t end = pending.end();
@@ -173,7 +181,7 @@ Status PayloadIndexer::RunColumnBuild(ShardState& state,
   }
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state.failure);
-  if (state.GetPayloadIndexes() != filter_context.payload_indexes) return OkStatus();
+  if (state.payload_indexes.Find(filter_context.tenant) != filter_context.entry) return OkStatus();
   VECTRON_RETURN_IF_ERROR(
       payload_indexes.AdvanceBuild(*payload_indexes.PublishView(state.applied()), &pending));
   payload_indexes.FinishBuild(std::move(pending));

@@ -18,17 +18,17 @@ namespace vectron::shard {
 struct FilterContext;
 struct ShardState;
 
-// Creates a shard's PayloadIndexes object and builds its columns. A column is the in-memory index
-// of one payload field. It is built on demand when a filtered read needs it, or in the background
-// when a user has declared an index on the field. Writes continue during a build, and Shard::Apply
-// keeps the finished columns up to date. The indexes and the build status are stored in ShardState,
-// so that a snapshot restore replaces them together with the data.
+// Creates a shard's PayloadIndexes objects and builds their columns. A column is the in-memory
+// index of one payload field. It is built on demand when a filtered read needs it, or in the
+// background when a user has declared an index on the field. Writes continue during a build, and
+// Shard::Apply keeps the finished columns up to date. The indexes and the build status are stored
+// in ShardState, so that a snapshot restore replaces them together with the data.
 //
-// Invariants: at most one build runs per ShardState. A column is installed only under the apply
+// Invariants: at most one build runs per PayloadIndexes. A column is installed only under the apply
 // mutex (which blocks writes), after the column has caught up with all applied log entries.
 //
 // Thread-safe. The apply mutex is held to create the indexes, to create a read view and for the
-// final catch-up of a build. Lock order: the apply mutex, then ShardState::payload_indexes_mutex.
+// final catch-up of a build. Lock order: the apply mutex, then the PayloadIndexCache.
 class PayloadIndexer {
  public:
   // `states` and `background` must outlive this object. Stop `background` before destroying this

@@ -15,9 +15,10 @@
 
 namespace vectron::shard {
 
-// Maps point ids to the 64-bit labels stored in a VectorIndex. An integer id below 2^63 is its own
-// label. For any other id, the pool stores the id's key (its binary encoding, PointId::Key), and
-// the label encodes the key's position in the pool. Positions and sizes are in 16-byte units.
+// Maps point ids to the 64-bit labels stored in a VectorIndex. An integer id below 2^63 without a
+// tenant is its own label. For any other id, the pool stores the id's key (its binary encoding,
+// PointId::Key), and the label encodes the key's position in the pool. Positions and sizes are in
+// 16-byte units.
 //
 // Thread safety: entries are freed by epoch-based reclamation (index/memory/epoch.h). Any thread
 // may call Resolve while it holds the epoch guard under which it read the label from the index. Any
@@ -31,7 +32,9 @@ class PointIdPool {
   PointIdPool& operator=(const PointIdPool&) = delete;
 
   // Returns true if the id needs a label from Add, and false if the id is its own label.
-  static bool IsPooled(const PointId& id) { return !id.is_number() || id.number() >= kPooledBit; }
+  static bool IsPooled(const PointId& id) {
+    return id.key_bytes() > 0 || id.number() >= kPooledBit;
+  }
   static bool IsPooledLabel(uint64_t label) { return label >= kPooledBit; }
 
   // Stores the id and returns its label, or LIMIT_EXCEEDED if the pool is full. Requires
@@ -71,7 +74,7 @@ class PointIdPool {
   // An entry is a 2-byte length followed by the key, padded to a multiple of kUnitBytes.
   static constexpr size_t kHeaderBytes = 2;
   static constexpr size_t kEntryUnitsMax =
-      (kHeaderBytes + 1 + kPointIdBytesMax + kUnitBytes - 1) / kUnitBytes;
+      (kHeaderBytes + kPointKeyBytesMax + kUnitBytes - 1) / kUnitBytes;
 
   struct RetiredEntry {
     uint64_t unit;

@@ -319,7 +319,7 @@ void PointIndex::MirrorWrite(const VectorField& field, uint32_t hash, uint64_t l
 }
 
 bool PointIndex::IsLabelOf(uint64_t label, const PointId& id) const {
-  if (!PointIdPool::IsPooledLabel(label)) return id.is_number() && id.number() == label;
+  if (!PointIdPool::IsPooledLabel(label)) return id == PointId(label);
   if (!PointIdPool::IsPooled(id)) return false;
   return id_pool_->Key(label) == id.Key();
 }

@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "index/components.h"
+#include "model/data_ops.h"
 #include "shard/state_hash.h"
 
 namespace vectron::shard {
@@ -71,6 +72,8 @@ EncodedRecordHeader EncodeRecordHeader(const RecordHeader& header) {
   std::memcpy(encoded.data(), &header.version, 8);
   std::memcpy(encoded.data() + 8, &header.vectors_hash, 8);
   std::memcpy(encoded.data() + 16, &header.vector_mask, 2);
+  std::memcpy(encoded.data() + 18, &header.vector_bytes, 4);
+  std::memcpy(encoded.data() + 22, &header.written_at_s, 4);
   return encoded;
 }
 
@@ -80,6 +83,8 @@ StatusOr<RecordView> DecodeRecord(std::string_view record) {
   std::memcpy(&view.header.version, record.data(), 8);
   std::memcpy(&view.header.vectors_hash, record.data() + 8, 8);
   std::memcpy(&view.header.vector_mask, record.data() + 16, 2);
+  std::memcpy(&view.header.vector_bytes, record.data() + 18, 4);
+  std::memcpy(&view.header.written_at_s, record.data() + 22, 4);
   view.payload = record.substr(kRecordHeaderBytes);
   return view;
 }
@@ -93,6 +98,13 @@ uint64_t HashVectors(std::span<const NamedVector> vectors) {
                                  XXH3_64bits(vector.name.data(), vector.name.size()));
   }
   return hash;
+}
+
+void DescribeVectors(std::span<const NamedVector> vectors, RecordHeader* header) {
+  header->vectors_hash = HashVectors(vectors);
+  header->vector_bytes = 0;
+  for (const NamedVector& vector : vectors)
+    header->vector_bytes += static_cast<uint32_t>(ContentBytes(vector));
 }
 
 std::string VectorKey(size_t field_number, std::string_view point_key) {

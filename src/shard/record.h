@@ -25,6 +25,8 @@ struct RecordHeader {
   uint64_t version = 0;       // Raft log index of the point's last write.
   uint64_t vectors_hash = 0;  // HashVectors of the point's vectors.
   uint16_t vector_mask = 0;   // Bit n is set if the point has a vector in field number n.
+  uint32_t vector_bytes = 0;  // Total ContentBytes of the vectors.
+  uint32_t written_at_s = 0;  // Time of the last write, in seconds since the Unix epoch.
 
   bool Has(size_t field_number) const { return (vector_mask >> field_number & 1) != 0; }
 };
@@ -43,7 +45,7 @@ struct RecordView {
 };
 
 // A record consists of the encoded header followed by the payload.
-inline constexpr size_t kRecordHeaderBytes = 18;
+inline constexpr size_t kRecordHeaderBytes = 26;
 using EncodedRecordHeader = std::array<char, kRecordHeaderBytes>;
 EncodedRecordHeader EncodeRecordHeader(const RecordHeader& header);
 // Returns CORRUPTION if the record is too short.
@@ -51,6 +53,8 @@ StatusOr<RecordView> DecodeRecord(std::string_view record);
 
 // Hashes the names and values of the vectors, independently of their order.
 uint64_t HashVectors(std::span<const NamedVector> vectors);
+// Sets the header's `vectors_hash` and `vector_bytes`.
+void DescribeVectors(std::span<const NamedVector> vectors, RecordHeader* header);
 
 std::string VectorKey(size_t field_number, std::string_view point_key);
 

@@ -12,6 +12,7 @@
 #include "shard/shard_options.h"
 #include "shard/state_directory.h"
 #include "shard/store.h"
+#include "shard/tenant_table.h"
 #include "storage/damaged_database.h"
 #include "storage/file_scrub.h"
 #include "storage/files.h"
@@ -72,6 +73,7 @@ class StoreSalvager {
     VECTRON_RETURN_IF_ERROR(from_.database->ForEach(
         Store::kPoints, [this](auto key, const Value& record) { return CopyPoint(key, record); }));
     VECTRON_RETURN_IF_ERROR(CopyIdSets());
+    VECTRON_RETURN_IF_ERROR(TenantTable(&to_).Recount([] { return OkStatus(); }, &batch_).status());
     const StoreState original = from_.state.value_or(StoreState());
     const bool is_state_current = from_.state.has_value() && found_.index <= original.applied();
     if (is_state_current) result_.original_point_count = original.hash.point_count;

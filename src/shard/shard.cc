@@ -1,5 +1,6 @@
 #include "shard/shard.h"
 
+#include <absl/cleanup/cleanup.h>
 #include <absl/strings/numbers.h>
 #include <fmt/format.h>
 
@@ -8,6 +9,7 @@
 #include <iterator>
 #include <map>
 #include <optional>
+#include <set>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -18,9 +20,12 @@
 #include "base/logging.h"
 #include "base/retry_window.h"
 #include "model/resharding.h"
+#include "model/vector_values.h"
+#include "model/write_op.h"
 #include "shard/change_feed.h"
 #include "shard/command.h"
 #include "shard/shard_state.h"
+#include "shard/tenant_table.h"
 #include "shard/write_outcome.h"
 #include "shard/write_stage.h"
 #include "storage/files.h"
@@ -36,6 +41,7 @@ using consensus::CommittedEntry;
 constexpr size_t kBatchBytesMax = 32 << 20;
 
 constexpr std::chrono::milliseconds kPollPeriod{1};
+constexpr std::chrono::milliseconds kTermCountRetryTime{250};
 // How long ReclaimMemoryBeforeApply and UnloadIndex wait for memory to be freed. The wait is
 // limited because a checkpoint or verification may keep the memory in use for a long time.
 constexpr std::chrono::seconds kReclaimTimeout{1};
@@ -67,18 +73,11 @@ Status VerifyStoreCopy(const std::string& dir, const std::string& scratch,
 // Returns the points whose vectors the write may change. Payload writes do not affect the index.
 std::vector<PointId> TouchedIds(const WriteOp& write) {
   std::vector<PointId> ids;
-  std::visit(
-      [&ids](const auto& op) {
-        using Op = std::decay_t<decltype(op)>;
-        if constexpr (requires { op.points; }) {
-          ids.reserve(op.points.size());
-          for (const Point& point : op.points) ids.push_back(point.id);
-        } else if constexpr (std::is_same_v<Op, DeletePoints> ||
-                             std::is_same_v<Op, DeleteVectors>) {
-          ids = op.ids;
-        }
-      },
-      write);
+  // The filter of a batch's step can match the points of any earlier step.
+  const bool changes_vectors =
+      !WrittenPoints(write).empty() || std::holds_alternative<DeletePoints>(write) ||
+      std::holds_alternative<DeleteVectors>(write) || std::holds_alternative<AtomicBatch>(write);
+  if (changes_vectors) ForEachId(write, [&ids](const PointId& id) { ids.push_back(id); });
   return ids;
 }
 
@@ -343,6 +342,7 @@ void Shard::LogReady(const ShardState& state) const {
 // store has applied. Until then, it corresponds to no particular log index, which is why reads wait
 // for ServeableIndex.
 Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries) {
+  std::set<std::string, std::less<>> deleted_tenants;
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
@@ -350,8 +350,17 @@ Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries)
     std::vector<WriteOp> writes = std::move(command.feed_writes);
     if (command.op.has_value()) writes.push_back(*std::move(command.op));
     for (const WriteOp& op : writes) {
+      if (const auto* deletion = std::get_if<DeleteTenant>(&op))
+        deleted_tenants.insert(deletion->tenant);
       VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, TouchedIds(op))));
     }
+  }
+  if (!deleted_tenants.empty()) {
+    std::vector<PointId> ids;
+    state.index->ForEachLive([&](size_t, index::Slot, const PointId& id) {
+      if (deleted_tenants.contains(id.tenant())) ids.push_back(id);
+    });
+    VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, ids)));
   }
   state.index_applied.store(entries.back().index.value(), std::memory_order_release);
   return OkStatus();
@@ -426,6 +435,12 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
   // Check memory before writing to the store, because the index update that follows must not fail.
   if (status.ok()) status = CheckSparseMemory(state, stage);
   if (status.ok()) status = RetainVectors(state, stage);
+  std::vector<PointId> batch_ids = stage.AtomicallyChangedIds();
+  const bool has_batch = !batch_ids.empty();
+  if (has_batch) batches_.Begin(std::move(batch_ids));
+  const absl::Cleanup end_batch = [&] {
+    if (has_batch) batches_.End();
+  };
   if (status.ok()) {
     state.store_visible_max.store(stage.state().applied().value(), std::memory_order_release);
     status = state.store->database().Write(stage.batch());
@@ -474,8 +489,10 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
     }
     // Id sets (named sets of ids that filters can refer to) are read from the store, which does not
     // yet contain the writes in `stage`. Entries that use them therefore need a batch of their own.
+    // So does the deletion of a tenant.
     const bool needs_own_batch = command.op.has_value()
-                                     ? std::holds_alternative<ChangeIdSet>(*command.op)
+                                     ? std::holds_alternative<ChangeIdSet>(*command.op) ||
+                                           std::holds_alternative<DeleteTenant>(*command.op)
                                      : command.handover.has_value() || command.feed.has_value();
     if (needs_own_batch && !results.empty()) break;
 
@@ -513,6 +530,11 @@ Status Shard::StageWrite(ShardState& state, const CommittedEntry& entry, Command
   const CommandHeader& header = command.header;
   const HashRange shard_range = state.store->descriptor()->range;
   const HashRange range = header.range.Intersection(shard_range);
+  const auto* const batch = std::get_if<AtomicBatch>(&*command.op);
+  if (batch != nullptr && !outcome.empty()) {
+    *result = outcome.BatchResult();
+    return OkStatus();
+  }
   const StatusOr<uint64_t> earlier_count = outcome.RemoveApplied(range, &*command.op);
   if (!earlier_count.ok() || outcome.Covers(range)) {
     *result = earlier_count.ok() ? ApplyResult(EncodeWriteResult(*earlier_count))
@@ -522,6 +544,7 @@ Status Shard::StageWrite(ShardState& state, const CommittedEntry& entry, Command
 
   Status routed =
       header.range_version == 0 ? OkStatus() : CheckRouteIn(state, header.range_version);
+  if (batch != nullptr) routed.Update(CheckBatchFits(*batch, shard_range));
   if (!stage->state().fence.Admits(header.catalog)) routed = FencedError();
   if (stage->state().resharding.handover().is_sealed()) routed = SealedError();
   if (stage->state().resharding.is_filling()) routed = RecoveringError("the shard is filling");
@@ -538,11 +561,12 @@ Status Shard::StageWrite(ShardState& state, const CommittedEntry& entry, Command
       return range.Contains(id.ShardingHash()) && !outcome.Contains(id.ShardingHash());
     };
   }
-  const size_t item_count =
-      std::visit([](const auto& op) { return ItemsOf(op).size(); }, *command.op);
+  const size_t item_count = CountIds(*command.op);
   // Column families are created lazily, on the first write.
   VECTRON_RETURN_IF_ERROR(state.store->database().CreateMissingFamilies());
   VECTRON_RETURN_IF_ERROR(stage->Apply(entry.index, std::move(command), result, std::move(scope)));
+  // A batch that another write has overtaken is retried too.
+  if (ReasonOf(result->status()) == Reason::kUnavailable) return OkStatus();
   writes_.Add(1);
   outcome.Add(range, item_count, *result);
   state.sessions.Record(entry.session, entry.index, outcome.message().SerializeAsString(),
@@ -616,37 +640,29 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
 // Runs after the store is written. If the process crashes in between, Replay repairs the index.
 Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
   PointIndex& index = *state.index;
-  const std::shared_ptr<PayloadIndexes> payload_indexes = state.GetPayloadIndexes();
+  PayloadIndexCache::Writer payload_indexes(&state.payload_indexes);
   const Status status = stage.ForEachChange([&](const WriteStage::Change& change) -> Status {
     if (!change.exists) {
       index.Remove(change.id);
-      if (payload_indexes != nullptr) payload_indexes->Remove(change.id);
+      payload_indexes.Remove(change.id);
       return OkStatus();
     }
-    if (payload_indexes != nullptr) payload_indexes->Put(change.id, change.payload);
-    if (change.vectors_changed) {
-      VECTRON_RETURN_IF_ERROR(index.Set(change.id, change.vectors, payload_indexes.get()));
-    } else if (payload_indexes != nullptr) {
-      index.ReportSlots(change.id, payload_indexes.get());
-    }
+    const bool is_indexed = payload_indexes.Put(change.id, change.payload);
+    if (change.vectors_changed) return index.Set(change.id, change.vectors, &payload_indexes);
+    if (is_indexed) index.ReportSlots(change.id, &payload_indexes);
     return OkStatus();
   });
-  if (payload_indexes != nullptr && stage.id_set_change().has_value()) {
-    const Status cache_status = state.id_sets.ApplyChange(
-        *stage.id_set_change(), stage.state().applied(), state.store->database(), *payload_indexes);
-    if (!cache_status.ok()) state.id_sets.Clear();  // the next reader will report the error
-  }
-  if (payload_indexes != nullptr && (!status.ok() || payload_indexes->IsStale())) {
-    MutexLock lock(state.payload_indexes_mutex);
-    state.payload_indexes = nullptr;
-    state.prepared_filter = {};
+  if (stage.id_set_change().has_value()) {
+    payload_indexes.ApplyIdSetChange(*stage.id_set_change(), stage.state().applied(),
+                                     state.store->database());
   }
   if (!status.ok()) {
+    state.payload_indexes.Clear();
     return Annotate(status, fmt::format("shard {}: failed to apply stored writes to the index",
                                         options_.shard.value()));
   }
   // Publish before the write is acknowledged, so that later filtered reads see it.
-  if (payload_indexes != nullptr) payload_indexes->EndWriteBatch(stage.state().applied());
+  payload_indexes.EndWriteBatch(stage.state().applied());
   state.index_applied.store(stage.state().applied().value(), std::memory_order_release);
   return OkStatus();
 }
@@ -772,9 +788,27 @@ Status Shard::ReplaceState(const StateFactory& make) {
 
 StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
                                                   const ReadLimits& limits,
-                                                  SearchExplanation* explanation) const {
-  searches_.Add(1);
-  return reader_.Search(query, select, limits, explanation);
+                                                  SearchExplanation* explanation,
+                                                  const PinnedState* pinned) const {
+  if (pinned == nullptr) searches_.Add(1);
+  return reader_.Search(query, select, limits, explanation, pinned);
+}
+
+Status Shard::SearchAtomically(std::string_view tenant,
+                               absl::FunctionRef<Status(const PinnedState*)> search) const {
+  const uint64_t mark = batches_.Mark();
+  VECTRON_RETURN_IF_ERROR(search(nullptr));
+  if (!batches_.HasOverlap(mark, tenant)) return OkStatus();
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  const PinnedState pinned{BatchTracker::Watch(&batches_), state,
+                           state->store->database().NewSnapshot()};
+  return search(&pinned);
+}
+
+bool Shard::IsTenantWarm(std::string_view tenant) const {
+  const auto guard = states_.Enter();
+  const PayloadIndexCache::EntryPtr entry = states_.Current().payload_indexes.Find(tenant);
+  return entry != nullptr && entry->indexes.PublishedView() != nullptr;
 }
 
 StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
@@ -787,11 +821,27 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   return reader_.Scroll(query, select, limits);
 }
 
-StatusOr<uint64_t> Shard::Count(const FilterRef& filter) const { return reader_.Count(filter); }
+StatusOr<uint64_t> Shard::Count(const FilterRef& filter, std::string_view tenant) const {
+  return reader_.Count(filter, tenant);
+}
 
 StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
                                              const ReadLimits& limits) const {
-  return reader_.Aggregate(query, limits);
+  if (!std::holds_alternative<SparseIndexAggregation>(query.spec))
+    return reader_.Aggregate(query, limits);
+  // The sparse index takes a batch point by point, so terms are counted between batches. A count
+  // that is too slow for that covers so many points that one batch hardly changes it.
+  const Deadline give_up = environment_.runtime->Now() + kTermCountRetryTime;
+  for (;;) {
+    const uint64_t mark = batches_.Mark();
+    const bool is_last = environment_.runtime->Now() >= give_up;
+    if (is_last || !batches_.HasOverlap(mark, limits.tenant)) {
+      StatusOr<AggregationResult> result = reader_.Aggregate(query, limits);
+      if (is_last || !result.ok() || !batches_.HasOverlap(mark, limits.tenant)) return result;
+    } else {
+      environment_.runtime->SleepFor(kPollPeriod);
+    }
+  }
 }
 
 ShardStats Shard::Stats() const {
@@ -809,13 +859,43 @@ ShardStats Shard::Stats() const {
     stats.vector_bytes +=
         index.value_count * BytesPerValue(state.store->schema().vector(field_number));
   }
-  if (const auto payload_indexes = state.GetPayloadIndexes()) {
-    stats.index_bytes += payload_indexes->declared_bytes();
-  }
+  if (const auto entry = state.payload_indexes.Find(""))
+    stats.index_bytes += entry->indexes.declared_bytes();
   stats.store_bytes = state.store->database().Stats().disk_bytes;
   stats.searches_per_second = searches_.per_second();
   stats.writes_per_second = writes_.per_second();
   return stats;
+}
+
+std::vector<uint64_t> Shard::HashQuantiles() const {
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  MutexLock lock(state->hash_mutex);
+  return state->hash_quantiles;
+}
+
+void Shard::UpdateHashQuantiles() {
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  const uint64_t count = state->point_count;
+  const uint64_t before = state->point_count_of_quantiles;
+  if (std::max(count, before) - std::min(count, before) <= before / 16) return;
+  const auto update = [state, count] {
+    auto quantiles =
+        TenantTable(state->store.get()).HashQuantiles(state->store->descriptor()->range);
+    if (!state->RecordIfCorrupt(quantiles.status()).ok()) return;
+    state->point_count_of_quantiles = count;
+    MutexLock lock(state->hash_mutex);
+    state->hash_quantiles = *std::move(quantiles);
+  };
+  background_.Start(update, environment_.background);
+}
+
+StatusOr<ExpiryScan> Shard::ScanForExpired(const model::Expiry& rule, int64_t now_s,
+                                           const PointId& from) const {
+  const std::shared_ptr<ShardState> state = states_.CurrentShared();
+  VECTRON_RETURN_IF_ERROR(state->CheckServeable());
+  StatusOr<ExpiryScan> scan = shard::ScanForExpired(*state->store, rule, now_s, from);
+  if (!scan.ok()) return state->RecordIfCorrupt(scan.status());
+  return scan;
 }
 
 storage::DatabaseStats Shard::StoreStats() const {
@@ -897,7 +977,17 @@ StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
     return MakeError(Reason::kUnavailable, "the replica changed during the verification");
   }
   if (!check.ok()) return state->RecordIfCorrupt(check.status());
-  if (check->stored == check->computed) return *hash_at_marker;
+  if (check->stored == check->computed) {
+    const auto snapshot = state->store->database().NewSnapshot();
+    storage::WriteBatch corrections(state->store->database());
+    VECTRON_ASSIGN_OR_RETURN(
+        const uint64_t wrong_count,
+        TenantTable(state->store.get(), snapshot.get()).Recount(check_cancelled, &corrections));
+    if (wrong_count == 0) return *hash_at_marker;
+    return Corruption(
+        fmt::format("shard {}: the recorded sizes of {} tenants do not match their data",
+                    options_.shard.value(), wrong_count));
+  }
   return Corruption(fmt::format(
       "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
       options_.shard.value(), check->computed.point_count, check->stored.point_count,
@@ -921,6 +1011,8 @@ void Shard::Tick() {
   const TimePoint now = environment_.runtime->Now();
   searches_.Update(now);
   writes_.Update(now);
+  state->payload_indexes.Tick(now);
+  state->payload_indexes.DiscardViewsBefore(state->applied());
   if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
   if (ReasonOf(store_error) == Reason::kCorruption || storage::IsDiskFault(store_error)) {

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -24,8 +26,10 @@
 #include "model/fence.h"
 #include "model/payload/filter.h"
 #include "shard/background_runner.h"
+#include "shard/batch_tracker.h"
 #include "shard/batch_wait_policy.h"
 #include "shard/checkpointer.h"
+#include "shard/expiry_scan.h"
 #include "shard/garbage_stats.h"
 #include "shard/index_rebuilder.h"
 #include "shard/payload_indexer.h"
@@ -119,7 +123,17 @@ class Shard : public consensus::StateMachine {
   // invalid query. If `explanation` is not null, it receives the plan and timings.
   StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
                                              const ReadLimits& limits = {},
-                                             SearchExplanation* explanation = nullptr) const;
+                                             SearchExplanation* explanation = nullptr,
+                                             const PinnedState* pinned = nullptr) const;
+  // Calls `search`, which passes its argument to each of its calls to Search, so that these
+  // searches together see all or nothing of each AtomicBatch of `tenant`. The first call gets null.
+  // If a batch overlaps it, there is a second call with a pinned state: its searches score their
+  // hits, and the points of the overlapping batches, in one snapshot of the store. Writes never
+  // wait.
+  Status SearchAtomically(std::string_view tenant,
+                          absl::FunctionRef<Status(const PinnedState*)> search) const;
+  // Returns whether a search of the tenant can start without waiting for Apply.
+  bool IsTenantWarm(std::string_view tenant) const;
   // Returns the points that exist, in the order of `ids`.
   StatusOr<std::vector<Record>> Get(std::span<const PointId> ids, const Select& select,
                                     const ReadLimits& limits = {}) const;
@@ -127,11 +141,17 @@ class Shard : public consensus::StateMachine {
   StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
                               const ReadLimits& limits = {}) const;
   // Counts the points that match `filter`.
-  StatusOr<uint64_t> Count(const FilterRef& filter) const;
+  StatusOr<uint64_t> Count(const FilterRef& filter, std::string_view tenant = {}) const;
   // Returns RESPONSE_TOO_LARGE if the values exceed `limits`.
   StatusOr<AggregationResult> Aggregate(const AggregationQuery& query,
                                         const ReadLimits& limits = {}) const;
   ShardStats Stats() const;
+  // See cluster::ReplicaReport::hash_quantiles. They are as of the last update.
+  std::vector<uint64_t> HashQuantiles() const;
+  // Starts an update in the background if the number of points has changed by much.
+  void UpdateHashQuantiles();
+  StatusOr<ExpiryScan> ScanForExpired(const model::Expiry& rule, int64_t now_s,
+                                      const PointId& from) const;
 
   // Returns the log index of the last entry written to the store, which is ahead of AppliedIndex()
   // while Apply is updating the vector index. Get and Scroll see all entries up to this log index.
@@ -322,6 +342,7 @@ class Shard : public consensus::StateMachine {
   IndexRebuilder rebuilder_;
   const ShardReader reader_;
   BatchWaitPolicy batch_wait_policy_;
+  BatchTracker batches_;
   mutable RateMeter searches_;
   RateMeter writes_;
 

@@ -6,6 +6,7 @@
 #include <limits>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "base/ids.h"
 #include "base/memory_limit.h"
@@ -66,6 +67,9 @@ struct ReadLimits {
   uint32_t ef = 0;
   // Number of shards of the collection (>= 1). See index::SearchOptions::shard_count.
   uint32_t shard_count = 1;
+  // If not empty, the read sees only this tenant's points and id sets. The ids of a Get and the
+  // cursors must be qualified anyway.
+  std::string_view tenant = {};
 };
 
 // Dependencies of a shard. The objects behind the raw pointers must outlive the shard.

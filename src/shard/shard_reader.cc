@@ -10,6 +10,7 @@
 #include <variant>
 
 #include "base/interruptible_sort.h"
+#include "base/retry_window.h"
 #include "index/search/offset_pagination.h"
 #include "index/search_trace.h"
 #include "model/payload/filter.h"
@@ -20,6 +21,7 @@
 #include "shard/record.h"
 #include "shard/sets/id_set_store.h"
 #include "shard/shard_state.h"
+#include "shard/tenant_table.h"
 
 namespace vectron::shard {
 namespace {
@@ -73,8 +75,23 @@ uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorCo
   return query.after.has_value() ? std::max(ef, index::kLaterPageEfMin) : ef;
 }
 
+// A tenant's search is exact if at most this many points match per unit of ef. A collection of that
+// size is scanned too (index/search/search_plan.cc).
+constexpr uint64_t kExactMatchesPerEf = 32;
+
 // Returns the number of extra hits to fetch on the given search attempt.
 uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
+
+StatusOr<uint64_t> CountAll(const ShardState& state, std::string_view tenant) {
+  if (tenant.empty()) return state.point_count.load(std::memory_order_relaxed);
+  VECTRON_ASSIGN_OR_RETURN(const TenantEntry entry, TenantTable(state.store.get()).Find(tenant));
+  return static_cast<uint64_t>(entry.point_count);
+}
+
+// For reads that use the payload indexes only if they have a filter.
+std::string_view IndexedTenant(const FilterRef& filter, std::string_view tenant) {
+  return filter.empty() ? std::string_view() : tenant;
+}
 
 // Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
 FilterRef FilterOrAll(const FilterRef& filter) { return filter.empty() ? MatchAll() : filter; }
@@ -82,18 +99,20 @@ FilterRef FilterOrAll(const FilterRef& filter) { return filter.empty() ? MatchAl
 }  // namespace
 
 template <typename Read>
-auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
+auto ShardReader::ReadFrom(const FilterRef& filter, std::string_view tenant, Read&& read,
                            const PayloadPath* order_or_facet_path) const {
   using Result = decltype(read(states_.Current(), nullptr));
   FilterContext filter_context;
   filter_context.order_or_facet_path = order_or_facet_path;
+  filter_context.tenant = tenant;
+  const bool needs_indexes = !filter.empty() || !tenant.empty();
   if (!filter.empty()) {
     StatusOr<Filter> parsed = CompileFilter(filter);
     if (!parsed.ok()) return Result(parsed.status());
     filter_context.filter = *std::move(parsed);
   }
   for (;;) {
-    if (!filter.empty()) {
+    if (needs_indexes) {
       const Status prepared = payload_indexer_.PrepareFilterContext(&filter_context);
       if (!prepared.ok()) return Result(prepared);
     }
@@ -102,10 +121,11 @@ auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
     const Status serveable = state.CheckServeable();
     if (!serveable.ok()) return Result(serveable);
     // A snapshot restore may have replaced the state since the filter context was prepared.
-    const bool is_ready = filter_context.payload_indexes != nullptr &&
-                          state.GetPayloadIndexes() == filter_context.payload_indexes;
-    if (!filter.empty() && !is_ready) continue;
-    Result result = read(state, filter.empty() ? nullptr : &filter_context);
+    if (needs_indexes && (filter_context.entry == nullptr ||
+                          state.payload_indexes.Find(tenant) != filter_context.entry)) {
+      continue;
+    }
+    Result result = read(state, needs_indexes ? &filter_context : nullptr);
     if (!result.ok()) return Result(state.RecordIfCorrupt(result.status()));
     return result;
   }
@@ -114,16 +134,22 @@ auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
 StatusOr<std::vector<ScoredRecord>> ShardReader::Search(const SearchQuery& query,
                                                         const Select& select,
                                                         const ReadLimits& limits,
-                                                        SearchExplanation* explanation) const {
+                                                        SearchExplanation* explanation,
+                                                        const PinnedState* pinned) const {
   Explainer explainer(clock_, explanation);
-  return ReadFrom(query.filter, [&](const ShardState& state, const FilterContext* filter_context) {
-    return SearchIn(state, query, filter_context, select, limits, &explainer);
-  });
+  return ReadFrom(query.filter, limits.tenant,
+                  [&](const ShardState& state, const FilterContext* filter_context) {
+                    return SearchIn(state, query, filter_context, select, limits, pinned,
+                                    &explainer);
+                  });
 }
 
 StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const ShardState& state, const SearchQuery& query, const FilterContext* filter_context,
-    const Select& select, const ReadLimits& limits, Explainer* explainer) const {
+    const Select& select, const ReadLimits& limits, const PinnedState* pinned,
+    Explainer* explainer) const {
+  if (pinned != nullptr && pinned->state.get() != &state)
+    return RecoveringError("the replica has changed");
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t field_number, schema.Require(query.vector_name));
   const VectorConfig& config = schema.vector(field_number);
@@ -150,16 +176,18 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
                              payload_indexes.Select(filter_context->filter, *filter_context->view));
     explainer->SetMatchingCount(selected.cardinality());
     explainer->EndPhase("filter");
-    if (selected.isEmpty()) return std::vector<ScoredRecord>();
+    if (selected.isEmpty() && pinned == nullptr) return std::vector<ScoredRecord>();
     options.filter_count = selected.cardinality();
-    slots = payload_indexes.SlotsOf(selected, field_number);
+    slots = payload_indexes.SlotsOf(selected, *filter_context->view, field_number);
+    options.exact |=
+        !limits.tenant.empty() && *options.filter_count <= kExactMatchesPerEf * options.ef;
   } else {
     explainer->SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
   }
   const uint64_t matching_count =
       options.filter_count.value_or(state.point_count.load(std::memory_order_relaxed));
   MemoryCharge memory;
-  const bool is_later_page = !query.params.exact() && query.offset > 0 && query.offset < k;
+  const bool is_later_page = !options.exact && query.offset > 0 && query.offset < k;
   const uint64_t found_max = uint64_t{k} * (is_later_page ? index::kPageSearchGrowth : 1);
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min(found_max, matching_count) * kHitBytes));
   const index::SearchTrace trace;
@@ -176,7 +204,9 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
             selected, *filter_context->view, field_number, slot);
       };
     }
-    const auto find = [&](const index::SearchOptions& search_options) {
+    const auto find = [&](const index::SearchOptions& search_options)
+        -> StatusOr<std::vector<PointIndex::Neighbor>> {
+      if (options.filter_count == 0) return std::vector<PointIndex::Neighbor>();
       return query.examples.has_value()
                  ? state.index->SearchByExamples(field_number, query, search_options)
                  : state.index->Search(field_number, {query.vector, query.indices}, search_options,
@@ -192,24 +222,45 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     explainer->EndSearch(trace);
     // If a compaction ran during the search, it may have moved any point to another slot (position
     // in the vector index). Treat every point as if it had been written during the search.
-    if (state.relocations_begun > relocations) searched_log_index = LogIndex();
+    // The hits must also be scored again for a pinned state, which may be older than the index.
+    if (state.relocations_begun > relocations || pinned != nullptr) searched_log_index = LogIndex();
     // Points written after `searched_log_index` were not tested against the filter, so FillRecords
     // must recheck them. For a query by examples, it must also recompute their scores.
-    const bool needs_recheck = (filter_context != nullptr || query.examples.has_value()) &&
-                               LogIndex(state.store_visible_max.load()) > searched_log_index;
+    const bool needs_recheck =
+        (filter_context != nullptr || query.examples.has_value() || pinned != nullptr) &&
+        LogIndex(state.store_visible_max.load()) > searched_log_index;
     // A point that was overwritten after the filter was evaluated has a new slot that is not in
     // `slots`, so the search may have missed it.
     std::vector<PointId> rewritten;
     if (needs_recheck && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
-      rewritten = filter_context->payload_indexes->OverwrittenPoints(selected, kRewrittenMax + 1);
-      if (rewritten.size() > kRewrittenMax) {
+      rewritten = filter_context->payload_indexes->OverwrittenPoints(
+          selected, limits.tenant.empty() ? kRewrittenMax + 1 : SIZE_MAX);
+      if (limits.tenant.empty() && rewritten.size() > kRewrittenMax) {
         slots.reset();
         continue;
       }
     }
+    if (pinned != nullptr) {
+      const std::vector<PointId> changed = pinned->batches.ChangedIds(limits.tenant);
+      rewritten.insert(rewritten.end(), changed.begin(), changed.end());
+    }
+    std::unique_ptr<storage::Snapshot> own_snapshot;
+    if (pinned == nullptr && (needs_recheck || select.includes_payload_or_vectors()))
+      own_snapshot = state.store->database().NewSnapshot();
+    const storage::Snapshot* const snapshot =
+        pinned != nullptr ? pinned->snapshot.get() : own_snapshot.get();
+    if (!rewritten.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(
+          rewritten, BestOf(state, query, filter_context, *snapshot, std::move(rewritten)));
+    }
     // True if searching for more hits cannot add to the result.
     bool is_exhausted = neighbors.size() < options.k;
+    // Another tenant's point may have taken a slot that this tenant has freed since the view.
+    const bool has_lost_hits =
+        !limits.tenant.empty() && std::erase_if(neighbors, [&](const auto& hit) {
+                                    return hit.id.tenant() != limits.tenant;
+                                  }) > 0;
     std::vector<ScoredRecord> results;
     results.reserve(neighbors.size());
     for (PointIndex::Neighbor& neighbor : neighbors) {
@@ -233,33 +284,49 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
       results.emplace_back().record.id = std::move(id);
       results.back().score = worst;
     }
-    if ((!select.includes_payload_or_vectors() && !needs_recheck) || results.empty())
-      return results;
-    VECTRON_ASSIGN_OR_RETURN(
-        const bool complete,
-        FillRecords(state, query, searched_log_index, filter_context, select, limits, &results));
+    if (snapshot == nullptr || (results.empty() && !has_lost_hits)) return results;
+    VECTRON_ASSIGN_OR_RETURN(const bool complete,
+                             FillRecords(state, query, searched_log_index, filter_context, select,
+                                         limits, *snapshot, &results));
     explainer->EndPhase("records");
     const bool has_enough =
         results.size() >= k && !IsBetterScore(metric, last_score, results[k - 1].score);
     if (results.size() > k) results.resize(k);
-    if (complete || is_exhausted || has_enough || attempt == kAttemptCountMax) return results;
+    if ((complete && !has_lost_hits) || is_exhausted || has_enough || attempt == kAttemptCountMax)
+      return results;
   }
+}
+
+StatusOr<std::vector<PointId>> ShardReader::BestOf(const ShardState& state,
+                                                   const SearchQuery& query,
+                                                   const FilterContext* filter_context,
+                                                   const storage::Snapshot& snapshot,
+                                                   std::vector<PointId> ids) const {
+  if (ids.size() <= query.k) return ids;
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  std::vector<ScoredRecord> hits;
+  for (PointId& id : ids) hits.emplace_back().record.id = std::move(id);
+  VECTRON_RETURN_IF_ERROR(
+      FillRecords(state, query, LogIndex(), filter_context, {}, {}, snapshot, &hits).status());
+  ids.clear();
+  for (size_t i = 0; i < std::min<size_t>(hits.size(), query.k); ++i)
+    ids.push_back(std::move(hits[i].record.id));
+  return ids;
 }
 
 StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQuery& query,
                                         LogIndex searched_log_index,
                                         const FilterContext* filter_context, const Select& select,
-                                        const ReadLimits& limits,
+                                        const ReadLimits& limits, const storage::Snapshot& snapshot,
                                         std::vector<ScoredRecord>* results) const {
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t field_number, schema.Require(query.vector_name));
   const Metric metric = SortMetricOf(query, schema.vector(field_number));
-  // Read records and their vectors from the same snapshot.
-  const std::unique_ptr<storage::Snapshot> snapshot = state.store->database().NewSnapshot();
   // A filter can require that a point is in an id set (a named, stored set of point ids). Read the
   // sets from this snapshot too. Otherwise, if a point was removed from a set and then updated
   // during the search, a search that filters by that set could return the point's new contents.
-  const IdSetReader id_sets(&state.store->database(), snapshot.get());
+  const IdSetReader id_sets(&state.store->database(), &snapshot);
   ReadLimiter limiter(limits);
   std::vector<std::string> keys;
   keys.reserve(results->size());
@@ -271,8 +338,7 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
   for (size_t first = 0; first < keys.size(); first += kRecordsPerRead) {
     const size_t count = std::min(kRecordsPerRead, keys.size() - first);
     const auto batch_keys = std::span(keys).subspan(first, count);
-    VECTRON_ASSIGN_OR_RETURN(const auto records,
-                             state.store->ReadRecords(batch_keys, snapshot.get()));
+    VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(batch_keys, &snapshot));
     for (size_t i = first; i < first + count; ++i) {
       const std::optional<std::string>& record = records[i - first];
       if (!record.has_value()) {
@@ -287,7 +353,7 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
       if (view.header.version > searched_log_index.value()) {
         rescored = true;
         VECTRON_ASSIGN_OR_RETURN(const std::optional<float> score,
-                                 ScoreStoredPoint(state, query, keys[i], view.header, *snapshot));
+                                 ScoreStoredPoint(state, query, keys[i], view.header, snapshot));
         bool passes = score.has_value() && IsWithinBounds(query, metric, *score, result.record.id);
         if (passes && filter_context != nullptr) {
           FilterInput filter_input = FilterInputOf(result.record.id, view, schema);
@@ -300,9 +366,9 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
         }
         if (!passes) continue;
       }
-      VECTRON_ASSIGN_OR_RETURN(result.record,
-                               state.store->MakeRecord(PointId(result.record.id), keys[i], *record,
-                                                       select, snapshot.get()));
+      VECTRON_ASSIGN_OR_RETURN(
+          result.record,
+          state.store->MakeRecord(PointId(result.record.id), keys[i], *record, select, &snapshot));
       VECTRON_RETURN_IF_ERROR(limiter.AddOrFail(result.record));
       filled_records.push_back(std::move(result));
     }
@@ -384,13 +450,14 @@ StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select&
     explainer.SetPlan("order_by_id");
     if (filter_context != nullptr)
       return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
-    explainer.SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
+    if (query.explain) explainer.SetMatchingCount(CountAll(state, limits.tenant).value_or(0));
     return ScrollUnfiltered(state, query, select, limits);
   };
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
-  VECTRON_ASSIGN_OR_RETURN(ScrollPage page, is_ordered
-                                                ? ScrollOrdered(query, select, limits, &explainer)
-                                                : ReadFrom(query.filter, by_ids));
+  VECTRON_ASSIGN_OR_RETURN(
+      ScrollPage page,
+      is_ordered ? ScrollOrdered(query, select, limits, &explainer)
+                 : ReadFrom(query.filter, IndexedTenant(query.filter, limits.tenant), by_ids));
   explainer.EndPhase("records");
   if (query.explain) page.explanation = std::move(explanation);
   return page;
@@ -400,10 +467,9 @@ StatusOr<ScrollPage> ShardReader::ScrollUnfiltered(const ShardState& state,
                                                    const ScrollQuery& query, const Select& select,
                                                    const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
-  storage::IterateOptions options;
-  options.read.snapshot = snapshot.get();
-  if (query.from.has_value()) options.lower_bound = query.from->Key();
-  const auto it = state.store->database().NewIterator(Store::kPoints, std::move(options));
+  const auto it = state.store->database().NewIterator(
+      Store::kPoints, KeysWithPrefix(PointId::KeyPrefixOf(limits.tenant), snapshot.get(),
+                                     query.from.has_value() ? query.from->Key() : ""));
   ReadLimiter limiter(limits);
   ScrollPage page;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
@@ -511,7 +577,7 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
     }
     return page;
   };
-  return ReadFrom(FilterOrAll(query.filter), read,
+  return ReadFrom(FilterOrAll(query.filter), limits.tenant, read,
                   query.order_by.has_value() ? &query.order_by->path : nullptr);
 }
 
@@ -520,7 +586,8 @@ StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query,
   const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<ScrollPage> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
-    VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(query.id_set));
+    VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set,
+                             reader.Require(QualifyName(limits.tenant, query.id_set)));
     ReadLimiter limiter(limits);
     ScrollPage page;
     VECTRON_RETURN_IF_ERROR(reader.ForEachId(set, query.from, [&](PointId id) -> StatusOr<bool> {
@@ -534,14 +601,14 @@ StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query,
     }));
     return page;
   };
-  return ReadFrom(FilterRef(), read);
+  return ReadFrom(FilterRef(), {}, read);
 }
 
-StatusOr<uint64_t> ShardReader::Count(const FilterRef& filter) const {
+StatusOr<uint64_t> ShardReader::Count(const FilterRef& filter, std::string_view tenant) const {
   return ReadFrom(
-      filter,
+      filter, IndexedTenant(filter, tenant),
       [&](const ShardState& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
-        if (filter_context == nullptr) return state.point_count.load(std::memory_order_relaxed);
+        if (filter_context == nullptr) return CountAll(state, tenant);
         VECTRON_ASSIGN_OR_RETURN(
             const PayloadIndexes::VersionSet selected,
             filter_context->payload_indexes->Select(filter_context->filter, *filter_context->view));
@@ -552,10 +619,12 @@ StatusOr<uint64_t> ShardReader::Count(const FilterRef& filter) const {
 StatusOr<AggregationResult> ShardReader::Aggregate(const AggregationQuery& query,
                                                    const ReadLimits& limits) const {
   if (const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec)) {
-    return AggregateSparseIndices(*spec, query.filter);
+    return AggregateSparseIndices(*spec, query.filter, limits.tenant);
   }
   if (const auto* spec = std::get_if<IdSetAggregation>(&query.spec))
     return AggregateIdSets(*spec, limits);
+  if (const auto* spec = std::get_if<TenantAggregation>(&query.spec))
+    return AggregateTenants(*spec, limits.tenant);
   return AggregateField(std::get<FieldAggregation>(query.spec), query.filter, limits);
 }
 
@@ -570,24 +639,33 @@ StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& 
     return payload_indexes.Aggregate(aggregation, selected, *filter_context->view,
                                      limits.bytes_max);
   };
-  return ReadFrom(FilterOrAll(filter), read, &aggregation.path);
+  return ReadFrom(FilterOrAll(filter), limits.tenant, read, &aggregation.path);
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseIndexAggregation& spec,
-                                                                const FilterRef& filter) const {
+                                                                const FilterRef& filter,
+                                                                std::string_view tenant) const {
   const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
     VECTRON_ASSIGN_OR_RETURN(const size_t field_number,
                              state.store->schema().Require(spec.vector_name));
     index::SearchOptions options;
     PayloadIndexes::VersionSet selected;
+    std::optional<PayloadIndexes::VersionSet> slots;
     if (filter_context != nullptr) {
       const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
       VECTRON_ASSIGN_OR_RETURN(
           selected, payload_indexes.Select(filter_context->filter, *filter_context->view));
-      options.filter = [&, field_number](index::Slot slot) {
-        return payload_indexes.IsSlotSelected(selected, field_number, slot);
-      };
+      // The slot of a replaced version may belong to another point by now.
+      slots = payload_indexes.SlotsOf(payload_indexes.StillCurrent(selected), *filter_context->view,
+                                      field_number);
+      if (slots.has_value()) {
+        options.filter_slots = &slots->roaring;
+      } else {
+        options.filter = [&, field_number](index::Slot slot) {
+          return payload_indexes.IsSlotSelected(selected, field_number, slot);
+        };
+      }
     }
     MemoryCharge memory;
     VECTRON_RETURN_IF_ERROR(
@@ -601,7 +679,7 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
     }
     return result;
   };
-  return ReadFrom(filter, aggregation);
+  return ReadFrom(filter, tenant, aggregation);
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateIdSets(const IdSetAggregation& spec,
@@ -612,22 +690,41 @@ StatusOr<AggregationResult> ShardReader::AggregateIdSets(const IdSetAggregation&
     const IdSetReader reader(&state.store->database(), snapshot.get());
     AggregationResult result;
     if (!spec.name.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(spec.name));
+      VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set,
+                               reader.Require(QualifyName(limits.tenant, spec.name)));
       result.counts.emplace_back(spec.name, set.count);
       return result;
     }
     size_t bytes = 0;
-    VECTRON_RETURN_IF_ERROR(reader.ForEachSet([&](const std::string& name,
-                                                  const IdSetInfo& set) -> Status {
-      bytes += sizeof(result.counts.front()) + name.size();
-      result.counts.emplace_back(name, set.count);
-      if (bytes <= limits.bytes_max) return OkStatus();
-      return MakeError(Reason::kResponseTooLarge,
-                       fmt::format("the names of all id sets exceed {} bytes", limits.bytes_max));
-    }));
+    VECTRON_RETURN_IF_ERROR(reader.ForEachSet(
+        [&](const std::string& name, const IdSetInfo& set) -> Status {
+          bytes += sizeof(result.counts.front()) + name.size();
+          result.counts.emplace_back(name, set.count);
+          if (bytes <= limits.bytes_max) return OkStatus();
+          return MakeError(
+              Reason::kResponseTooLarge,
+              fmt::format("the names of all id sets exceed {} bytes", limits.bytes_max));
+        },
+        limits.tenant));
     return result;
   };
-  return ReadFrom(FilterRef(), read);
+  return ReadFrom(FilterRef(), {}, read);
+}
+
+StatusOr<AggregationResult> ShardReader::AggregateTenants(const TenantAggregation& spec,
+                                                          std::string_view tenant) const {
+  const auto read = [&](const ShardState& state,
+                        const FilterContext*) -> StatusOr<AggregationResult> {
+    const TenantTable table(state.store.get());
+    AggregationResult result;
+    VECTRON_ASSIGN_OR_RETURN(
+        result.tenants, tenant.empty() ? table.List(spec.from, spec.limit) : table.List(tenant, 1));
+    std::erase_if(result.tenants, [&](const TenantUsage& usage) {
+      return usage.tenant < spec.from || (!tenant.empty() && usage.tenant != tenant);
+    });
+    return result;
+  };
+  return ReadFrom(FilterRef(), {}, read);
 }
 
 }  // namespace vectron::shard

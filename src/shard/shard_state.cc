@@ -70,7 +70,7 @@ bool ShardState::DoIndexWork(size_t count_max) const {
 }
 
 ShardState::~ShardState() {
-  payload_indexes.reset();  // holds snapshots of the store
+  payload_indexes.Clear();  // holds snapshots of the store
   index.reset();
   store.reset();
   if (!replaced) return;

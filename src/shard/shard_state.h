@@ -18,12 +18,11 @@
 #include "index/memory/epoch.h"
 #include "model/payload/filter_ref.h"
 #include "shard/checkpoint_policy.h"
-#include "shard/fields/payload_indexes.h"
+#include "shard/fields/payload_index_cache.h"
 #include "shard/garbage_stats.h"
 #include "shard/index_checkpoints.h"
 #include "shard/point_index.h"
 #include "shard/recovery_memory_reservation.h"
-#include "shard/sets/id_set_bitmap_cache.h"
 #include "shard/shard_descriptor.h"
 #include "shard/shard_options.h"
 #include "shard/state_hash.h"
@@ -129,9 +128,6 @@ struct ShardState {
   // until the shard is reopened, which repairs it.
   Status failure;
 
-  // Caches each stored set of point ids as a bitmap that filters can use with `payload_indexes`.
-  IdSetBitmapCache id_sets;
-
   // The next key that IndexRebuilder copies, or nullopt if it has copied all keys. Guarded by
   // StateHolder::apply_mutex().
   std::optional<std::string> rebuild_cursor;
@@ -168,20 +164,11 @@ struct ShardState {
   internal::ReshardingState published_resharding ABSL_GUARDED_BY(hash_mutex);
   std::deque<StateHash> recorded_hashes ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
 
-  // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
-  // modified under StateHolder::apply_mutex().
-  std::shared_ptr<PayloadIndexes> GetPayloadIndexes() const {
-    MutexLock lock(payload_indexes_mutex);
-    return payload_indexes;
-  }
-  mutable Mutex payload_indexes_mutex;
-  std::shared_ptr<PayloadIndexes> payload_indexes ABSL_GUARDED_BY(payload_indexes_mutex);
-  // True while missing columns (the in-memory indexes of single payload fields) are being built.
-  bool is_building_columns ABSL_GUARDED_BY(payload_indexes_mutex) = false;
-  CondVar columns_built;
-  // PayloadIndexer::SyncPayloadIndexes takes a filter that names the payload fields to index. This
-  // is the filter of the last call that finished. It is reset when `payload_indexes` is discarded.
-  FilterRef prepared_filter ABSL_GUARDED_BY(payload_indexes_mutex);
+  // See cluster::ReplicaReport::hash_quantiles.
+  std::vector<uint64_t> hash_quantiles ABSL_GUARDED_BY(hash_mutex);
+  std::atomic<uint64_t> point_count_of_quantiles{0};
+
+  PayloadIndexCache payload_indexes;
 
   // Guarded by Checkpointer's mutex.
   IndexCheckpoints checkpoints;

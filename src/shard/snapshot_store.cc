@@ -11,6 +11,7 @@
 #include "model/limits.h"
 #include "shard/record.h"
 #include "shard/store.h"
+#include "shard/tenant_table.h"
 
 namespace vectron::shard {
 namespace {
@@ -94,10 +95,13 @@ Status SnapshotStore::PrepareForImport() {
   VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_));
   state.fence = {};
   state.resharding = {};
+  state.last_write = {};
   storage::WriteBatch batch(store_->database());
   Store::PutState(state, &batch);
   Store::DeleteSessions(&batch);
   Store::DeleteChanges(&batch);
+  VECTRON_RETURN_IF_ERROR(
+      TenantTable(store_.get()).Recount([] { return OkStatus(); }, &batch).status());
   VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
   return store_->database().Flush();
 }

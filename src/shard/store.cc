@@ -17,7 +17,7 @@ namespace vectron::shard {
 namespace {
 
 // Increment when the meaning of stored data changes, so that older versions reject the store.
-constexpr uint64_t kStoreFormat = 1;
+constexpr uint64_t kStoreFormat = 2;
 
 constexpr std::string_view kFormatKey = "format";
 constexpr std::string_view kDescriptorKey = "schema";
@@ -45,7 +45,7 @@ StatusOr<std::array<uint64_t, kCount>> DecodeNumbers(std::string_view value,
 }
 
 StatusOr<StoreState> DecodeState(std::string_view value, const std::string& dir) {
-  constexpr size_t kNumberCount = 9;
+  constexpr size_t kNumberCount = 10;
   constexpr size_t kNumberBytes = kNumberCount * sizeof(uint64_t);
   VECTRON_ASSIGN_OR_RETURN(const auto numbers,
                            DecodeNumbers<kNumberCount>(value.substr(0, kNumberBytes), dir));
@@ -58,6 +58,7 @@ StatusOr<StoreState> DecodeState(std::string_view value, const std::string& dir)
   state.vectorless_count = numbers[4];
   state.fence = {numbers[5], numbers[6]};
   state.garbage = {numbers[7], numbers[8]};
+  state.last_write = LogIndex(numbers[9]);
   return state;
 }
 
@@ -84,7 +85,8 @@ bool FitsFamily(storage::Family family, std::string_view key,
                 const std::optional<std::string>& value) {
   if (family == Store::kMeta) {
     return key == kFormatKey || key == kDescriptorKey || key == kStateKey ||
-           key.starts_with(kSessionPrefix) || key.starts_with(kChangePrefix);
+           key.starts_with(kSessionPrefix) || key.starts_with(kChangePrefix) ||
+           key.starts_with(Store::kTenantPrefix);
   }
   if (family == Store::kPoints) {
     // The key of a vector can look like that of a point, but its value starts with no log index.
@@ -107,6 +109,19 @@ Status AnnotateWithDir(const std::string& dir, const Status& status) {
 }
 
 }  // namespace
+
+storage::IterateOptions KeysWithPrefix(std::string prefix, const storage::Snapshot* snapshot,
+                                       std::string_view from) {
+  storage::IterateOptions options;
+  options.read.snapshot = snapshot;
+  options.upper_bound = prefix;
+  if (!prefix.empty()) ++options.upper_bound.back();
+  options.lower_bound = from > prefix ? std::string(from) : std::move(prefix);
+  // RocksDB requires that the bounds are in order.
+  if (!options.upper_bound.empty())
+    options.lower_bound = std::min(options.lower_bound, options.upper_bound);
+  return options;
+}
 
 StatusOr<std::unique_ptr<Store>> Store::Open(const Options& options,
                                              std::shared_ptr<storage::SharedResources> resources) {
@@ -205,21 +220,19 @@ StatusOr<StoreState> Store::ReadState(const storage::Snapshot* snapshot) const {
 }
 
 void Store::PutState(const StoreState& state, storage::WriteBatch* batch) {
-  batch->Put(kMeta, kStateKey,
-             EncodeNumbers({{state.hash.index.value(), state.hash.point_count, state.hash.low,
-                             state.hash.high, state.vectorless_count,
-                             state.fence.min_version_by_name, state.fence.min_version_by_alias,
-                             state.garbage.record_bytes, state.garbage.vector_count}}) +
-                 state.resharding.SerializeAsString());
+  batch->Put(
+      kMeta, kStateKey,
+      EncodeNumbers({{state.hash.index.value(), state.hash.point_count, state.hash.low,
+                      state.hash.high, state.vectorless_count, state.fence.min_version_by_name,
+                      state.fence.min_version_by_alias, state.garbage.record_bytes,
+                      state.garbage.vector_count, state.last_write.value()}}) +
+          state.resharding.SerializeAsString());
 }
 
 StatusOr<consensus::SessionTable> Store::ReadSessions() const {
   consensus::SessionTable sessions;
-  storage::IterateOptions options;
-  options.lower_bound = kSessionPrefix;
-  options.upper_bound = options.lower_bound;
-  ++options.upper_bound.back();
-  const auto it = database_->NewIterator(kMeta, std::move(options));
+  const auto it =
+      database_->NewIterator(kMeta, KeysWithPrefix(std::string(kSessionPrefix), nullptr));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     const Status loaded = sessions.Load(it->key().substr(kSessionPrefix.size()), it->value());
     if (!loaded.ok()) return AnnotateWithDir(database_->dir(), loaded);

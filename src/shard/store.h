@@ -37,6 +37,7 @@ struct StoreState {
   GarbageStats garbage;  // Data deleted or overwritten since the last compaction.
   Fence fence;           // Requests routed with older cluster metadata than this are rejected.
   internal::ReshardingState resharding = {};
+  LogIndex last_write = {};  // The last entry that wrote points or id sets.
 
   LogIndex applied() const { return hash.index; }
 };
@@ -45,6 +46,11 @@ struct StoreState {
 // not yet processed.
 inline constexpr size_t kRecordsPerRead = 64;
 
+// Returns the options for iterating over the keys that start with `prefix`, which must not end with
+// the byte 0xff, from the key `from` on.
+storage::IterateOptions KeysWithPrefix(std::string prefix, const storage::Snapshot* snapshot,
+                                       std::string_view from = {});
+
 // Defines the RocksDB column families and keys for a shard's points, and reads them. WriteStage
 // performs the writes. Thread-safe.
 class Store {
@@ -52,7 +58,8 @@ class Store {
   static constexpr storage::Family kMeta = 0;
   static constexpr storage::Family kPoints = 1;
   static constexpr storage::Family kVectors = 2;
-  static constexpr storage::Family kIdSets = 3;  // see sets/id_set_store.h
+  static constexpr storage::Family kIdSets = 3;                 // see sets/id_set_store.h
+  static constexpr std::string_view kTenantPrefix = "tenant/";  // In kMeta. See TenantTable.
 
   struct Options {
     std::string dir;

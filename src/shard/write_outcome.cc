@@ -51,6 +51,11 @@ bool WriteOutcome::Covers(const HashRange& range) const {
          });
 }
 
+consensus::ApplyResult WriteOutcome::BatchResult() const {
+  return consensus::DecodeApplyResult(message_.parts(0).result())
+      .value_or(Corruption("malformed write outcome"));
+}
+
 StatusOr<uint64_t> WriteOutcome::RemoveApplied(const HashRange& range, WriteOp* op) const {
   uint64_t changed_count = 0;
   for (const Part& part : message_.parts()) {
@@ -64,8 +69,12 @@ StatusOr<uint64_t> WriteOutcome::RemoveApplied(const HashRange& range, WriteOp* 
     const auto is_applied = [&](const auto& item) {
       return applied.Contains(IdOf(item).ShardingHash());
     };
-    const uint64_t here_count =
-        std::visit([&](auto& body) { return std::erase_if(ItemsOf(body), is_applied); }, *op);
+    const uint64_t here_count = std::visit(
+        [&]<typename Op>(Op& body) -> uint64_t {
+          if constexpr (HasItems<Op>) return std::erase_if(ItemsOf(body), is_applied);
+          return 0;
+        },
+        *op);
     const uint64_t elsewhere_count = part.item_count() - std::min(part.item_count(), here_count);
     changed_count += part_changed_count - std::min(part_changed_count, elsewhere_count);
   }

@@ -38,6 +38,9 @@ class WriteOutcome {
   bool Contains(uint64_t hash) const;
   bool Covers(const HashRange& range) const;
 
+  // Returns the result of an AtomicBatch, which is never divided. Requires !empty().
+  consensus::ApplyResult BatchResult() const;
+
   // Removes the items that have been applied from `op`, which is the write's part for `range`.
   // Returns how many of them it changed, or the error that they got.
   //

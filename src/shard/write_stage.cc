@@ -12,7 +12,9 @@
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/validation.h"
+#include "model/vector_values.h"
 #include "model/write_codec.h"
+#include "model/write_op.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/scan_bytes.h"
 #include "shard/sets/id_set_store.h"
@@ -42,10 +44,10 @@ class ConditionIdSets final : public IdSetLookup {
   explicit ConditionIdSets(const Store& store) : reader_(&store.database()) {}
 
   // Sets `rejection` if the filter refers to a set that does not exist.
-  Status Check(const Filter& filter, Status* rejection) const {
+  Status Check(const Filter& filter, std::string_view tenant, Status* rejection) const {
     Status failure;
     ForEachIdSet(filter, [&](const std::string& name) {
-      const StatusOr<std::optional<IdSetInfo>> found = reader_.Find(name);
+      const StatusOr<std::optional<IdSetInfo>> found = reader_.Find(QualifyName(tenant, name));
       if (!found.ok()) failure = found.status();
       if (found.ok() && !found->has_value()) *rejection = IdSetNotFound(name);
     });
@@ -53,7 +55,7 @@ class ConditionIdSets final : public IdSetLookup {
   }
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     StatusOr<bool> is_member = reader_.Has(set, id);
-    if (!is_member.ok()) failure_ = is_member.status();
+    if (!is_member.ok() && !IsIdSetNotFound(is_member.status())) failure_ = is_member.status();
     return is_member;
   }
   const Status& failure() const { return failure_; }
@@ -71,13 +73,92 @@ WriteStage::WriteStage(const Store& store, const PointIndex& index, const StoreS
 Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result,
                          IdScope scope) {
   scope_ = std::move(scope);
-  payload_bytes_max_ = command.header.payload_bytes_max;
-  change_bytes_max_ = command.header.change_bytes_max;
-  scan_bytes_left_ = command.header.scan_bytes_max;
-  max_mod_index_ = command.header.max_mod_index;
-  return std::visit(
-      [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
-      *std::move(command.op));
+  header_ = std::move(command.header);
+  scan_bytes_left_ = header_.scan_bytes_max;
+  record_bytes_ = 0;
+  is_atomic_batch_ = std::holds_alternative<AtomicBatch>(*command.op);
+  ++write_number_;
+  touched_.clear();
+  originals_.clear();
+  usage_changes_.clear();
+
+  const StoreState state_before = state_;
+  const size_t point_count_before = points_.size();
+  batch_.SetSavePoint();
+  VECTRON_RETURN_IF_ERROR(ApplyAnyOp(index, *std::move(command.op), result));
+  if (result->ok()) VECTRON_RETURN_IF_ERROR(CommitUsage(index, result));
+  if (result->ok()) {
+    batch_.DropSavePoint();
+    state_.last_write = index;
+    return OkStatus();
+  }
+  batch_.RollBackToSavePoint();
+  state_ = state_before;
+  id_set_change_.reset();
+  for (auto& [position, original] : originals_) points_[position] = std::move(original);
+  for (; points_.size() > point_count_before; points_.pop_back())
+    positions_.erase(points_.back().id);
+  return OkStatus();
+}
+
+Status WriteStage::ApplyAnyOp(LogIndex index, WriteOp op, Result* result) {
+  return std::visit([&](auto& typed) { return ApplyOp(index, std::move(typed), result); }, op);
+}
+
+StatusOr<TenantEntry*> WriteStage::EntryOf(const std::string& tenant) {
+  if (const auto found = tenants_.find(tenant); found != tenants_.end()) return &found->second;
+  VECTRON_ASSIGN_OR_RETURN(const TenantEntry stored, TenantTable(&store_).Find(tenant));
+  return &(tenants_[tenant] = stored);
+}
+
+void WriteStage::CountUsage(const StagedPoint& point, int64_t sign) {
+  if (!point.id.has_tenant()) return;
+  auto change = usage_changes_.find(point.id.tenant());
+  if (change == usage_changes_.end())
+    change = usage_changes_.emplace(point.id.tenant(), TenantEntry()).first;
+  change->second.point_count += sign;
+  change->second.size_bytes +=
+      sign * PointSizeBytes(point.key, point.record.size_bytes, point.record.header);
+}
+
+// A tenant that is above its quota, because that was lowered, may still make writes that add
+// nothing.
+Status WriteStage::CommitUsage(LogIndex index, Result* result) {
+  for (const TenantUsage& quota : header_.quotas) {
+    const auto change = usage_changes_.find(quota.tenant);
+    if (change == usage_changes_.end()) continue;
+    VECTRON_ASSIGN_OR_RETURN(const TenantEntry* entry, EntryOf(quota.tenant));
+    const auto check = [&](int64_t TenantEntry::*amount, uint64_t limit, std::string_view unit) {
+      const int64_t added = change->second.*amount;
+      const auto total = static_cast<uint64_t>(entry->*amount + added);
+      if (limit == 0 || added <= 0 || total <= limit) return;
+      *result = MakeError(
+          Reason::kQuotaExceeded,
+          fmt::format("tenant '{}' would have {} {} in this shard, but its quota allows {}; delete "
+                      "data or raise max_{}",
+                      quota.tenant, total, unit, limit, unit));
+    };
+    check(&TenantEntry::size_bytes, quota.size_bytes, "bytes");
+    check(&TenantEntry::point_count, quota.point_count, "points");
+    if (!result->ok()) return OkStatus();
+  }
+  for (const auto& [tenant, change] : usage_changes_) {
+    VECTRON_ASSIGN_OR_RETURN(TenantEntry* const entry, EntryOf(tenant));
+    entry->point_count += change.point_count;
+    entry->size_bytes += change.size_bytes;
+    // The store has no empty entries, and replicas must agree wherever their stages end.
+    entry->last_write = entry->is_empty() ? LogIndex() : index;
+    TenantTable::Put(tenant, *entry, &batch_);
+  }
+  return OkStatus();
+}
+
+std::vector<PointId> WriteStage::AtomicallyChangedIds() const {
+  std::vector<PointId> ids = dropped_ids_;
+  for (const StagedPoint& point : points_) {
+    if (point.is_in_batch && point.record.changed) ids.push_back(point.id);
+  }
+  return ids;
 }
 
 Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::SessionTable* sessions,
@@ -104,11 +185,16 @@ Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::Session
   return FinishBatch(batch, index, &state_.resharding, sessions, session_changes);
 }
 
+Status WriteStage::OverBudget(std::string_view message) const {
+  if (!is_atomic_batch_) return MakeError(Reason::kLimitExceeded, message);
+  return MakeError(Reason::kNotAtomic, fmt::format("the batch cannot be atomic: {}", message));
+}
+
 Status WriteStage::CountScan(uint64_t bytes) {
   if (bytes > scan_bytes_left_) {
-    return MakeError(Reason::kLimitExceeded,
-                     "the write exceeds its scan budget; write fewer points per request, or use "
-                     "fewer conditions or keys");
+    return OverBudget(
+        "the write exceeds its scan budget; write fewer points per request, or use fewer "
+        "conditions or keys");
   }
   scan_bytes_left_ -= bytes;
   scan_bytes_ += bytes;
@@ -124,10 +210,16 @@ std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
     const auto [it, is_new] = positions_.try_emplace(id, points_.size());
     if (!seen.insert(it->second).second) continue;
     tracked_positions.push_back(it->second);
-    if (!is_new) continue;
-    StagedPoint& point = points_.emplace_back();
-    point.id = id;
-    point.key = id.Key();
+    StagedPoint& point = is_new ? points_.emplace_back() : points_[it->second];
+    if (point.write_number == write_number_) continue;
+    if (is_new) {
+      point.id = id;
+      point.key = id.Key();
+    } else {
+      originals_.emplace_back(it->second, point);
+    }
+    point.write_number = write_number_;
+    touched_.push_back(it->second);
   }
   return tracked_positions;
 }
@@ -195,11 +287,14 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
 void WriteStage::SubtractFromState(const StagedPoint& point) {
   if (!point.record.exists) return;
   state_.hash.Remove(point.record.hash);
+  CountUsage(point, -1);
   state_.garbage.record_bytes += point.record.size_bytes;
   if (point.record.header.vector_mask == 0) --state_.vectorless_count;
 }
 
-void WriteStage::Put(StagedPoint& point, const RecordHeader& header, std::string_view payload) {
+void WriteStage::Put(StagedPoint& point, RecordHeader header, std::string_view payload,
+                     uint32_t written_at_s) {
+  header.written_at_s = written_at_s != 0 ? written_at_s : header_.time_s;
   SubtractFromState(point);
   const EncodedRecordHeader encoded = EncodeRecordHeader(header);
   const std::string_view parts[] = {{encoded.data(), encoded.size()}, payload};
@@ -209,8 +304,10 @@ void WriteStage::Put(StagedPoint& point, const RecordHeader& header, std::string
   record.changed = true;
   record.header = header;
   record.size_bytes = record.batch_location.size;
+  record_bytes_ += point.key.size() + record.size_bytes;
   record.hash = HashPoint(point.key, batch_.ValueAt(record.batch_location));
   state_.hash.Add(record.hash);
+  CountUsage(point, 1);
   if (header.vector_mask == 0) ++state_.vectorless_count;
   changes_.RecordPoint(LogIndex(header.version), point.key);
 }
@@ -261,7 +358,10 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
     return evaluation;
   }
   const ConditionIdSets id_sets(store_);
-  VECTRON_RETURN_IF_ERROR(id_sets.Check(*filter, &evaluation.rejection));
+  if (!positions.empty()) {
+    VECTRON_RETURN_IF_ERROR(
+        id_sets.Check(*filter, points_[positions.front()].id.tenant(), &evaluation.rejection));
+  }
   if (!evaluation.rejection.ok()) return evaluation;
   Status over_budget;
   const auto evaluate = [&](const StagedPoint& point,
@@ -332,7 +432,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     Point& point = op.points[i];
     RecordHeader header;
     header.version = index.value();
-    header.vectors_hash = HashVectors(point.vectors);
+    DescribeVectors(point.vectors, &header);
     for (const NamedVector& vector : point.vectors) {
       const size_t field_number = *schema.Find(vector.name);
       header.vector_mask |= BitOf(field_number);
@@ -343,7 +443,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
         DeleteVector(staged, field_number);
       }
     }
-    Put(staged, header, point.payload);
+    Put(staged, header, point.payload, point.written_at_s);
     staged.vectors_changed = true;
     staged.vectors = std::move(point.vectors);
     ++changed_count;
@@ -376,14 +476,13 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* reject
   return OkStatus();
 }
 
-// Performs all checks first, so that nothing needs to be rolled back.
 template <typename Alter>
 Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_positions,
                                  const FilterRef& condition, const Alter& alter, Result* result) {
   VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation,
                            EvaluateCondition(point_positions, condition));
   Status rejection = evaluation.rejection;
-  if (rejection.ok() && evaluation.missing.has_value() && max_mod_index_ == 0) {
+  if (rejection.ok() && evaluation.missing.has_value() && header_.max_mod_index == 0) {
     rejection = PointNotFound(*evaluation.missing);
   }
   if (!rejection.ok()) {
@@ -398,12 +497,11 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
   // Changing a point's vectors rewrites its record, which includes its payload. The limit on the
   // total payload bytes of a write therefore applies.
   const size_t written_count = selected_positions.size();
-  if (written_count > 1 && evaluation.payload_bytes > change_bytes_max_) {
+  if (written_count > 1 && evaluation.payload_bytes > header_.change_bytes_max) {
     *result =
-        MakeError(Reason::kLimitExceeded,
-                  fmt::format("the payloads of these {} points total {} bytes, the limit is {}; "
-                              "update fewer points per request",
-                              written_count, evaluation.payload_bytes, change_bytes_max_));
+        OverBudget(fmt::format("the payloads of these {} points total {} bytes, the limit is {}; "
+                               "update fewer points per request",
+                               written_count, evaluation.payload_bytes, header_.change_bytes_max));
     return OkStatus();
   }
   VECTRON_RETURN_IF_ERROR(LoadVectors(selected_positions, &rejection));
@@ -416,7 +514,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
     RecordHeader header = LiveHeader(current->header, store_.schema());
     header.version = index.value();
     alter(point, &header);
-    header.vectors_hash = HashVectors(point.vectors);
+    DescribeVectors(point.vectors, &header);
     Put(point, header, payload);
     return OkStatus();
   };
@@ -487,33 +585,143 @@ Status WriteStage::ApplyOp(LogIndex index, DeletePoints op, Result* result) {
 
 Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
   VECTRON_CHECK(!id_set_change_.has_value() && points_.empty());
+  VECTRON_RETURN_IF_ERROR(StageIdSet(index, &op, result));
+  if (!scope_) id_set_change_ = std::move(op);
+  return OkStatus();
+}
+
+Status WriteStage::StageIdSet(LogIndex index, ChangeIdSet* op, Result* result) {
   // Estimate the garbage that this change leaves in the store. The exact amount is not known here,
   // because it depends on the size of the set that is replaced or dropped.
-  if (op.kind != ChangeIdSet::Kind::kAdd) {
-    state_.garbage.record_bytes += (op.ids.size() + 1) * sizeof(uint64_t);
+  if (op->kind != ChangeIdSet::Kind::kAdd) {
+    state_.garbage.record_bytes += (op->ids.size() + 1) * sizeof(uint64_t);
   }
-  VECTRON_RETURN_IF_ERROR(
-      StageIdSetChange(store_.database(), index, &op, scope_, &batch_, &state_.hash, result));
-  if (result->ok()) changes_.RecordIdSet(index, op);
-  if (!scope_) id_set_change_ = std::move(op);
+  int64_t added_bytes = 0;
+  VECTRON_RETURN_IF_ERROR(StageIdSetChange(store_.database(), index, op, scope_, &batch_,
+                                           &state_.hash, &added_bytes, result));
+  changes_.RecordIdSet(index, *op);
+  const std::string tenant(TenantOfName(op->name));
+  if (!tenant.empty()) usage_changes_[tenant].size_bytes += added_bytes;
+  return OkStatus();
+}
+
+// A tenant can have millions of points, so only their ids are kept.
+Status WriteStage::ApplyOp(LogIndex index, DeleteTenant op, Result* result) {
+  VECTRON_CHECK(dropped_ids_.empty() && points_.empty());
+  storage::IterateOptions keys = KeysWithPrefix(PointId::KeyPrefixOf(op.tenant), nullptr);
+  keys.read.fill_cache = false;
+  const auto it = store_.database().NewIterator(Store::kPoints, std::move(keys));
+  for (it->SeekToFirst(); it->Valid(); it->Next()) {
+    StagedPoint point;
+    point.key = it->key();
+    VECTRON_ASSIGN_OR_RETURN(point.id, PointId::FromKey(point.key));
+    if (scope_ && !scope_(point.id)) continue;
+    VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));
+    point.record.exists = true;
+    point.record.header = record.header;
+    point.record.hash = HashPoint(point.key, it->value());
+    point.record.size_bytes = it->value().size();
+    Remove(index, point);
+    dropped_ids_.push_back(std::move(point.id));
+  }
+  VECTRON_RETURN_IF_ERROR(it->status());
+  const auto drop_set = [&](const std::string& name, const IdSetInfo&) {
+    ChangeIdSet drop{name, ChangeIdSet::Kind::kDelete};
+    return StageIdSet(index, &drop, result);
+  };
+  VECTRON_RETURN_IF_ERROR(IdSetReader(&store_.database()).ForEachSet(drop_set, op.tenant));
+  *result = EncodeWriteResult(dropped_ids_.size());
+  return OkStatus();
+}
+
+Status WriteStage::ApplyOp(LogIndex index, AtomicBatch op, Result* result) {
+  std::string counts;
+  for (size_t i = 0; i < op.steps.size(); ++i) {
+    WriteStep& step = op.steps[i];
+    Status rejection;
+    // Each step has this limit too, so a batch writes at most twice as much.
+    if (record_bytes_ > header_.change_bytes_max) {
+      rejection = OverBudget(
+          fmt::format("the earlier operations write more than {} bytes", header_.change_bytes_max));
+    }
+    if (rejection.ok() && !step.filter.empty())
+      VECTRON_RETURN_IF_ERROR(UpdateMatches(op.read_index, &step, &rejection));
+    // Only the operations that list whole points have conditions.
+    absl::flat_hash_set<PointId> required;
+    if (op.aborts_on_failed_condition) {
+      for (const Point& point : WrittenPoints(step.op)) required.insert(point.id);
+    }
+    if (rejection.ok()) {
+      VECTRON_RETURN_IF_ERROR(ApplyAnyOp(index, std::move(step.op), result));
+      rejection = result->status();
+    }
+    if (rejection.ok() && *DecodeWriteResult(**result) < required.size()) {
+      rejection = MakeError(
+          Reason::kConditionFailed,
+          "a point does not meet the update's mode or filter, so the batch was not applied");
+    }
+    if (!rejection.ok()) {
+      *result = Annotate(rejection, fmt::format("operations[{}]", i));
+      return OkStatus();
+    }
+    counts += **result;
+  }
+  for (const size_t position : touched_) points_[position].is_in_batch = true;
+  *result = std::move(counts);
+  return OkStatus();
+}
+
+Status WriteStage::UpdateMatches(LogIndex read_index, WriteStep* step, Status* rejection) {
+  std::vector<PointId>* const ids = MutableIdsOf(&step->op);
+  if (ids == nullptr) {
+    *rejection = InvalidArgument("the operation cannot have a filter");
+    return OkStatus();
+  }
+  const std::string tenant = step->tenants.empty() ? "" : step->tenants.front();
+  LogIndex last_write = state_.last_write;
+  if (!tenant.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(const TenantEntry* entry, EntryOf(tenant));
+    last_write = entry->last_write;
+    if (entry->is_empty()) ids->clear();
+  }
+  if (last_write > read_index) {
+    *rejection = MakeError(Reason::kUnavailable, "another write has overtaken the batch");
+    return OkStatus();
+  }
+  constexpr uint64_t kScanBytesPerPoint = 16;
+  *rejection = CountScan(touched_.size() * kScanBytesPerPoint);
+  if (!rejection->ok()) return OkStatus();
+  std::erase_if(*ids, [this](const PointId& id) {
+    const auto staged = positions_.find(id);
+    return staged != positions_.end() && points_[staged->second].write_number == write_number_;
+  });
+  std::vector<size_t> positions = touched_;
+  std::erase_if(positions,
+                [&](size_t position) { return points_[position].id.tenant() != tenant; });
+  VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation,
+                           EvaluateCondition(positions, step->filter));
+  *rejection = evaluation.rejection;
+  for (size_t i = 0; rejection->ok() && i < positions.size(); ++i) {
+    if (evaluation.passes[i]) ids->push_back(points_[positions[i]].id);
+  }
   return OkStatus();
 }
 
 Status WriteStage::CheckPayload(std::string_view payload, std::string_view current,
                                 size_t written_count, uint64_t written_bytes) const {
   // A payload stored under a higher limit may stay oversized, but may not grow.
-  if (payload.size() > std::max<uint64_t>(payload_bytes_max_, current.size())) {
+  if (payload.size() > std::max<uint64_t>(header_.payload_bytes_max, current.size())) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("the payload would have {} bytes, the limit is {}", payload.size(),
-                                 payload_bytes_max_));
+                                 header_.payload_bytes_max));
   }
   // The first point is exempt from the total limit, because a write to one point cannot be split.
-  if (written_count == 0 || written_bytes + payload.size() <= change_bytes_max_) return OkStatus();
-  return MakeError(
-      Reason::kLimitExceeded,
+  if (written_count == 0 || written_bytes + payload.size() <= header_.change_bytes_max)
+    return OkStatus();
+  return OverBudget(
       fmt::format("the payloads of {} points would total {} bytes, the limit is {}; update fewer "
                   "points per request",
-                  written_count + 1, written_bytes + payload.size(), change_bytes_max_));
+                  written_count + 1, written_bytes + payload.size(), header_.change_bytes_max));
 }
 
 template <typename NewPayload>
@@ -521,20 +729,12 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
                                   const NewPayload& new_payload, Result* result) {
   const std::vector<size_t> point_positions = TrackPoints(ids);
   // The new records may be many times larger than the log entry. To avoid holding a second copy,
-  // each record is added to the batch as soon as it is built. If a record is rejected, the earlier
-  // records are rolled back.
-  batch_.SetSavePoint();
-  const StoreState state_before = state_;
-  std::vector<StagedRecord> before;
-  before.reserve(point_positions.size());
+  // each record is added to the batch as soon as it is built.
   uint64_t written_bytes = 0;
   uint64_t changed_count = 0;
   Status rejection;
   const auto change = [&](StagedPoint& point, const std::optional<RecordView>& current) -> Status {
-    if (IsExcluded(point.record)) {
-      before.push_back(point.record);
-      return OkStatus();
-    }
+    if (IsExcluded(point.record)) return OkStatus();
     if (!current.has_value()) return rejection = PointNotFound(point.id);
     const StatusOr<std::string> payload = new_payload(current->payload);
     rejection = payload.ok()
@@ -544,14 +744,13 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
       return rejection = Annotate(rejection, fmt::format("point {}", point.id.ToString()));
     }
     written_bytes += payload->size();
-    before.push_back(point.record);
     RecordHeader header = LiveHeader(current->header, store_.schema());
     if (header.vector_mask != current->header.vector_mask) {
       // A vector field was removed after the record was written, so recompute the hash without it.
       // The record is older than this batch, so its vectors can be read from the store.
       VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                                store_.ReadVectors(point.key, header, {}, nullptr));
-      header.vectors_hash = HashVectors(vectors);
+      DescribeVectors(vectors, &header);
     }
     header.version = index.value();
     Put(point, header, *payload);
@@ -561,13 +760,9 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   const Status visited = VisitRecords(point_positions, change);
   if (rejection.ok()) {
     VECTRON_RETURN_IF_ERROR(visited);
-    batch_.DropSavePoint();
     *result = EncodeWriteResult(changed_count);
     return OkStatus();
   }
-  batch_.RollBackToSavePoint();
-  state_ = state_before;
-  for (size_t i = 0; i < before.size(); ++i) points_[point_positions[i]].record = before[i];
   *result = std::move(rejection);
   return OkStatus();
 }
@@ -575,7 +770,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
 Status WriteStage::ApplyOp(LogIndex index, SetPayload op, Result* result) {
   const auto merge = [&](std::string_view payload) -> StatusOr<std::string> {
     // An existing payload may exceed the limit. See CheckPayload.
-    const uint64_t bytes_max = std::max<uint64_t>(payload_bytes_max_, payload.size());
+    const uint64_t bytes_max = std::max<uint64_t>(header_.payload_bytes_max, payload.size());
     VECTRON_RETURN_IF_ERROR(CountScan(ScanBytes(op, payload.size(), bytes_max)));
     return MergeIntoPayload(payload, op.at, op.payload, bytes_max);
   };

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -19,6 +20,7 @@
 #include "shard/point_index.h"
 #include "shard/sets/id_set_store.h"
 #include "shard/store.h"
+#include "shard/tenant_table.h"
 
 namespace vectron::shard {
 
@@ -47,7 +49,8 @@ class WriteStage {
 
   // Stages the write in `command` and stores its outcome in `result`. A write that fails with an
   // application error stages nothing. Returns an error only if the store cannot be read.
-  // `scope` is for a change to an id set.
+  // `scope` is for a change to an id set or the deletion of a tenant. Each of those must be the
+  // only entry in the stage.
   Status Apply(LogIndex index, Command command, consensus::ApplyResult* result,
                IdScope scope = nullptr);
   // Like Apply, for the steps of a resharding. Each must be the only entry in the stage. A batch of
@@ -84,9 +87,15 @@ class WriteStage {
   // a change must be the only write in the stage. Not set if the change had a scope.
   const std::optional<ChangeIdSet>& id_set_change() const { return id_set_change_; }
 
+  // Returns the points that an AtomicBatch or a DeleteTenant has changed.
+  std::vector<PointId> AtomicallyChangedIds() const;
+
   // Visits the modified points in the order in which they were first touched.
   template <typename Visit>
   Status ForEachChange(Visit&& visit) const {
+    for (const PointId& id : dropped_ids_)
+      VECTRON_RETURN_IF_ERROR(
+          visit(Change{id, /*exists=*/false, /*vectors_changed=*/true, {}, {}}));
     for (const StagedPoint& point : points_) {
       if (!point.record.changed) continue;
       std::string_view payload;
@@ -117,6 +126,8 @@ class WriteStage {
     StagedRecord record;
     bool vectors_changed = false;
     std::vector<NamedVector> vectors;  // Valid if vectors_changed.
+    bool is_in_batch = false;          // An AtomicBatch has touched it.
+    uint64_t write_number = 0;         // Of the last write that has touched it.
   };
   // Memory per staged point, including its entry in positions_.
   static constexpr size_t kPointBytes = sizeof(StagedPoint) + 2 * sizeof(PointId);
@@ -131,6 +142,22 @@ class WriteStage {
   Status ApplyOp(LogIndex index, UpdateVectors op, Result* result);
   Status ApplyOp(LogIndex index, DeleteVectors op, Result* result);
   Status ApplyOp(LogIndex index, ChangeIdSet op, Result* result);
+  Status ApplyOp(LogIndex index, DeleteTenant op, Result* result);
+  Status ApplyOp(LogIndex index, AtomicBatch op, Result* result);
+  // These may leave changes behind when they reject a write. Apply rolls those back.
+  Status ApplyAnyOp(LogIndex index, WriteOp op, Result* result);
+  Status StageIdSet(LogIndex index, ChangeIdSet* op, Result* result);
+
+  // Corrects the ids of a step with a filter, which matched at `read_index`, for the earlier steps
+  // of its batch. Sets `rejection` if that is impossible.
+  Status UpdateMatches(LogIndex read_index, WriteStep* step, Status* rejection);
+
+  // Returns the tenant's entry as the earlier writes have left it.
+  StatusOr<TenantEntry*> EntryOf(const std::string& tenant);
+  // Adds the point's record to its tenant's usage (`sign` = 1), or subtracts it (-1).
+  void CountUsage(const StagedPoint& point, int64_t sign);
+  // Stages `usage_changes_`, or sets `result` to QUOTA_EXCEEDED.
+  Status CommitUsage(LogIndex index, Result* result);
   // Result of evaluating a write's condition.
   struct ConditionResult {
     std::vector<bool> passes;        // Per point: it exists and matches the condition.
@@ -157,8 +184,10 @@ class WriteStage {
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,
                         Result* result);
 
-  // Deducts `bytes` from the log entry's scan budget, or returns LIMIT_EXCEEDED if too few are
-  // left.
+  // Returns the error for a write that is too much work for one log entry: NOT_ATOMIC for a batch,
+  // whose steps may succeed one by one, and LIMIT_EXCEEDED otherwise.
+  Status OverBudget(std::string_view message) const;
+  // Deducts `bytes` from the log entry's scan budget, or returns OverBudget.
   Status CountScan(uint64_t bytes);
   // Returns LIMIT_EXCEEDED if replacing `current` with `payload` would exceed the size limit for
   // one payload or for all payloads of the log entry. The entry has already written `written_count`
@@ -169,7 +198,8 @@ class WriteStage {
   // Returns true if the command sets `max_mod_index` and the point is missing or was last written
   // after that log index. The command skips such points.
   bool IsExcluded(const StagedRecord& record) const {
-    return max_mod_index_ != 0 && (!record.exists || record.header.version > max_mod_index_);
+    return header_.max_mod_index != 0 &&
+           (!record.exists || record.header.version > header_.max_mod_index);
   }
 
   // Adds the ids to points_ if necessary. Returns their positions in order, without duplicates.
@@ -186,8 +216,9 @@ class WriteStage {
   // `field_number` is the position of the vector field in the shard's schema.
   void PutVector(const StagedPoint& point, size_t field_number, const NamedVector& vector);
   void DeleteVector(const StagedPoint& point, size_t field_number);
-  // `payload` must not point into the batch.
-  void Put(StagedPoint& point, const RecordHeader& header, std::string_view payload);
+  // `payload` must not point into the batch. The time defaults to that of the write.
+  void Put(StagedPoint& point, RecordHeader header, std::string_view payload,
+           uint32_t written_at_s = 0);
   void Remove(LogIndex index, StagedPoint& point);
   // Removes the point's current record, if any, from the state hash and the counters.
   void SubtractFromState(const StagedPoint& point);
@@ -200,12 +231,21 @@ class WriteStage {
   storage::WriteBatch batch_;
   ChangeRecorder changes_{&state_.resharding, &batch_};
   uint64_t scan_bytes_ = 0;
-  // Parameters of the command being applied. They are documented in shard/command.h.
-  uint64_t payload_bytes_max_ = 0;
-  uint64_t change_bytes_max_ = 0;
+  std::map<std::string, TenantEntry, std::less<>> tenants_;
+  std::vector<PointId> dropped_ids_;  // The points of a deleted tenant. They are not in `points_`.
+
+  // The write that is being applied.
+  uint64_t write_number_ = 0;
+  CommandHeader header_;
   uint64_t scan_bytes_left_ = 0;
-  uint64_t max_mod_index_ = 0;
+  uint64_t record_bytes_ = 0;  // Written so far, including records that were written again.
+  bool is_atomic_batch_ = false;
   IdScope scope_;
+  std::vector<size_t> touched_;  // Positions in `points_`.
+  // Copies of the touched points that earlier writes had staged, with their positions.
+  std::vector<std::pair<size_t, StagedPoint>> originals_;
+  std::map<std::string, TenantEntry, std::less<>> usage_changes_;
+
   std::string encoded_vector_;  // A buffer that PutVector reuses.
   std::vector<StagedPoint> points_;
   size_t vector_bytes_ = 0;                         // Total size of the staged vectors.

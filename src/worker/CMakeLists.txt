@@ -1,8 +1,10 @@
 vectron_library(vectron_worker
   SOURCES
     cluster_link.cc
+    cluster_time.cc
     compaction_schedule.cc
     compactor.cc
+    expirer.cc
     file_transfers.cc
     index_threads.cc
     membership_reconciler.cc
@@ -14,6 +16,7 @@ vectron_library(vectron_worker
     shard_lifecycle.cc
     worker.cc
     worker_metrics.cc
+    write_queue.cc
     admission_control.cc
   DEPS vectron_model vectron_consensus vectron_proto_v1 vectron_shard vectron_storage)
 

@@ -256,7 +256,9 @@ cluster::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted,
           .is_warm = summary.is_warm,
           .is_filled = summary.is_filled,
           .is_sealed = summary.is_sealed,
-          .feed = environment_.resharder->ReportOf(hosted.info.id)};
+          .feed = environment_.resharder->ReportOf(hosted.info.id),
+          .hash_quantiles =
+              summary.is_leader ? hosted.shard->HashQuantiles() : std::vector<uint64_t>()};
 }
 
 std::vector<cluster::ReplicaReport> ClusterLink::Replicas() const {
@@ -297,6 +299,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   reported_replicas_ = std::move(summary);
   reported_map_version_ = request.map_version;
   heartbeat_sent_at_ = environment_.clock->Now();
+  request.wall_time_ms = environment_.clock->WallTimeMs();
   next_heartbeat_ = heartbeat_sent_at_ + options_.heartbeat_interval;
   environment_.placement->Heartbeat(std::move(request),
                                     [weak = weak_from_this()](const auto& response) {
@@ -310,6 +313,8 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
     self->heartbeat_in_flight_ = false;
     if (self->stopped_) return;
     if (response.ok()) {
+      if (response->time.has_value())
+        self->environment_.time->Update(*response->time, self->heartbeat_sent_at_);
       if (self->has_unreported_changes_) self->ScheduleReplicaCheck();
       const uint64_t local_version = self->environment_.lifecycle->map_version();
       const uint64_t previous_newest_version =

@@ -14,6 +14,8 @@
 #include "model/payload/filter.h"
 #include "model/resharding.h"
 #include "model/validation.h"
+#include "model/vector_values.h"
+#include "model/write_op.h"
 #include "shard/change_feed.h"
 #include "shard/command.h"
 
@@ -40,7 +42,14 @@ Status CheckRange(const std::vector<Item>& items, const HostedShard& hosted, Has
 }
 
 Status CheckRange(const WriteOp& op, const HostedShard& hosted, const HashRange& range) {
-  return std::visit([&](const auto& body) { return CheckRange(ItemsOf(body), hosted, range); }, op);
+  // The range of a batch is checked when it is applied, because it may be a retry of one that a
+  // larger shard has applied.
+  return std::visit(
+      [&]<typename Op>(const Op& body) {
+        if constexpr (HasItems<Op>) return CheckRange(ItemsOf(body), hosted, range);
+        return CheckRange(std::vector<PointId>(), hosted, range);
+      },
+      op);
 }
 
 // A fence is the minimum metadata version that a request must carry (model/fence.h). A new fence
@@ -115,8 +124,14 @@ bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& coll
   }
   return candidates <= kSmallSearchCandidatesMax;
 }
-bool IsSmall(const cluster::GetRequest& request, const CollectionConfig&) {
-  return request.ids.size() <= kSmallReadPointsMax;
+// Whether the request is for ids in whichever tenants have them.
+bool SearchesTenants(const cluster::GetRequest& request, const CollectionConfig& collection) {
+  return collection.is_multitenant &&
+         !std::all_of(request.ids.begin(), request.ids.end(), std::mem_fn(&PointId::has_tenant));
+}
+
+bool IsSmall(const cluster::GetRequest& request, const CollectionConfig& collection) {
+  return request.ids.size() <= kSmallReadPointsMax && !SearchesTenants(request, collection);
 }
 bool IsSmall(const cluster::ScrollRequest& request, const CollectionConfig&) {
   const ScrollQuery& query = request.query;
@@ -146,6 +161,12 @@ LogIndex VisibleLogIndex(const shard::Shard& shard, const Request&) {
 }
 
 DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
+  if (const auto* batch = std::get_if<AtomicBatch>(&op)) {
+    const bool adds = std::any_of(
+        batch->steps.begin(), batch->steps.end(),
+        [](const WriteStep& step) { return DiskSpaceUseOf(step.op) == DiskSpaceUse::kAddData; });
+    return adds ? DiskSpaceUse::kAddData : DiskSpaceUse::kDeleteData;
+  }
   if (const auto* set = std::get_if<ChangeIdSet>(&op)) {
     const bool grows =
         set->kind == ChangeIdSet::Kind::kReplace || set->kind == ChangeIdSet::Kind::kAdd;
@@ -153,8 +174,16 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   }
   const bool is_deletion =
       std::holds_alternative<DeletePoints>(op) || std::holds_alternative<DeleteVectors>(op) ||
-      std::holds_alternative<DeletePayloadKeys>(op) || std::holds_alternative<ClearPayload>(op);
+      std::holds_alternative<DeletePayloadKeys>(op) || std::holds_alternative<ClearPayload>(op) ||
+      std::holds_alternative<DeleteTenant>(op);
   return is_deletion ? DiskSpaceUse::kDeleteData : DiskSpaceUse::kAddData;
+}
+
+// Returns the number of points by which a write may increase the indexing backlog.
+size_t CountPointsWithVectors(const WriteOp& op) {
+  size_t count = 0;
+  ForEachOp(op, [&](const WriteOp& step) { count += WrittenPoints(step).size(); });
+  return count;
 }
 
 // Estimates the extra memory needed to apply a write's points, assuming that each distinct sparse
@@ -163,47 +192,46 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
 uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
   // The memory limit leaves enough headroom for this many points, so most writes reserve nothing.
   constexpr size_t kUncountedPoints = 1'024;
-  uint64_t bytes = 0;
+  const size_t point_count = CountPointsWithVectors(op);
+  uint64_t bytes = point_count > kUncountedPoints ? point_count * kMemoryBytesPerWrittenPoint : 0;
   std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector field name
-  std::visit(
-      [&](const auto& body) {
-        if constexpr (requires { body.points; }) {
-          if (body.points.size() > kUncountedPoints)
-            bytes = body.points.size() * kMemoryBytesPerWrittenPoint;
-          for (const Point& point : body.points) {
-            for (const NamedVector& vector : point.vectors) {
-              if (vector.indices.empty()) continue;
-              terms[vector.name].insert(vector.indices.begin(), vector.indices.end());
-            }
-          }
-        }
-      },
-      op);
+  ForEachOp(op, [&](const WriteOp& step) {
+    for (const Point& point : WrittenPoints(step)) {
+      for (const NamedVector& vector : point.vectors) {
+        if (vector.indices.empty()) continue;
+        terms[vector.name].insert(vector.indices.begin(), vector.indices.end());
+      }
+    }
+  });
   for (const auto& [name, distinct] : terms) bytes += distinct.size() * kMemoryBytesPerSparseTerm;
   return bytes;
-}
-
-// Returns the number of points by which a write may increase the indexing backlog.
-size_t CountPointsWithVectors(const WriteOp& op) {
-  if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return upsert->points.size();
-  if (const auto* update = std::get_if<UpdateVectors>(&op)) return update->points.size();
-  return 0;
 }
 
 // Returns the approximate memory that a write holds while admission control delays it.
 size_t BytesOf(const WriteOp& op) {
   size_t bytes = sizeof(op);
-  std::visit(
-      [&bytes](const auto& body) {
-        if constexpr (requires { body.points; }) {
-          for (const Point& point : body.points) {
-            bytes += sizeof(Point) + point.payload.size();
-            for (const NamedVector& vector : point.vectors) bytes += ContentBytes(vector);
-          }
-        }
-      },
-      op);
+  ForEachOp(op, [&](const WriteOp& step) {
+    for (const Point& point : WrittenPoints(step)) {
+      bytes += sizeof(Point) + point.payload.size();
+      for (const NamedVector& vector : point.vectors) bytes += ContentBytes(vector);
+    }
+  });
   return bytes;
+}
+
+// Returns the write's cost in the WriteQueue of `tenant`.
+uint64_t QueueCostOf(const WriteOp& op, std::string_view tenant) {
+  // No other write may come between the evaluation of the filters and the batch.
+  if (HasStepWithFilter(op)) return WriteQueue::kCostMax;
+  if (tenant.empty()) return 1;
+  // The other operations read stored payloads, so their cost is not known in advance.
+  bool is_blind = true;
+  ForEachOp(op, [&](const WriteOp& step) {
+    const auto* const upsert = std::get_if<UpsertPoints>(&step);
+    is_blind &=
+        upsert != nullptr ? upsert->condition.empty() : std::holds_alternative<DeletePoints>(step);
+  });
+  return is_blind ? BytesOf(op) + CountIds(op) * kMemoryBytesPerWrittenPoint : WriteQueue::kCostMax;
 }
 
 }  // namespace
@@ -222,6 +250,8 @@ struct RequestHandler::WriteCall {
   cluster::WriteRequest request;
   HostedShardPtr hosted;
   Responder<WriteResult> responder;
+  std::string tenant = {};  // Empty unless the write is for exactly one.
+  WriteQueue::Turn turn = nullptr;
 };
 
 // `ticket` counts the request as in flight, so that shutdown waits for it. It is declared first so
@@ -292,12 +322,87 @@ void RequestHandler::WaitForIndexing(const std::shared_ptr<WriteCall>& call, Tim
       hosted.is_resharding && environment_.resharder->ShouldSlowWrites(hosted.info.id);
   const Duration wait = environment_.admission->ComputeWait(
       is_feed_behind ? UINT64_MAX : hosted.shard->UnindexedVectorCount(), wait_end);
-  if (wait == Duration::zero() || !IsLeader(*call->hosted)) return Propose(call);
+  if (wait == Duration::zero() || !IsLeader(*call->hosted)) return Schedule(call);
   const Status queued = environment_.admission->RunLater(
       wait, BytesOf(call->request.op),
       [self = shared_from_this(), call, wait_end] { self->WaitForIndexing(call, wait_end); });
   // The backlog is below its limit, so a write that cannot wait is accepted.
-  if (!queued.ok()) Propose(call);
+  if (!queued.ok()) Schedule(call);
+}
+
+void RequestHandler::Schedule(const std::shared_ptr<WriteCall>& call) {
+  Tenants tenants = TenantsOf(call->request.op);
+  if (tenants.size() == 1) call->tenant = std::move(tenants.front());
+  if (!HasStepWithFilter(call->request.op)) return AwaitTurn(call);
+  // Other writes wait during this batch's turn, so build the payload indexes that it needs first.
+  Offload(call, [self = shared_from_this(), call] {
+    const Status status = self->ResolveFilters(call.get(), self->limits_.read_work_max);
+    status.ok() ? self->AwaitTurn(call) : call->responder(status);
+  });
+}
+
+void RequestHandler::AwaitTurn(const std::shared_ptr<WriteCall>& call) {
+  auto start = [self = shared_from_this(), call](WriteQueue::Turn turn, bool has_waited) {
+    call->turn = std::move(turn);
+    if (!has_waited && !HasStepWithFilter(call->request.op)) return self->Propose(call);
+    self->Offload(call, [self, call] {
+      constexpr uint64_t kTurnWorkMax = 500'000'000;
+      const Status status = self->ResolveFilters(call.get(), kTurnWorkMax);
+      status.ok() ? self->Propose(call) : call->responder(status);
+    });
+  };
+  const Status queued =
+      write_queue_->Enter(call->hosted->info.id, call->tenant,
+                          QueueCostOf(call->request.op, call->tenant), std::move(start));
+  if (!queued.ok()) call->responder(queued);
+}
+
+void RequestHandler::Offload(const std::shared_ptr<WriteCall>& call, FairExecutor::Task step) {
+  // Reads use the first two keys (see Enqueue). A write that has its turn must not wait behind
+  // those that have not.
+  const SchedulingKey key = SchedulingKeyOf(call->hosted->collection->name, call->tenant) +
+                            (call->turn.use_count() > 0 ? 2 : 3);
+  if (environment_.executor->TrySubmit(key, std::move(step))) return;
+  call->responder(environment_.tracker->closed()
+                      ? ShuttingDown()
+                      : MakeError(Reason::kOverloaded, "too many writes are queued on this worker",
+                                  {{"retry_after_ms", "50"}}));
+}
+
+Status RequestHandler::ResolveFilters(WriteCall* call, uint64_t work_max) const {
+  constexpr size_t kMatchesMax = 65'536;
+  // A follower's proposal fails, or else the batch finds that its read index is too old.
+  if (!HasStepWithFilter(call->request.op) || !IsLeader(*call->hosted)) return OkStatus();
+  const shard::Shard& shard = *call->hosted->shard;
+  auto& batch = std::get<AtomicBatch>(call->request.op);
+  batch.read_index = shard.AppliedIndex();
+  Budget budget({.work_max = work_max,
+                 .memory_bytes_max = limits_.request_memory_bytes_max,
+                 .pool = environment_.request_memory,
+                 .clock = environment_.clock,
+                 .deadline = call->request.deadline});
+  size_t match_count = 0;
+  for (WriteStep& step : batch.steps) {
+    if (step.filter.empty()) continue;
+    const ScrollQuery query{.limit = static_cast<uint32_t>(kMatchesMax - match_count + 1),
+                            .filter = step.filter};
+    const std::string_view tenant =
+        step.tenants.empty() ? std::string_view() : step.tenants.front();
+    StatusOr<ScrollPage> page =
+        RunWithBudget(&budget, [&] { return shard.Scroll(query, {}, {.tenant = tenant}); });
+    if (page.ok()) match_count += page->records.size();
+    if (match_count > kMatchesMax || budget.work_used() > work_max) {
+      return MakeError(Reason::kNotAtomic,
+                       fmt::format("the batch cannot be atomic, because its filters match more "
+                                   "than {} points or take too long",
+                                   kMatchesMax));
+    }
+    VECTRON_RETURN_IF_ERROR(page.status());
+    std::vector<PointId>& ids = *MutableIdsOf(&step.op);
+    ids.clear();
+    for (Record& record : page->records) ids.push_back(std::move(record.id));
+  }
+  return OkStatus();
 }
 
 StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& hosted,
@@ -337,18 +442,22 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .max_mod_index = call->request.max_mod_index,
       .descriptor = shard.IsDescriptorInLog() ? nullptr : shard.descriptor(),
       .catalog = call->request.route.catalog,
-      .range = call->request.range};
+      .range = call->request.range,
+      .quotas = std::move(call->request.quotas),
+      .time_s = environment_.time->LatestSeconds()};
   consensus::Proposal proposal{call->request.session,
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
+  const bool is_batch = std::holds_alternative<AtomicBatch>(call->request.op);
   call->request.op = WriteOp();  // free its memory
   // Propose checks that the voters have `apply_memory_bytes` of memory available to apply the
   // write. Include the memory reserved for the other writes in flight, because the memory usage
   // that the followers last reported does not include those writes yet.
   if (reserved_bytes > 0) proposal.apply_memory_bytes = total_reserved_bytes_ += reserved_bytes;
   environment_.host->Propose(call->hosted->group(), std::move(proposal), call->request.deadline,
-                             [self = shared_from_this(), call,
+                             [self = shared_from_this(), call, is_batch,
                               reserved_bytes](StatusOr<consensus::ProposalResult> applied) {
+                               call->turn = nullptr;
                                if (reserved_bytes > 0) {
                                  self->environment_.memory->Unreserve(reserved_bytes);
                                  self->total_reserved_bytes_ -= reserved_bytes;
@@ -358,10 +467,12 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                      applied.status(), call->hosted->info.id));
                                }
                                self->environment_.index_threads->Notify();
-                               const StatusOr<uint64_t> changed =
-                                   shard::DecodeWriteResult(applied->result);
+                               WriteResult result{applied->index};
+                               const StatusOr<uint64_t> changed = shard::DecodeWriteResult(
+                                   applied->result, is_batch ? &result.step_counts : nullptr);
                                if (!changed.ok()) return call->responder(changed.status());
-                               call->responder(WriteResult{applied->index, *changed});
+                               result.changed_count = *changed;
+                               call->responder(std::move(result));
                              });
 }
 
@@ -420,10 +531,11 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
                              bool is_small) {
-  // The executor has one queue per scheduling key. Each collection uses two queues, so that its
-  // small reads do not wait behind its large reads.
+  // The executor has one queue per scheduling key. Each collection or tenant uses two queues, so
+  // that its small reads do not wait behind its large reads.
   const SchedulingKey scheduling_key =
-      SchedulingKeyOf(call->hosted->collection->name) + (is_small ? 1 : 0);
+      SchedulingKeyOf(call->hosted->collection->name, call->request.read.tenant) +
+      (is_small ? 1 : 0);
   const bool queued = environment_.executor->TrySubmit(
       scheduling_key,
       [self = shared_from_this(), call, run, index, is_small] {
@@ -478,8 +590,12 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
   // A Count request may block: it also collects shard statistics, which requires the payload
   // index's lock, and a slow filter may be holding that lock.
-  constexpr bool kMayBlock = std::is_same_v<Request, cluster::CountRequest>;
-  if (read_index.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
+  const auto may_block = [&] {
+    if (std::is_same_v<Request, cluster::SearchRequest> && !request.read.tenant.empty())
+      return !hosted->shard->IsTenantWarm(request.read.tenant);
+    return std::is_same_v<Request, cluster::CountRequest>;
+  };
+  if (read_index.has_value() && !request.read.must_offload && is_small && !may_block()) {
     // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
       if (auto response = run(*hosted, request, *read_index, is_small)) {
@@ -524,27 +640,37 @@ void RequestHandler::Search(cluster::SearchRequest request,
     const shard::Shard& shard = *hosted.shard;
     cluster::SearchResponse response;
     response.read_index = index;
-    response.results.reserve(r.queries.size());
-    shard::ReadLimits limits = {
-        .bytes_max = bytes_max,
-        .shard_count = static_cast<uint32_t>(std::lround(1 / hosted.info.range.Fraction()))};
-    MemoryCharge memory;
     const bool has_explain =
         std::any_of(r.queries.begin(), r.queries.end(),
                     [](const SearchQuery& query) { return query.params.explain(); });
-    for (const SearchQuery& query : r.queries) {
-      SearchExplanation* const explanation =
-          has_explain ? &response.explanations.emplace_back() : nullptr;
-      limits.ef = EfOf(*hosted.collection, r, query);
-      VECTRON_ASSIGN_OR_RETURN(auto hits, shard.Search(query, r.select, limits, explanation));
-      for (const ScoredRecord& hit : hits) {
-        limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
-        limits.allow_one_oversized_record = false;
+    const double share = TenantShareOf(r.read.tenant, hosted.info.range);
+    if (share == 0) return MakeError(Reason::kStaleEpoch, "the tenant is not in this shard");
+    const auto search = [&](const shard::PinnedState* pinned) -> Status {
+      response.results.clear();
+      response.results.reserve(r.queries.size());
+      response.explanations.clear();
+      shard::ReadLimits limits = {.bytes_max = bytes_max,
+                                  .shard_count = static_cast<uint32_t>(
+                                      std::min<double>(std::round(1 / share), kShardCountMax)),
+                                  .tenant = r.read.tenant};
+      MemoryCharge memory;
+      for (const SearchQuery& query : r.queries) {
+        SearchExplanation* const explanation =
+            has_explain ? &response.explanations.emplace_back() : nullptr;
+        limits.ef = EfOf(*hosted.collection, r, query);
+        VECTRON_ASSIGN_OR_RETURN(auto hits,
+                                 shard.Search(query, r.select, limits, explanation, pinned));
+        for (const ScoredRecord& hit : hits) {
+          limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
+          limits.allow_one_oversized_record = false;
+        }
+        VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
+        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
+        response.results.push_back(std::move(hits));
       }
-      VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
-      response.results.push_back(std::move(hits));
-    }
+      return OkStatus();
+    };
+    VECTRON_RETURN_IF_ERROR(shard.SearchAtomically(r.read.tenant, search));
     response.seen_index = r.select.includes_payload_or_vectors() ? shard.MaxVisibleIndex()
                                                                  : shard.StoreAppliedIndex();
     return response;
@@ -557,12 +683,21 @@ void RequestHandler::Get(cluster::GetRequest request, Callback<cluster::GetRespo
   const auto validate = [](const HostedShard& hosted, const cluster::GetRequest& r) {
     VECTRON_RETURN_IF_ERROR(ValidateIds(r.ids));
     VECTRON_RETURN_IF_ERROR(ValidateSelect(*hosted.collection, r.select));
-    return CheckRange(r.ids, hosted);
+    return SearchesTenants(r, *hosted.collection) ? OkStatus() : CheckRange(r.ids, hosted);
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
                            const HostedShard& hosted, const cluster::GetRequest& r,
                            LogIndex index) -> StatusOr<cluster::GetResponse> {
     const shard::Shard& shard = *hosted.shard;
+    if (SearchesTenants(r, *hosted.collection)) {
+      VECTRON_ASSIGN_OR_RETURN(ScrollPage page,
+                               shard.Scroll({.limit = UINT32_MAX, .filter = HasIdFilter(r.ids)},
+                                            r.select, {.bytes_max = bytes_max}));
+      if (page.next.has_value())
+        return MakeError(Reason::kResponseTooLarge,
+                         "too many tenants have these ids; name the tenant");
+      return cluster::GetResponse{index, shard.MaxVisibleIndex(), std::move(page.records)};
+    }
     VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, {.bytes_max = bytes_max}));
     return cluster::GetResponse{index, shard.MaxVisibleIndex(), std::move(records)};
   };
@@ -580,7 +715,7 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
                            const HostedShard& hosted, const cluster::ScrollRequest& r,
                            LogIndex index) -> StatusOr<cluster::ScrollResponse> {
     const shard::Shard& shard = *hosted.shard;
-    shard::ReadLimits limits = {.bytes_max = bytes_max};
+    shard::ReadLimits limits = {.bytes_max = bytes_max, .tenant = r.read.tenant};
     limits.page_memory_bytes_max = r.page_memory_bytes_max.value_or(SIZE_MAX);
     VECTRON_ASSIGN_OR_RETURN(auto page, shard.Scroll(r.query, r.select, limits));
     return cluster::ScrollResponse{index, shard.MaxVisibleIndex(), std::move(page)};
@@ -604,8 +739,8 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
     const uint64_t rebuilding = shard.CountVectorsToRebuild(hosted.collection->vectors);
     stats.unindexed_vector_count += rebuilding;
     stats.indexed_vector_count -= std::min(stats.indexed_vector_count, rebuilding);
-    if (!r.filter.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
+    if (!r.filter.empty() || !r.read.tenant.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter, r.read.tenant));
     }
     return cluster::CountResponse{index, shard.MaxVisibleIndex(), stats};
   };
@@ -622,8 +757,9 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
                            const HostedShard& hosted, const cluster::AggregationRequest& r,
                            LogIndex index) -> StatusOr<cluster::AggregationResponse> {
     const shard::Shard& shard = *hosted.shard;
-    VECTRON_ASSIGN_OR_RETURN(AggregationResult aggregation,
-                             shard.Aggregate(r.query, {.bytes_max = bytes_max}));
+    VECTRON_ASSIGN_OR_RETURN(
+        AggregationResult aggregation,
+        shard.Aggregate(r.query, {.bytes_max = bytes_max, .tenant = r.read.tenant}));
     return cluster::AggregationResponse{index, shard.MaxVisibleIndex(), std::move(aggregation)};
   };
   Read<cluster::AggregationRequest, cluster::AggregationResponse>(

@@ -13,6 +13,7 @@
 #include "consensus/host.h"
 #include "model/limits.h"
 #include "worker/admission_control.h"
+#include "worker/cluster_time.h"
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
 #include "worker/request_tracker.h"
@@ -20,6 +21,7 @@
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/worker_metrics.h"
+#include "worker/write_queue.h"
 
 namespace vectron::worker {
 
@@ -29,8 +31,8 @@ Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 
 // The worker's data path: validates requests, then proposes writes or executes reads.
 //
-// A write is validated, checked by AdmissionControl, and appended to the shard's Raft log. The
-// response is the result of applying the log entry.
+// A write is validated, checked by AdmissionControl, waits for its turn in the WriteQueue, and is
+// appended to the shard's Raft log. The response is the result of applying the log entry.
 //
 // A read is validated, obtains a read index, and runs on the shard. It is classified as small or
 // large by its estimated cost. A small read runs on the caller's thread if the read index is
@@ -44,6 +46,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Dependencies. Raw pointers are not owned.
   struct Environment {
     const Clock* clock = nullptr;
+    const ClusterTime* time = nullptr;
     consensus::Host* host = nullptr;
     const ShardTable* table = nullptr;
     std::shared_ptr<ShardLifecycle> lifecycle;
@@ -103,6 +106,13 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   // Proposes the write once indexing and the feeds of a resharding keep up, or at `wait_end`.
   void WaitForIndexing(const std::shared_ptr<WriteCall>& call, TimePoint wait_end);
+  // Proposes the write when it is its turn.
+  void Schedule(const std::shared_ptr<WriteCall>& call);
+  void AwaitTurn(const std::shared_ptr<WriteCall>& call);
+  // Runs `step` on the executor, or fails the write if that is overloaded.
+  void Offload(const std::shared_ptr<WriteCall>& call, FairExecutor::Task step);
+  // Fills in the ids of the batch's steps that have a filter. See AtomicBatch::read_index.
+  Status ResolveFilters(WriteCall* call, uint64_t work_max) const;
   void Propose(const std::shared_ptr<WriteCall>& call);
   bool IsLeader(const HostedShard& hosted) const;
   // Returns UNAVAILABLE if this replica is so far behind that reads of any consistency level should
@@ -141,6 +151,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   const Limits limits_;
   const Environment environment_;
+  const std::shared_ptr<WriteQueue> write_queue_ = std::make_shared<WriteQueue>();
   // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> is_verifying_{false};
   std::atomic<uint64_t> total_reserved_bytes_{0};  // Memory reserved for the writes in flight.

@@ -123,8 +123,14 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
       }
       for (const cluster::ShardReplica& replica : info.Copies()) {
         if (replica.node != options_.node) continue;
-        entries_[{info.id, replica.replica}].desired = DesiredState{
-            info, replica.state, config, replica.recovered_from, index_filter, is_resharding};
+        entries_[{info.id, replica.replica}].desired =
+            DesiredState{info,
+                         replica.state,
+                         config,
+                         replica.recovered_from,
+                         index_filter,
+                         is_resharding,
+                         collection.attributes.policies.expiry()};
         if (replica.recovered_from == ReplicaId()) continue;
         const auto old = entries_.find({info.id, replica.recovered_from});
         if (old != entries_.end()) old->second.recovered_id = replica.replica;
@@ -212,7 +218,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     VECTRON_CHECK(hosted != nullptr);
     const DesiredState& desired = *entry->desired;
     if (hosted->info != desired.info || *hosted->collection != *desired.collection ||
-        hosted->index_filter != desired.index_filter ||
+        hosted->index_filter != desired.index_filter || hosted->expiry != desired.expiry ||
         hosted->is_resharding != desired.is_resharding) {
       environment_.table->Put(desired.Host(hosted->replica, hosted->shard));
     }

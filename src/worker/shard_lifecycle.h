@@ -138,10 +138,11 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     ReplicaId recovered_from = {};
     FilterRef index_filter;  // See HostedShard.
     bool is_resharding = false;
+    model::Expiry expiry = {};
 
     HostedShardPtr Host(ReplicaId replica, std::shared_ptr<shard::Shard> shard) const {
-      return std::make_shared<const HostedShard>(
-          HostedShard{info, replica, collection, std::move(shard), index_filter, is_resharding});
+      return std::make_shared<const HostedShard>(HostedShard{
+          info, replica, collection, std::move(shard), index_filter, is_resharding, expiry});
     }
   };
   struct Entry {

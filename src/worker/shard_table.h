@@ -29,6 +29,7 @@ struct HostedShard {
   // fields is expressed as a filter that references each of them. Empty if no field has an index.
   FilterRef index_filter;
   bool is_resharding = false;  // The cluster map lists it as a source or a target.
+  model::Expiry expiry = {};
 
   GroupId group() const { return GroupOf(info.id); }
   // Returns true while a vector field is being added or removed, that is, while the cluster map and

@@ -15,6 +15,7 @@
 #include "worker/admission_control.h"
 #include "worker/cluster_link.h"
 #include "worker/compactor.h"
+#include "worker/expirer.h"
 #include "worker/file_transfers.h"
 #include "worker/index_threads.h"
 #include "worker/membership_reconciler.h"
@@ -116,6 +117,7 @@ class WorkerImpl final : public Worker {
   // Members are declared in dependency order.
   const std::shared_ptr<storage::SharedResources> resources_;
   ShardTable table_;
+  ClusterTime time_{environment_.runtime};
   Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
@@ -133,6 +135,7 @@ class WorkerImpl final : public Worker {
   std::shared_ptr<ClusterLink> link_;
   std::shared_ptr<RequestHandler> handler_;
   std::unique_ptr<FileTransfers> transfers_;
+  std::optional<Expirer> expirer_;
 };
 
 storage::SharedResources::Options ResourceOptions(const WorkerOptions& options) {
@@ -203,12 +206,13 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{
           environment.runtime, environment.host, environment.placement, &timers_, &table_,
-          lifecycle_, reconciler_, &resharder_, environment.on_cluster_map_change,
+          lifecycle_, reconciler_, &resharder_, &time_, environment.on_cluster_map_change,
           environment.destroyed_placement_replicas, environment.failed_placement_replica,
           environment.generation, environment.on_generation_acknowledged,
           [this] { return IsFull(); }, [this] { return Resources(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.runtime;
+  handler.time = &time_;
   handler.host = environment.host;
   handler.table = &table_;
   handler.lifecycle = lifecycle_;
@@ -235,6 +239,8 @@ Status WorkerImpl::Initialize() {
   VECTRON_RETURN_IF_ERROR(transfers_->Start());
   admission_->RefreshDiskSpace();
   link_->Start();
+  expirer_.emplace(
+      Expirer::Environment{environment_.runtime, environment_.host, &table_, &time_, this});
   ScheduleMaintenance();
   return OkStatus();
 }
@@ -331,6 +337,7 @@ void WorkerImpl::MaintainShards() {
     hosted->shard->Tick();
     hosted->shard->SyncPayloadIndexes(hosted->index_filter);
     hosted->shard->SyncVectorIndexes(hosted->collection->vectors);
+    if (hosted->collection->is_multitenant) hosted->shard->UpdateHashQuantiles();
     Status error = hosted->shard->CorruptionStatus();
     if (error.ok()) {
       const auto group = environment_.host->GetStatus(hosted->group());
@@ -356,7 +363,9 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   timers_.Stop();  // delayed writes fail with SHUTTING_DOWN
   index_threads_.Stop();
   lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
-  executor_.Stop();        // runs the queued searches
+
+  executor_.Stop();  // runs the queued searches
+  expirer_.reset();
   // All requests now have a result. Wait for the callbacks that are still running.
   tracker_->CloseAndWait(*environment_.runtime, environment_.runtime->Now() + kMaintenancePeriod);
 }

@@ -557,13 +557,28 @@ def expect_error(call, *args, **kwargs):
     return statuses[error.value.code().name], f"{error.value.details()} {details}"
 
 
-def test_unsupported_features_are_named_in_the_error(client, collection, make_collection):
-    code, text = expect_error(
-        make_collection,
-        models.VectorParams(size=2, distance=models.Distance.DOT),
-        sharding_method=models.ShardingMethod.CUSTOM,
-    )
-    assert code == 400 and "sharding_method" in text
+def test_custom_sharding(client, make_collection):
+    vectors = models.VectorParams(size=2, distance=models.Distance.DOT)
+    name = make_collection(vectors, sharding_method=models.ShardingMethod.CUSTOM)
+    assert client.get_collection(name).config.params.sharding_method == "custom"
+    for key in ("acme", 7):
+        assert client.create_shard_key(name, key, shards_number=2)
+        points = [models.PointStruct(id=i, vector=[i, 1]) for i in (1, 2)]
+        client.upsert(name, points, shard_key_selector=key)
+    client.set_payload(name, {"a": 1}, points=[1], shard_key_selector=7)
+
+    hits = client.query_points(name, [1, 0], shard_key_selector=7).points
+    assert [(h.id, h.shard_key, h.payload or {}) for h in hits] == [(2, 7, {}), (1, 7, {"a": 1})]
+    first, offset = client.scroll(name, limit=3)
+    rest, offset = client.scroll(name, offset=offset)
+    assert [point.shard_key for point in first + rest] == [7, 7, "acme", "acme"] and not offset
+
+    assert client.delete_shard_key(name, 7)
+    assert [each.key for each in client.list_shard_keys(name).shard_keys] == ["acme"]
+    assert client.count(name, shard_key_selector=["acme", 7]).count == 2
+
+
+def test_unsupported_features_are_named_in_the_error(client, collection):
     code, text = expect_error(client.create_full_snapshot)
     is_grpc = client.init_options["prefer_grpc"]
     assert code == 400

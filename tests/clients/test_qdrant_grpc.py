@@ -493,7 +493,7 @@ UNEVEN = {"sparse": {"indices": [1, 2, 3], "values": [1]}}
         (query(query={"recommend": {"positive": [UNEVEN]}}, using="sparse"), INVALID, "3 indices"),
         (query(query={"fusion": 7}), INVALID, "fusion"),
         (query(filter={"must": [{}]}), INVALID, "empty"),
-        (query(shard_key_selector={"shard_keys": [{"number": 1}]}), UNSUPPORTED, "shard keys"),
+        (query(shard_key_selector={"shard_keys": [{"number": 1}]}), INVALID, "has no tenants"),
         (("Delete", pb.DeletePoints(collection_name="grpc")), INVALID, "required"),
         (("Count", pb.CountPoints(collection_name="none")), grpc.StatusCode.NOT_FOUND, "none"),
     ],

@@ -8,7 +8,7 @@ from vectron_tools.polling import wait_until
 
 def test_keys_are_managed_through_any_node_and_survive_a_restart(cluster):
     first, second, third = cluster.nodes
-    flags = "--name app --global read --write shoes --tenant-field team --tenant-integer=-7"
+    flags = "--name app --global read --write shoes --tenant 7"
     limits = "--expires-in 2h --requests-per-minute-max 600"
     app = first.admin("keys", "create", *flags.split(), *limits.split())
     created_at_ms = app["key"]["created_at_ms"]
@@ -16,12 +16,12 @@ def test_keys_are_managed_through_any_node_and_survive_a_restart(cluster):
         "name": "app",
         "global": "read",
         "collections": {"shoes": "write"},
-        "tenant": {"field": "team", "value": -7},
+        "tenant": "7",
         "created_at_ms": created_at_ms,
         "expires_at_ms": created_at_ms + 7_200_000,
         "requests_per_minute_max": 600,
     }
-    body = {"collections": {"shoes": "read"}, "tenant": {"field": "team", "value": "a"}}
+    body = {"collections": {"shoes": "read"}, "tenant": "a"}
     code, response = second.http("PUT", "/cluster/keys/web", body)
     assert code == 200, response
     web = response["result"]
@@ -32,8 +32,8 @@ def test_keys_are_managed_through_any_node_and_survive_a_restart(cluster):
         ("x", {}),
         ("x", {"global": "root"}),
         ("x", {"global": "read", "tenant": None}),
-        ("x", {"global": "read", "tenant": {"field": "team"}}),
-        ("x", {"global": "read", "tenant": {"field": "team", "value": 1.5}}),
+        ("x", {"global": "read", "tenant": ""}),
+        ("x", {"global": "read", "tenant": 1.5}),
         ("x", {**body, "global": "manage"}),
     ]:
         assert third.http("PUT", f"/cluster/keys/{name}", invalid)[0] == 400, invalid

@@ -17,6 +17,7 @@ PATH_PARAMETERS = {
     "shard_id": 16,
     "file": "index.html",
     "vector_name": "extra",
+    "tenant": "acme",
 }
 # These operations need several nodes, so they are skipped here. The web console's tests
 # (tests/console) run them on a cluster.
@@ -29,6 +30,8 @@ def convert_nullable(node):
 
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text(), object_hook=convert_nullable)
+TENANT_OPERATIONS = ("create_shard_key", "set_tenant_limits", "list_shard_keys", "list_tenants")
+TENANT_OPERATIONS += ("get_tenant", "export_tenant", "delete_tenant", "delete_shard_key")
 KEY_OPERATIONS = ("create_api_key", "list_api_keys", "revoke_api_key")
 OPERATIONS = {
     operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
@@ -67,10 +70,23 @@ def shoes(shared_server):
 
 @pytest.mark.parametrize(
     "operation_id",
-    sorted(OPERATIONS.keys() - {"create_collection", *KEY_OPERATIONS, *CLUSTER_OPERATIONS}),
+    sorted(
+        OPERATIONS.keys()
+        - {"create_collection", *KEY_OPERATIONS, *CLUSTER_OPERATIONS, *TENANT_OPERATIONS}
+    ),
 )
 def test_example(shoes, operation_id):
     send_example(shoes, operation_id)
+
+
+def test_tenant_examples(shared_server):
+    send_example(shared_server, "delete_collection")
+    settings = {"vectors": {"size": 1, "distance": "Dot"}, "sharding_method": "custom"}
+    assert shared_server.http("PUT", "/collections/shoes", settings)[0] == 200
+    points = {"points": [{"id": 1, "vector": [1]}], "shard_key": "acme"}
+    assert shared_server.http("PUT", "/collections/shoes/points", points)[0] == 200
+    for operation_id in (*TENANT_OPERATIONS, "get_collection"):
+        send_example(shared_server, operation_id)
 
 
 def test_api_key_examples(shared_server):

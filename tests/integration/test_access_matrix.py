@@ -18,17 +18,16 @@ from vectron_tools import ROOT
 # an operation. The names of the roles mean:
 # - "global": has permissions on all collections. Other roles have permissions on the collection
 #   "shoes" only, except for "other_manager", which manages a different collection.
-# - "tenant": may access only the points whose payload field "tenant" is "acme".
+# - "tenant": is bound to the tenant "acme", and so may use "shoes" only while it is multi-tenant.
 # - "r", "prw", "rw": the access levels of Qdrant's JWTs. "r" may read, "prw" may also write points,
 #   and "rw" may also change payload indexes.
 MANAGE_CLUSTER = {"global_manager", "global_manager_jwt"}
 MANAGE = MANAGE_CLUSTER | {"manager"}
 CHANGE_PAYLOAD_INDEXES = MANAGE | {"rw_jwt"}
-WRITE_ID_SETS = CHANGE_PAYLOAD_INDEXES | {"global_writer", "writer", "prw_jwt"}
-WRITE = WRITE_ID_SETS | {"tenant_writer"}
+WRITE = CHANGE_PAYLOAD_INDEXES | {"global_writer", "writer", "prw_jwt", "tenant_writer"}
 READ_CLUSTER = MANAGE_CLUSTER | {"global_writer", "global_reader", "global_reader_jwt"}
-READ_ID_SETS = WRITE_ID_SETS | READ_CLUSTER | {"reader", "r_jwt"}
-READ = READ_ID_SETS | WRITE | {"global_tenant_reader"}
+READ = WRITE | READ_CLUSTER | {"reader", "r_jwt", "global_tenant_reader"}
+TENANT_ROLES = {"tenant_writer", "global_tenant_reader"}
 AUTHENTICATED = READ | {"other_manager"}
 PUBLIC = AUTHENTICATED | {
     "anonymous",
@@ -86,13 +85,21 @@ REST_RULES = {
     "DELETE ~/vectors/{vector_name}": MANAGE,
     "PUT ~/index": CHANGE_PAYLOAD_INDEXES,
     "DELETE ~/index/{field_name}": CHANGE_PAYLOAD_INDEXES,
-    "GET ~/id-sets": READ_ID_SETS,
-    "GET ~/id-sets/{name}": READ_ID_SETS,
-    "POST ~/id-sets/{name}/scroll": READ_ID_SETS,
-    "PUT ~/id-sets/{name}": WRITE_ID_SETS,
-    "DELETE ~/id-sets/{name}": WRITE_ID_SETS,
-    "POST ~/id-sets/{name}/add": WRITE_ID_SETS,
-    "POST ~/id-sets/{name}/remove": WRITE_ID_SETS,
+    "GET ~/id-sets": READ,
+    "GET ~/id-sets/{name}": READ,
+    "POST ~/id-sets/{name}/scroll": READ,
+    "PUT ~/id-sets/{name}": WRITE,
+    "DELETE ~/id-sets/{name}": WRITE,
+    "POST ~/id-sets/{name}/add": WRITE,
+    "POST ~/id-sets/{name}/remove": WRITE,
+    "GET ~/tenants": READ,
+    "GET ~/tenants/{tenant}": READ,
+    "GET ~/tenants/{tenant}/export": READ,
+    "DELETE ~/tenants/{tenant}": WRITE,
+    "PUT ~/tenants/{tenant}/limits": MANAGE,
+    "GET ~/shards": READ,
+    "PUT ~/shards": READ,  # It changes nothing.
+    "POST ~/shards/delete": WRITE,
     "PUT ~/points": WRITE,
     "POST ~/points/delete": WRITE,
     "PUT ~/points/vectors": WRITE,
@@ -143,9 +150,9 @@ GRPC_RULES = {
     "DeletePayloadKeys": (WRITE, IDS | {"keys": ["a"]}),
     "ClearPayload": (WRITE, IDS),
     "WriteBatch": (WRITE, SHOES | {"operations": [{"clear_payload": {"ids": IDS["ids"]}}]}),
-    "ChangeIdSet": (WRITE_ID_SETS, SHOES | {"name": "team-a", "drop": True}),
-    "ListIdSets": (READ_ID_SETS, SHOES),
-    "ScrollIdSet": (READ_ID_SETS, SHOES | {"name": "team-a", "limit": 3}),
+    "ChangeIdSet": (WRITE, SHOES | {"name": "team-a", "drop": True}),
+    "ListIdSets": (READ, SHOES),
+    "ScrollIdSet": (READ, SHOES | {"name": "team-a", "limit": 3}),
     "GetVectors": (READ, IDS),
     "Search": (READ, SHOES | {"queries": [{"vector": VECTOR, "k": 3}]}),
     "Scroll": (READ, SHOES | {"limit": 3}),
@@ -183,6 +190,7 @@ RECOMMEND = COLLECTION_NAME | {"positive_vectors": [{"data": VECTOR}], "limit": 
 DISCOVER = COLLECTION_NAME | {"target": {"single": {"vector": {"data": VECTOR}}}, "limit": 3}
 GROUPED = {"group_by": "color", "group_size": 1}
 FIELD = COLLECTION_NAME | {"field_name": "color"}
+SHARD_KEY = COLLECTION_NAME | {"request": {"shard_key": {"keyword": "acme"}}}
 QDRANT_CONFIG = {"vectors_config": {"params": {"size": 4, "distance": "Euclid"}}}
 
 QDRANT_RULES = {
@@ -229,6 +237,9 @@ QDRANT_RULES = {
     "Collections/Get": (READ, COLLECTION_NAME),
     "Collections/CollectionExists": (READ, COLLECTION_NAME),
     "Collections/CollectionClusterInfo": (READ_CLUSTER, COLLECTION_NAME),
+    "Collections/CreateShardKey": (READ, SHARD_KEY),
+    "Collections/DeleteShardKey": (WRITE, SHARD_KEY),
+    "Collections/ListShardKeys": (READ, COLLECTION_NAME),
     "Collections/List": (AUTHENTICATED, {}),
     "Collections/ListAliases": (AUTHENTICATED, {}),
     "Collections/ListCollectionAliases": (READ, COLLECTION_NAME),
@@ -253,6 +264,7 @@ NOT_FOUND_WITHOUT_PERMISSIONS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"Collections/ListCollectionAliases", "Collections/Update"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
+NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/tenants/{tenant}/limits"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {
@@ -261,6 +273,7 @@ OPERATIONS = {
     for method, operation in methods.items()
 }
 PARAMETERS = {"id": 1, "name": "team-a", "field_name": "color", "key_name": "example"}
+PARAMETERS |= {"tenant": "acme"}
 PARAMETERS |= {"backup_name": "missing", "snapshot_name": "missing", "job_id": "missing"}
 # Node 999 and shard 999 do not exist, so the requests to drain a node or move a shard have no
 # effect on the server, which other tests also use.
@@ -277,7 +290,7 @@ def example_request(name):
 
 @pytest.fixture(scope="module")
 def credentials(manager):
-    tenant = {"field": "tenant", "value": "acme"}
+    tenant = "acme"
     named = {
         "global_writer": {"global": "write"},
         "manager": {"collections": {"shoes": "manage"}},
@@ -311,18 +324,27 @@ def check_roles(name, allowed, manager, credentials, attempt):
     `attempt(key)` calls the operation and returns an HTTP status. For a gRPC method, it must
     translate the result to the equivalent HTTP status.
     """
-    manager.send(*example_request("PUT ~"))
-    set_tenant = {"payload": {"tenant": "acme"}, "filter": {"must": [{"has_id": [1, 2, 3]}]}}
-    manager.result(*example_request("PUT ~/points"))
-    manager.result("POST", "/collections/shoes/points/payload", set_tenant)
-    manager.result(*example_request("PUT ~/id-sets/{name}"))
-    for role in sorted(PUBLIC - allowed):
+    create = example_request("PUT ~")
+    manager.send(*example_request("DELETE ~"))
+    manager.result(*create[:2], create[2] | {"sharding_method": "custom"})
+    for role in sorted(TENANT_ROLES):
+        status = attempt(credentials[role])
+        assert status not in (401, 403, 500) if role in allowed else status == 403, role
+
+    roles = PUBLIC
+    if name == "PUT ~/tenants/{tenant}/limits":  # Only a multi-tenant collection has them.
+        roles = roles - TENANT_ROLES
+    else:
+        for request in ("DELETE ~", "PUT ~", "PUT ~/points", "PUT ~/id-sets/{name}"):
+            manager.result(*example_request(request))
+    if not allowed >= AUTHENTICATED:
+        allowed = allowed - TENANT_ROLES
+    for role in sorted(roles - allowed):
         expected = 403 if role in AUTHENTICATED else 401
-        if role == "other_manager" and name in NOT_FOUND_WITHOUT_PERMISSIONS:
+        if role in {"other_manager", *TENANT_ROLES} and name in NOT_FOUND_WITHOUT_PERMISSIONS:
             expected = 404
         assert attempt(credentials[role]) == expected, role
-    # Try the tenant roles first, because writes by other roles may remove the points' tenant field.
-    for role in sorted(allowed, key=lambda role: ("tenant" not in role, role)):
+    for role in sorted(allowed):
         assert attempt(credentials[role]) not in (401, 403, 500), role
 
 

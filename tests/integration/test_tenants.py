@@ -1,270 +1,374 @@
-"""Tenant isolation in a shared collection under concurrent writes.
+"""Multi-tenant collections: isolation, administration and limits.
 
-Points are constantly added, deleted and moved between tenants. A request that filters by tenant
-must never return another tenant's points or payloads.
+The `manager` fixture is a client whose API key permits every operation.
 """
 
-import http.client
+import itertools
 import json
-import random
-import threading
 
-TENANTS = ["ada", "bob", "cleo", "dan"]
-DIMENSION = 8
-POINTS_PER_WRITER = 200
-WRITERS = 3
-SECONDS = 6
-COLLECTION = "/collections/shared"
+import grpc
+import numpy as np
+import pytest
+from access import API_KEY, Caller, scoped_jwt
 
+from vectron_tools.polling import wait_until
 
-def tenant_filter(tenant, **fields):
-    conditions = [{"key": key, "match": {"value": value}} for key, value in fields.items()]
-    return {"must": [{"key": "tenant", "match": {"value": tenant}}, *conditions]}
-
-
-def payload(tenant, writer):
-    """Returns a payload whose `secret` field names the tenant, so that a leak can be detected."""
-    return {"tenant": tenant, "secret": f"of {tenant}", "writer": writer}
+OWN_IDS = [1, 2, 3, 4]
+OTHER_IDS = [3, 4, 11, 12, 13, 14]
+EVERYTHING = {"with_payload": True, "with_vector": True}
+ANY_POINT = {"must_not": [{"has_id": [999]}]}
+COLLECTION_NUMBERS = itertools.count()
 
 
-class Client(threading.Thread):
-    """Calls `step` repeatedly until stopped."""
-
-    def __init__(self, server, number, stop):
-        super().__init__(daemon=True)
-        self.random = random.Random(number)
-        self.stop = stop
-        self.count = 0
-        self.error = None
-        self._connection = http.client.HTTPConnection(server.host, server.http_port, timeout=60)
-
-    def run(self):
-        try:
-            while not self.stop.is_set():
-                self.step()
-                self.count += 1
-        except Exception as error:  # re-raised by the thread that joins this one
-            self.error = error
-            self.stop.set()
-
-    def call(self, method, path, body):
-        self._connection.request(
-            method, COLLECTION + path, json.dumps(body), {"Content-Type": "application/json"}
-        )
-        response = self._connection.getresponse()
-        response_body = json.loads(response.read())
-        assert response.status == 200, (path, body, response_body)
-        return response_body["result"]
-
-    def vector(self):
-        return [self.random.gauss(0, 1) for _ in range(DIMENSION)]
+def point(number, offset=0):
+    words = {"indices": [1, number + 2], "values": [1, 1 + offset]}
+    payload = {"n": number + offset, "parent": number % 2 + 3, "word": f"w{number + offset}"}
+    return {"id": number, "vector": {"": [number + offset, 1], "words": words}, "payload": payload}
 
 
-class Writer(Client):
-    """Writes to its own id range, so the final tenant of each point is predictable."""
+class Collection:
+    """A new multi-tenant collection, in which "acme" has points and an id set."""
 
-    def __init__(self, server, number, stop):
-        super().__init__(server, number, stop)
-        self.number = number
-        self.tenants = {}  # id -> tenant, for existing points
+    def __init__(self, manager, others=(), **settings):
+        self.name = f"shared{next(COLLECTION_NUMBERS)}"
+        self.path = f"/collections/{self.name}"
+        self.manager = manager
+        settings = {
+            "vectors": {"size": 2, "distance": "Euclid"},
+            "sparse_vectors": {"words": {"modifier": "idf"}},
+            "sharding_method": "custom",
+        } | settings
+        manager.result("PUT", self.path, settings)
+        self.manage("PUT", "/index?wait=true", {"field_name": "n", "field_schema": "integer"})
+        for tenant in others:
+            self.put(tenant, [point(n, offset=0.5) for n in OTHER_IDS])
+            for name in ("chosen", "private"):
+                self.manage("PUT", f"/id-sets/{name}?shard_key={tenant}", {"ids": OTHER_IDS})
+        self.put("acme", list(map(point, OWN_IDS)))
+        self.manage("PUT", "/id-sets/chosen?shard_key=acme", {"ids": [1, 11]})
 
-    def step(self):
-        self.random.choice(
-            [
-                self.upsert,
-                self.upsert,
-                self.upsert,
-                self.reassign,
-                self.reassign_by_filter,
-                self.delete,
-                self.delete_by_filter,
-            ]
-        )()
+    def manage(self, method, path, body=None):
+        return self.manager.result(method, self.path + path, body)
 
-    def random_ids(self):
-        ids = range(self.number * POINTS_PER_WRITER, (self.number + 1) * POINTS_PER_WRITER)
-        return self.random.sample(ids, 40)
+    def put(self, tenant, points):
+        return self.manage("PUT", "/points", {"points": points, "shard_key": tenant})
 
-    def upsert(self):
-        """Inserts or overwrites points, giving each a random vector and a random tenant."""
-        owners = {id_: self.random.choice(TENANTS) for id_ in self.random_ids()}
-        self.call(
-            "PUT",
-            "/points",
-            {
-                "points": [
-                    {"id": id_, "vector": self.vector(), "payload": payload(owner, self.number)}
-                    for id_, owner in owners.items()
-                ]
-            },
-        )
-        self.tenants.update(owners)
+    def stored(self, tenant):
+        return self.manage("POST", "/points/scroll", {"shard_key": tenant, **EVERYTHING})["points"]
 
-    def reassign(self):
-        ids = [id_ for id_ in self.random_ids() if id_ in self.tenants]
-        owner = self.random.choice(TENANTS)
-        if ids:
-            self.call(
-                "POST", "/points/payload", {"payload": payload(owner, self.number), "points": ids}
-            )
-            self.tenants.update(dict.fromkeys(ids, owner))
-
-    def reassign_by_filter(self):
-        """Moves all of this writer's points from one tenant to another."""
-        old, new = self.random.sample(TENANTS, 2)
-        self.call(
-            "POST",
-            "/points/payload",
-            {
-                "payload": payload(new, self.number),
-                "filter": tenant_filter(old, writer=self.number),
-            },
-        )
-        self.tenants = {id_: new if owner == old else owner for id_, owner in self.tenants.items()}
-
-    def delete(self):
-        ids = self.random_ids()
-        self.call("POST", "/points/delete", {"points": ids})
-        for id_ in ids:
-            self.tenants.pop(id_, None)
-
-    def delete_by_filter(self):
-        tenant = self.random.choice(TENANTS)
-        self.call("POST", "/points/delete", {"filter": tenant_filter(tenant, writer=self.number)})
-        self.tenants = {id_: owner for id_, owner in self.tenants.items() if owner != tenant}
+    def send(self, method, path, body=None, tenant="acme", **claims):
+        """Returns the status and the response to a request with a tenant's credential."""
+        body = json.loads(json.dumps(body).replace("THIS", self.name))
+        token = scoped_jwt("rw", self.name, tenant=tenant, **claims)
+        return Caller(self.manager.server, token).send(method, self.path + path, body)
 
 
-class Reader(Client):
-    """Reads one tenant's points through every kind of read request."""
-
-    def step(self):
-        tenant = self.random.choice(TENANTS)
-        for read in (
-            self.search,
-            self.fusion_query,
-            self.scroll,
-            self.count_leaked_points,
-            self.facet,
-            self.groups,
-        ):
-            read(tenant, tenant_filter(tenant))
-
-    def check(self, tenant, points):
-        for point in points:
-            found = point["payload"]
-            assert (found["tenant"], found["secret"]) == (tenant, f"of {tenant}"), point
-
-    def search(self, tenant, filter_):
-        for limit in (5, 500):
-            self.check(
-                tenant,
-                self.call(
-                    "POST",
-                    "/points/query",
-                    {
-                        "query": self.vector(),
-                        "limit": limit,
-                        "filter": filter_,
-                        "with_payload": True,
-                    },
-                )["points"],
-            )
-
-    def fusion_query(self, tenant, filter_):
-        self.check(
-            tenant,
-            self.call(
-                "POST",
-                "/points/query",
-                {
-                    "prefetch": [{"query": self.vector(), "limit": 50}, {"query": self.vector()}],
-                    "query": {"fusion": "rrf"},
-                    "limit": 50,
-                    "filter": filter_,
-                    "with_payload": True,
-                },
-            )["points"],
-        )
-
-    def scroll(self, tenant, filter_):
-        body = {"limit": 30, "filter": filter_, "with_payload": True}
-        while body:
-            page = self.call("POST", "/points/scroll", body)
-            self.check(tenant, page["points"])
-            body = page["next_page_offset"] and body | {"offset": page["next_page_offset"]}
-        self.check(
-            tenant,
-            self.call(
-                "POST",
-                "/points/scroll",
-                {"limit": 30, "filter": filter_, "order_by": "writer", "with_payload": True},
-            )["points"],
-        )
-
-    def count_leaked_points(self, tenant, filter_):
-        own_condition = {"key": "secret", "match": {"value": f"of {tenant}"}}
-        assert (
-            self.call("POST", "/points/count", {"filter": filter_ | {"must_not": [own_condition]}})[
-                "count"
-            ]
-            == 0
-        )
-
-    def facet(self, tenant, filter_):
-        hits = self.call("POST", "/facet", {"key": "secret", "filter": filter_})["hits"]
-        assert {hit["value"] for hit in hits} <= {f"of {tenant}"}, hits
-
-    def groups(self, tenant, filter_):
-        groups = self.call(
-            "POST",
-            "/points/query/groups",
-            {
-                "query": self.vector(),
-                "group_by": "secret",
-                "group_size": 5,
-                "limit": 4,
-                "filter": filter_,
-                "with_payload": True,
-            },
-        )["groups"]
-        assert {group["id"] for group in groups} <= {f"of {tenant}"}, groups
-        for group in groups:
-            self.check(tenant, group["hits"])
+@pytest.fixture(scope="module")
+def alone(manager):
+    return Collection(manager)
 
 
-def test_tenants_never_see_each_others_data(server):
-    code, response = server.http(
-        "PUT", COLLECTION, {"vectors": {"size": DIMENSION, "distance": "Cosine"}, "shard_number": 3}
+@pytest.fixture(scope="module")
+def shared(manager):
+    # The keys of the first two are next to those of "acme".
+    return Collection(manager, others=["acm", "acme2", "globex"])
+
+
+def without_observables(value):
+    """Removes what SECURITY.md lists as observable: times, and the ids and log indexes of shards."""
+    if isinstance(value, dict):
+        observable = ("version", "time", "phases_us", "shard")
+        return {k: without_observables(item) for k, item in value.items() if k not in observable}
+    return list(map(without_observables, value)) if isinstance(value, list | tuple) else value
+
+
+NEAR = {"query": [12, 1]}
+WORDS = {"query": {"indices": [1, 5, 12], "values": [1, 1, 1]}, "using": "words"}
+# Each entry is (expected HTTP status, method, path, body).
+READS = [
+    (200, "GET", "/points/3", None),
+    (404, "GET", "/points/11", None),
+    (200, "POST", "/points", {"ids": OWN_IDS + OTHER_IDS} | EVERYTHING),
+    (200, "POST", "/points/scroll", {"limit": 4}),
+    (200, "POST", "/points/scroll", {"limit": 1, "offset": 3}),
+    (200, "POST", "/points/scroll", {"filter": {"should": [{"has_id": [1, 3, 11]}]}}),
+    (200, "POST", "/points/scroll", {"order_by": {"key": "n", "direction": "desc"}}),
+    (200, "POST", "/points/count", {}),
+    (200, "POST", "/points/count", {"filter": {"must_not": [{"has_id": [1]}]}}),
+    (200, "POST", "/points/count", {"filter": {"must": [{"has_id_set": "chosen"}]}}),
+    (404, "POST", "/points/count", {"filter": {"must": [{"has_id_set": "private"}]}}),
+    (200, "GET", "/id-sets", None),
+    (404, "GET", "/id-sets/private", None),
+    (200, "POST", "/id-sets/chosen/scroll", {}),
+    (200, "POST", "/facet", {"key": "word"}),
+    (200, "POST", "/points/search", {"vector": [12, 1], "limit": 9} | EVERYTHING),
+    (200, "POST", "/points/query", {"explain": True}),
+    (200, "POST", "/points/query", NEAR | {"explain": True}),
+    (200, "POST", "/points/query", NEAR | {"after": {"score": 8, "id": 4}}),
+    (200, "POST", "/points/query", WORDS | {"explain": True}),
+    (200, "POST", "/points/query", {"query": 3} | EVERYTHING),
+    (404, "POST", "/points/query", {"query": 11}),
+    (404, "POST", "/points/query", {"query": 11, "lookup_from": {"collection": "THIS"}}),
+    (404, "POST", "/points/recommend", {"positive": [1], "negative": [11], "limit": 3}),
+    (200, "POST", "/points/query", {"prefetch": [NEAR, WORDS], "query": {"fusion": "rrf"}}),
+    (200, "POST", "/points/query/groups", NEAR | {"group_by": "parent", "with_lookup": "THIS"}),
+    (200, "POST", "/points/search/matrix/pairs", {"sample": 20, "limit": 20}),
+    (200, "GET", "/tenants", None),
+    (200, "GET", "/shards", None),
+    (200, "GET", "/tenants/acme/export", None),
+]
+
+
+@pytest.mark.parametrize(("status", "method", "path", "body"), READS)
+def test_reads_do_not_depend_on_other_tenants(alone, shared, status, method, path, body):
+    expected = without_observables(alone.send(method, path, body))
+    assert expected[0] == status, expected
+    assert without_observables(shared.send(method, path, body)) == expected
+
+
+def test_collection_info_counts_only_own_points(shared):
+    info = shared.send("GET", "")[1]["result"]
+    assert info["points_count"] == info["payload_schema"]["n"]["points"] == len(OWN_IDS)
+    assert info["indexed_vectors_count"] == 0
+
+
+OTHER = {"shard_key": "globex"}
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [
+        ("GET", "/points/11?shard_key=globex", None),
+        ("GET", "/id-sets?shard_key=globex", None),
+        ("GET", "/tenants/globex", None),
+        ("GET", "/tenants/globex/export", None),
+        ("DELETE", "/tenants/globex", None),
+        ("PUT", "/tenants/acme/limits", {}),
+        ("POST", "/shards/delete", OTHER),
+        ("POST", "/points/scroll", {"shard_key": ["acme", "globex"]}),
+        ("POST", "/points/query/batch", {"searches": [NEAR, NEAR | OTHER]}),
+        ("POST", "/points/query", {"query": 11, "lookup_from": {"collection": "THIS"} | OTHER}),
+        ("POST", "/points/query/groups", NEAR | {"group_by": "parent"} | OTHER),
+        ("PUT", "/points", {"points": [point(1), point(1) | OTHER]}),
+        ("POST", "/points/delete", {"filter": {}} | OTHER),
+        ("POST", "/points/batch", {"operations": [{"delete": {"filter": {}} | OTHER}]}),
+    ],
+)
+def test_credential_cannot_name_another_tenant(shared, method, path, body):
+    assert shared.send(method, path, body)[0] == 403
+
+
+def test_cursor_of_another_tenant_stays_within_own_tenant(shared):
+    page = shared.manage("POST", "/points/scroll", {"shard_key": ["acm", "globex"], "limit": 1})
+    found = shared.send("POST", "/points/scroll", {"offset": page["next_page_offset"]})[1]
+    assert {each["shard_key"] for each in found["result"]["points"]} == {"acme"}
+
+
+def test_writes_leave_other_tenants_unchanged(manager):
+    collection = Collection(manager, others=["globex"])
+    before = collection.stored("globex")
+    for status, changed_count, method, path, body in [
+        (404, None, "PUT", "/points/vectors", {"points": [{"id": 11, "vector": [0, 0]}]}),
+        (404, None, "POST", "/points/payload", {"points": [1, 11], "payload": {"n": 0}}),
+        (200, 1, "POST", "/points/payload/clear", {"points": [3]}),
+        (200, 1, "PUT", "/points", {"points": [point(11)], "update_mode": "insert_only"}),
+        (200, 5, "POST", "/points/payload", {"filter": ANY_POINT, "payload": {"n": 0}}),
+        (200, 1, "POST", "/points/delete", {"points": [1, 12]}),
+        (200, 4, "POST", "/points/delete", {"filter": ANY_POINT}),
+    ]:
+        code, response = collection.send(method, path, body)
+        assert code == status, (path, response)
+        assert (response["result"] or {}).get("changed_count") == changed_count, path
+        assert collection.stored("globex") == before, (path, body)
+    assert collection.stored("acme") == []
+
+
+def test_tenants_do_not_share_write_sessions(manager, grpc_api):
+    collection = Collection(manager)
+    request = grpc_api.messages.StoreVectorRequest(
+        collection=collection.name,
+        points=[{"id": {"number": 7}, "vector": [1, 1]}],
+        session={"session": 5, "sequence": 1},
     )
-    assert code == 200, response
-    code, response = server.http(
-        "PUT",
-        COLLECTION + "/index",
-        {"field_name": "tenant", "field_schema": {"type": "keyword", "is_tenant": True}},
-    )
-    assert code == 200, response
-    stop = threading.Event()
-    writers = [Writer(server, number, stop) for number in range(WRITERS)]
-    readers = [Reader(server, WRITERS + number, stop) for number in range(3)]
-    for client in writers + readers:
-        client.start()
-    stop.wait(SECONDS)
-    stop.set()
-    for client in writers + readers:
-        client.join(60)
-        assert not client.is_alive(), "a client is stuck"
-        if client.error:
-            raise client.error
-        assert client.count >= 5, "too few operations for a meaningful test"
+    with grpc.insecure_channel(manager.server.grpc_address) as channel:
+        for tenant in ("first", "second"):
+            metadata = [("api-key", scoped_jwt("rw", collection.name, tenant=tenant))]
+            grpc_api.stub(channel).StoreVector(request, metadata=metadata, timeout=30)
+            assert [each["id"] for each in collection.stored(tenant)] == [7]
 
-    # After the writes have stopped, every point has the tenant that its writer expects.
-    expected = {id_: owner for writer in writers for id_, owner in writer.tenants.items()}
-    for tenant in TENANTS:
-        _, response = server.http(
-            "POST",
-            COLLECTION + "/points/scroll",
-            {"limit": 10_000, "filter": tenant_filter(tenant)},
+
+@pytest.mark.parametrize("shard_number", [1, 5])
+@pytest.mark.parametrize("filter_", [None, ANY_POINT])
+def test_manager_reads_several_tenants_or_all(manager, shard_number, filter_):
+    others = ["a", "b", 7, "z"]
+    collection = Collection(manager, others, shard_number=shard_number)
+    ids = {tenant: OTHER_IDS for tenant in others} | {"acme": OWN_IDS}
+    for tenants in (None, ["z", "acme", 7]):
+        expected = [(t, i) for t in sorted(tenants or ids, key=str) for i in ids[t]]
+        scope = {"shard_key": tenants, "filter": filter_}
+        assert collection.manage("POST", "/points/count", scope)["count"] == len(expected)
+
+        def keys_of(points):
+            return [(each["shard_key"], each["id"]) for each in points]
+
+        scrolled, page = [], {"next_page_offset": None}
+        while not scrolled or page["next_page_offset"]:
+            body = scope | {"limit": 5, "offset": page["next_page_offset"]}
+            page = collection.manage("POST", "/points/scroll", body)
+            scrolled += keys_of(page["points"])
+        assert scrolled == expected
+
+        hits, body = [], NEAR | scope | {"limit": 3, "with_payload": True}
+        while page := collection.manage("POST", "/points/query", body)["points"]:
+            hits += page
+            body["after"] = {key: page[-1][key] for key in ("score", "id", "shard_key")}
+        assert sorted(keys_of(hits), key=str) == sorted(expected, key=str)
+
+        found = collection.manage("POST", "/points", {"ids": [3], "shard_key": tenants})
+        assert sorted(keys_of(found), key=str) == sorted(
+            (k for k in expected if k[1] == 3), key=str
         )
-        assert {point["id"] for point in response["result"]["points"]} == {
-            id_ for id_, owner in expected.items() if owner == tenant
-        }
+
+    searches = [NEAR | {"shard_key": tenant, "limit": 1} for tenant in ("a", "acme", "z")]
+    results = collection.manage("POST", "/points/query/batch", {"searches": searches})
+    assert [each["points"][0]["shard_key"] for each in results] == ["a", "acme", "z"]
+
+
+def test_request_of_a_tenant_goes_to_one_shard(manager):
+    collection = Collection(manager, shard_number=16)
+    assert (
+        len(collection.send("POST", "/points/query", NEAR | {"explain": True})[1]["explanations"])
+        == 1
+    )
+
+
+def test_tenant_must_be_named_exactly_where_there_are_tenants(manager, shared):
+    manager.result("PUT", "/collections/plain", {"vectors": {"size": 2, "distance": "Dot"}})
+    for path, method, route, body, message in [
+        (shared.path, "PUT", "/points", {"points": [point(1)]}, "Shard key not specified"),
+        (shared.path, "POST", "/points/delete", {"filter": {}}, "Shard key not specified"),
+        (shared.path, "PUT", "/id-sets/a", {"ids": []}, "Shard key not specified"),
+        (shared.path, "POST", "/points/scroll", {"shard_key": []}, "at least one"),
+        (shared.path, "POST", "/points/scroll", {"shard_key": "a\0"}, "control characters"),
+        (shared.path, "POST", "/points/scroll", {"offset": 3}, "several tenants"),
+        (shared.path, "POST", "/points/query", {"query": 3}, "several tenants have"),
+        ("/collections/plain", "POST", "/points/count", OTHER, "has no tenants"),
+        ("/collections/plain", "POST", "/points/delete", {"points": [1]} | OTHER, "has no tenants"),
+        ("/collections/plain", "PATCH", "", {"tenant_limits": {"max_points": 1}}, "multi-tenant"),
+    ]:
+        status, response = manager.send(method, path + route, body)
+        assert status == 400 and message in response["status"]["error"], response
+
+
+def test_list_export_and_delete(manager):
+    collection = Collection(manager, others=["b", "c"], shard_number=3)
+    points = [point(n) for n in range(700)]
+    collection.put("large", points)
+    listed, page = [], {"next_page_offset": ""}
+    while page["next_page_offset"] is not None:
+        page = collection.manage("GET", f"/tenants?limit=3&offset={page['next_page_offset']}")
+        listed += [(each["name"], each["points_count"]) for each in page["tenants"]]
+    assert listed == [("acme", 4), ("b", 6), ("c", 6), ("large", 700)]
+
+    status, text = manager.send("GET", f"{collection.path}/tenants/large/export")
+    assert status == 200
+    assert list(map(json.loads, text.splitlines())) == [p | {"shard_key": "large"} for p in points]
+    assert manager.send("GET", f"{collection.path}/tenants/nobody/export") == (200, "")
+
+    assert collection.manage("DELETE", "/tenants/b")["changed_count"] == len(OTHER_IDS)
+    assert collection.stored("b") == [] and len(collection.stored("c")) == len(OTHER_IDS)
+    assert collection.manage("GET", "/id-sets?shard_key=b") == {"id_sets": []}
+    assert collection.manage("GET", "/tenants/b")["size_bytes"] == 0
+    keys = collection.manage("GET", "/shards")["shard_keys"]
+    assert [each["key"] for each in keys] == ["acme", "c", "large"]
+
+
+def test_quotas_stop_only_the_tenant_that_exceeds_them(manager):
+    collection = Collection(manager, tenant_limits={"max_points": 5, "max_bytes": 2000})
+
+    def upsert(*points, **caller):
+        status, response = collection.send("PUT", "/points", {"points": points}, **caller)
+        return response["status"]["reason"] if status != 200 else status
+
+    assert upsert(point(5), point(6)) == "QUOTA_EXCEEDED"
+    assert len(collection.stored("acme")) == 4
+    assert upsert(point(5), point(1)) == 200
+    assert upsert(point(1) | {"payload": {"text": "x" * 2000}}) == "QUOTA_EXCEEDED"
+    assert collection.send("PUT", "/id-sets/big", {"ids": list(range(2000))})[0] == 403
+    assert upsert(*map(point, range(5)), tenant="globex") == 200
+
+    assert upsert(point(6), tenant_limits={"max_points": 6}) == 200
+    assert upsert(point(6)) == 200, "a tenant above its quota may still replace points"
+    collection.manage("PUT", "/tenants/acme/limits", {"max_points": 7})
+    assert collection.manage("GET", "/tenants/acme")["limits"] == {
+        "max_points": 7,
+        "max_bytes": 2000,
+    }
+    assert "acme" not in json.dumps(collection.send("GET", "", tenant="globex"))
+    assert (upsert(point(7)), upsert(point(8))) == (200, "QUOTA_EXCEEDED")
+    assert collection.send("POST", "/points/delete", {"points": [1]})[0] == upsert(point(8)) == 200
+
+
+def test_rate_limit_is_shared_by_the_credentials_of_a_tenant(manager):
+    collection = Collection(manager, tenant_limits={"read_rate_limit": 2})
+    key = manager.create_key(collection.name, {"global": "read", "tenant": "acme"})
+    count = ("POST", f"{collection.path}/points/count", {})
+    assert Caller(manager.server, key).status(*count) == 200
+    statuses = [collection.send("POST", "/points/count", {}, sub=name)[0] for name in "ab"]
+    assert statuses == [200, 429]
+    assert collection.send("POST", "/points/count", {}, tenant="globex")[0] == 200
+    assert collection.send("POST", "/points/delete", {"points": [1]})[0] == 200
+    assert collection.send("GET", "/tenants/acme")[0] == 429
+    assert collection.manage("GET", "/tenants/acme")["points_count"] == len(OWN_IDS) - 1
+
+
+def test_another_tenant_cannot_revive_a_revoked_token(manager):
+    collection = Collection(manager)
+    claim = {"collection": collection.name, "matches": [{"key": "word", "value": "w99"}]}
+
+    def status():
+        return collection.send("POST", "/points/count", {}, value_exists=claim)[0]
+
+    collection.put("globex", [point(99)])
+    assert status() == 401
+    collection.put("acme", [point(99)])
+    assert status() == 200
+    claim["collection"] = users = f"{collection.name}-users"
+    manager.result("PUT", f"/collections/{users}", {"vectors": {}})
+    assert status() == 401
+    user = {"id": 1, "vector": {}, "payload": {"word": "w99"}}
+    manager.result("PUT", f"/collections/{users}/points", {"points": [user]})
+    assert status() == 200
+
+
+def test_large_tenant_spreads_over_shards_and_keeps_its_recall(make_server):
+    server = make_server("--api-key", API_KEY, "--memory-limit-bytes=512MiB").start()
+    # The short vectors are searched, and the long ones fill the shard.
+    filler = {"size": 2_048, "distance": "Dot", "hnsw_config": {"m": 4, "ef_construct": 4}}
+    settings = {"vectors": {"": {"size": 2, "distance": "Euclid"}, "filler": filler}}
+    collection, rng = Collection(Caller(server, API_KEY), **settings), np.random.default_rng(1)
+    vectors = rng.standard_normal((13_000, 2))
+    for first in range(0, len(vectors), 200):
+        points = [
+            {"id": i, "vector": {"": vectors[i].tolist(), "filler": [i] + [1] * 2_047}}
+            for i in range(first, first + 200)
+        ]
+        collection.put("large", points)
+
+    def search(tenant, query):
+        return collection.send("POST", "/points/query", {"query": query, "explain": True}, tenant)[
+            1
+        ]
+
+    wait_until(lambda: len(search("large", [0, 0])["explanations"]) > 1, "a split", timeout_s=120)
+    assert len(search("acme", [0, 0])["explanations"]) == 1
+    assert collection.manage("GET", "/tenants/large")["points_count"] == len(vectors)
+    found = 0
+    for query in rng.standard_normal((20, 2)):
+        truth = np.argsort(np.linalg.norm(vectors - query, axis=1))[:10]
+        found += len(
+            {hit["id"] for hit in search("large", query.tolist())["result"]["points"]} & set(truth)
+        )
+    assert found >= 190
+    assert collection.manage("DELETE", "/tenants/large")["changed_count"] == len(vectors)
+    assert collection.manage("POST", "/points/count", {})["count"] == len(OWN_IDS)

@@ -57,13 +57,7 @@ StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const v1::CreateApiKeyRequest& 
   for (const auto& [collection, level] : in.collections()) {
     VECTRON_ASSIGN_OR_RETURN(permissions.collections[collection], ToAccess(level));
   }
-  if (in.has_tenant_text()) {
-    permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_text()};
-  } else if (in.has_tenant_integer()) {
-    permissions.tenant = TenantBinding{in.tenant_field(), in.tenant_integer()};
-  } else if (!in.tenant_field().empty()) {
-    return InvalidArgument("the tenant field needs a tenant value");
-  }
+  if (in.has_tenant()) permissions.tenant = in.tenant();
   return gateway::ApiKeyRequest{request.name(), std::move(permissions),
                                 request.expires_in_seconds(), request.requests_per_minute_max()};
 }
@@ -78,14 +72,7 @@ void FillApiKey(const ApiKey& key, v1::ApiKeyInfo* out) {
   for (const auto& [collection, access] : key.permissions.collections) {
     (*permissions->mutable_collections())[collection] = static_cast<v1::AccessLevel>(access);
   }
-  if (!key.permissions.tenant.has_value()) return;
-  const TenantBinding& tenant = *key.permissions.tenant;
-  permissions->set_tenant_field(tenant.field);
-  if (const auto* text = std::get_if<std::string>(&tenant.value)) {
-    permissions->set_tenant_text(*text);
-  } else {
-    permissions->set_tenant_integer(std::get<int64_t>(tenant.value));
-  }
+  if (key.permissions.tenant.has_value()) permissions->set_tenant(*key.permissions.tenant);
 }
 
 }  // namespace vectron::api

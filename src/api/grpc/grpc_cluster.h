@@ -14,8 +14,7 @@ void FillVerifyReport(const gateway::VerifyReport& report, ::vectron::v1::Verify
 void FillCompactReport(const gateway::CompactReport& report,
                        ::vectron::v1::CompactShardResponse* out);
 
-// Returns INVALID_ARGUMENT if an access level is unknown, or if `tenant_field` is set without
-// `tenant_text` or `tenant_integer`.
+// Returns INVALID_ARGUMENT if an access level is unknown.
 StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const ::vectron::v1::CreateApiKeyRequest& request);
 // Does not copy the hash of the key's secret to `out`.
 void FillApiKey(const ApiKey& key, ::vectron::v1::ApiKeyInfo* out);

@@ -8,8 +8,11 @@
 #include <utility>
 
 #include "api/grpc/grpc_filter.h"
+#include "api/rest/qdrant_json/fields.h"
+#include "api/rest/qdrant_json/message_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
 #include "gateway/decode_budget.h"
+#include "gateway/tenancy.h"
 #include "model/payload/index_message.h"
 #include "model/payload/uuid.h"
 #include "model/text/analysis_json.h"
@@ -233,12 +236,13 @@ Status ConvertSearchQuery(const v1::Query& message, SearchQuery* query) {
 }  // namespace
 
 StatusOr<PointId> ToPointId(const v1::PointId& id) {
+  if (!id.tenant().empty()) VECTRON_RETURN_IF_ERROR(ValidateTenant(id.tenant()));
   switch (id.id_case()) {
     case v1::PointId::kNumber:
-      return PointId(id.number());
+      return PointId(id.number()).WithTenant(id.tenant());
     case v1::PointId::kText: {
       auto uuid = CanonicalUuid(id.text());
-      return PointId(uuid.has_value() ? *std::move(uuid) : id.text());
+      return PointId(uuid.has_value() ? *std::move(uuid) : id.text()).WithTenant(id.tenant());
     }
     case v1::PointId::ID_NOT_SET:
       break;
@@ -336,6 +340,12 @@ StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& 
   return paths;
 }
 
+StatusOr<Tenants> ToTenants(const std::string& tenant) {
+  if (tenant.empty()) return Tenants();
+  VECTRON_RETURN_IF_ERROR(ValidateTenant(tenant));
+  return Tenants{tenant};
+}
+
 WriteSession ToWriteSession(const v1::WriteSession& session) {
   return {.session = session.session(),
           .sequence = session.sequence(),
@@ -369,7 +379,8 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
   for (const v1::SessionToken::Shard& shard : read.session().shards()) {
     options->session.seen.emplace_back(ShardId(shard.shard_id()), LogIndex(shard.log_index()));
   }
-  return OkStatus();
+  options->tenants.assign(read.tenants().begin(), read.tenants().end());
+  return gateway::NormalizeTenants(&options->tenants);
 }
 
 StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& queries) {
@@ -408,6 +419,7 @@ StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& messag
   CollectionConfig config{.name = message.name(), .shard_count = message.shard_count()};
   if (message.replication_factor() != 0) config.replication_factor = message.replication_factor();
   config.read_replicas = cluster::FromMessage(message.read_replicas());
+  config.is_multitenant = message.multitenant();
   for (const v1::VectorConfig& vector : message.vectors()) {
     StatusOr<VectorConfig> value = ToVectorConfig(vector);
     if (!value.ok()) return Annotate(value.status(), fmt::format("vector '{}'", vector.name()));
@@ -447,6 +459,12 @@ Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
         VECTRON_ASSIGN_OR_RETURN(vector.quantization, ToQuantization(change.quantization()));
       }
     }
+  }
+  if (!request.policies().empty()) {
+    model::Policies patch;
+    const auto read = [&](rest::JsonReader* json) { return rest::ReadMessage(json, &patch); };
+    VECTRON_RETURN_IF_ERROR(Annotate(rest::ReadJson(request.policies(), read), "policies"));
+    VECTRON_RETURN_IF_ERROR(rest::MergePolicies(patch, settings));
   }
   if (request.has_metadata()) settings->attributes.metadata = request.metadata();
   if (request.has_strict_mode()) settings->attributes.strict_mode.Clear();
@@ -489,8 +507,9 @@ void FillPointId(const PointId& id, v1::PointId* out) {
   if (id.is_number()) {
     out->set_number(id.number());
   } else {
-    out->set_text(id.text());
+    out->set_text(std::string(id.text()));
   }
+  if (id.has_tenant()) out->set_tenant(std::string(id.tenant()));
 }
 
 void FillSessionToken(const SessionToken& token, v1::SessionToken* out) {
@@ -532,11 +551,17 @@ void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out) {
   v1::CollectionConfig* config = out->mutable_config();
   config->set_name(info.config.name);
   config->set_shard_count(info.config.shard_count);
+  config->set_multitenant(info.config.is_multitenant);
   config->set_replication_factor(info.config.replication_factor);
   if (info.config.read_replicas != ReadReplicaConfig())
     *config->mutable_read_replicas() = cluster::ToMessage(info.config.read_replicas);
   out->set_metadata(info.attributes.metadata);
   out->set_strict_mode(rest::StrictModeJson(info.attributes.strict_mode));
+  if (const model::Policies& policies = info.attributes.policies;
+      policies.has_expiry() || policies.has_tenant_limits()) {
+    JsonWriter json(out->mutable_policies());
+    rest::WriteMessage(policies, &json);
+  }
   for (const VectorConfig& vector : info.config.vectors) {
     FillVectorConfig(vector, config->add_vectors());
   }
@@ -581,15 +606,16 @@ v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
   constexpr size_t kPackedOutcomesMax = 16'384;
   absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
   outcomes.reserve(ids.size());
-  for (const PointId& id : result.done) {
-    outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_DONE);
-  }
-  for (const PointId& id : result.not_done) {
-    outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_NOT_DONE);
-  }
-  for (const PointId& id : result.unknown) {
-    outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_UNKNOWN);
-  }
+  const auto add = [&](const std::vector<PointId>& listed, v1::WriteOutcome::PointOutcome outcome) {
+    for (const PointId& id : listed) {
+      outcomes.emplace(id, outcome);
+      // The request may name its tenant only once.
+      if (id.has_tenant()) outcomes.emplace(id.WithoutTenant(), outcome);
+    }
+  };
+  add(result.done, v1::WriteOutcome::POINT_OUTCOME_DONE);
+  add(result.not_done, v1::WriteOutcome::POINT_OUTCOME_NOT_DONE);
+  add(result.unknown, v1::WriteOutcome::POINT_OUTCOME_UNKNOWN);
   v1::WriteOutcome message;
   uint64_t counts[4] = {};
   std::string packed((ids.size() + 3) / 4, '\0');

@@ -28,8 +28,10 @@ std::vector<PointId> IdsOf(const google::protobuf::RepeatedPtrField<v1::Point>& 
 // Parses payload paths. `field` is the name of the protobuf field that holds them, used in errors.
 StatusOr<std::vector<PayloadPath>> ToPaths(
     const google::protobuf::RepeatedPtrField<std::string>& texts, const char* field);
+// Converts the `tenant` of a write, which may be empty.
+StatusOr<Tenants> ToTenants(const std::string& tenant);
 WriteSession ToWriteSession(const v1::WriteSession& session);
-// Sets the consistency and the session token of `options`.
+// Sets the consistency, the session token and the tenants of `options`.
 Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* options);
 StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);

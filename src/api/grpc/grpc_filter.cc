@@ -128,6 +128,7 @@ Status ConvertCondition(const v1::Condition& in, model::Condition* out) {
       VECTRON_ASSIGN_OR_RETURN(const std::vector<PointId> ids, ToPointIds(in.has_id().ids()));
       model::IdList* const list = out->mutable_has_id();
       for (const PointId& id : ids) {
+        if (id.has_tenant()) return InvalidArgument("an id in a filter cannot have a tenant");
         id.is_number() ? list->add_numbers(id.number()) : list->add_texts(std::string(id.text()));
       }
       return OkStatus();

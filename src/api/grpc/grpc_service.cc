@@ -117,8 +117,7 @@ class GrpcService final : public ClientService {
   }
 
   void WriteBatch(WriteBatchCall* call) {
-    StatusOr<std::vector<gateway::WriteRequest>> writes =
-        ToWrites(call->request(), options_.limits);
+    StatusOr<gateway::BatchRequest> writes = ToWrites(call->request(), options_.limits);
     if (!writes.ok()) return FinishWithError(call, writes.status());
     gateway::RunWrites(SessionOf(call), call->request().collection(), *std::move(writes),
                        {.deadline = call->DeadlineFromNow()},
@@ -128,6 +127,7 @@ class GrpcService final : public ClientService {
                                out->add_changed_counts(done.changed_count);
                              if (!result.status.ok())
                                FillError(result.status, out->mutable_error());
+                             out->set_atomic(result.is_atomic);
                              FillSessionToken(result.token, out->mutable_token());
                            }));
   }
@@ -142,7 +142,8 @@ class GrpcService final : public ClientService {
             call, [call](const gateway::MergedAggregationResult& result) {
               for (const auto& [name, count] : result.aggregation.counts) {
                 auto* set = call->response()->add_id_sets();
-                set->set_name(std::get<std::string>(name));
+                set->set_name(std::string(UnqualifiedName(std::get<std::string>(name))));
+                set->set_tenant(std::string(TenantOfName(std::get<std::string>(name))));
                 set->set_count(count);
               }
               FillSessionToken(result.token, call->response()->mutable_token());

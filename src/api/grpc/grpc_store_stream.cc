@@ -134,7 +134,13 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   static StatusOr<UpsertPoints> DecodeMessage(const Batch& batch) {
     VECTRON_RETURN_IF_ERROR(batch.parse_status);
     const gateway::DecodeScope scope(batch.memory.get());
-    return ToUpsertPoints(batch.request);
+    VECTRON_ASSIGN_OR_RETURN(UpsertPoints op, ToUpsertPoints(batch.request));
+    VECTRON_ASSIGN_OR_RETURN(const Tenants tenants, ToTenants(batch.request.tenant()));
+    for (Point& point : op.points) {
+      if (!tenants.empty() && !point.id.has_tenant())
+        point.id = point.id.WithTenant(tenants.front());
+    }
+    return op;
   }
 
   // Each message is authenticated as a separate request, so that credential expiry and rate limits

@@ -10,11 +10,17 @@
 namespace vectron::api {
 namespace {
 
+template <typename Request>
+StatusOr<gateway::WriteRequest> WithTenant(const Request& request, gateway::WriteRequest write) {
+  VECTRON_ASSIGN_OR_RETURN(write.tenants, ToTenants(request.tenant()));
+  return write;
+}
+
 // Returns a write that applies `op` to the request's ids, or to the points that match its filter.
 template <typename Request, typename Op>
 StatusOr<gateway::WriteRequest> WithSelection(const Request& request, Op op) {
   VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(request.ids()));
-  if (!request.has_filter()) return gateway::WriteRequest{std::move(op)};
+  if (!request.has_filter()) return WithTenant(request, {std::move(op)});
   if (!op.ids.empty()) return InvalidArgument("give either ids or a filter, not both");
   if (request.has_session()) {
     return InvalidArgument(
@@ -23,7 +29,7 @@ StatusOr<gateway::WriteRequest> WithSelection(const Request& request, Op op) {
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
   // In the gRPC API, an empty filter matches all points. In a gateway::WriteRequest, an empty
   // filter means "select by id", so an explicit MatchAll is needed instead.
-  return gateway::WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
+  return WithTenant(request, {std::move(op), filter.empty() ? MatchAll() : std::move(filter)});
 }
 
 template <typename Request>
@@ -61,7 +67,7 @@ StatusOr<gateway::WriteRequest> ToOperation(const v1::WriteBatchRequest::Operati
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::StoreVectorRequest& request) {
   VECTRON_ASSIGN_OR_RETURN(UpsertPoints op, ToUpsertPoints(request));
-  return gateway::WriteRequest{std::move(op)};
+  return WithTenant(request, {std::move(op)});
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::DeleteVectorsRequest& request) {
@@ -72,7 +78,7 @@ StatusOr<gateway::WriteRequest> ToWrite(const v1::UpdatePointVectorsRequest& req
   UpdateVectors op;
   VECTRON_ASSIGN_OR_RETURN(op.points, ToPoints(request.points()));
   VECTRON_ASSIGN_OR_RETURN(op.condition, ToFilter(request.condition()));
-  return gateway::WriteRequest{std::move(op)};
+  return WithTenant(request, {std::move(op)});
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::DeletePointVectorsRequest& request) {
@@ -106,11 +112,11 @@ StatusOr<gateway::WriteRequest> ToWrite(const v1::ClearPayloadRequest& request) 
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::ChangeIdSetRequest& request) {
   VECTRON_ASSIGN_OR_RETURN(ChangeIdSet op, ToIdSetChange(request));
-  return gateway::WriteRequest{std::move(op)};
+  return WithTenant(request, {std::move(op)});
 }
 
-StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const v1::WriteBatchRequest& request,
-                                                      const Limits& limits) {
+StatusOr<gateway::BatchRequest> ToWrites(const v1::WriteBatchRequest& request,
+                                         const Limits& limits) {
   const auto count = static_cast<size_t>(request.operations_size());
   if (count == 0 || count > limits.batch_queries_max) {
     return InvalidArgument(fmt::format("the batch has {} operations, it must have 1 to {}", count,
@@ -122,7 +128,8 @@ StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const v1::WriteBatchReques
     if (!write.ok()) return Annotate(write.status(), fmt::format("operations[{}]", writes.size()));
     writes.push_back(*std::move(write));
   }
-  return writes;
+  return gateway::BatchRequest{std::move(writes), request.atomic(),
+                               request.abort_on_failed_condition()};
 }
 
 }  // namespace vectron::api

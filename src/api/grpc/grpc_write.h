@@ -20,7 +20,7 @@ StatusOr<gateway::WriteRequest> ToWrite(const v1::DeletePayloadKeysRequest& requ
 StatusOr<gateway::WriteRequest> ToWrite(const v1::ClearPayloadRequest& request);
 StatusOr<gateway::WriteRequest> ToWrite(const v1::ChangeIdSetRequest& request);
 
-StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const v1::WriteBatchRequest& request,
-                                                      const Limits& limits);
+StatusOr<gateway::BatchRequest> ToWrites(const v1::WriteBatchRequest& request,
+                                         const Limits& limits);
 
 }  // namespace vectron::api

@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/qdrant_grpc/results.h"
 #include "api/qdrant_grpc/rpc.h"
 #include "api/qdrant_grpc/settings.h"
 #include "api/rest/qdrant_json/cluster_json.h"
@@ -22,7 +23,7 @@ using gateway::RequestOptions;
 template <typename Request>
 using ChangeRpc = Rpc<Request, pb::CollectionOperationResponse>;
 
-constexpr auto kSetResultTrue = [](const auto& /*result*/, pb::CollectionOperationResponse* out) {
+constexpr auto kSetResultTrue = [](const auto& /*result*/, auto* out) {
   out->set_result(true);
   return OkStatus();
 };
@@ -106,6 +107,42 @@ Status GetClusterInfo(Rpc<pb::CollectionClusterInfoRequest, pb::CollectionCluste
   return OkStatus();
 }
 
+Status CreateShardKey(Rpc<pb::CreateShardKeyRequest, pb::CreateShardKeyResponse> rpc,
+                      const RequestOptions& options) {
+  const pb::CreateShardKey& request = rpc.request().request();
+  VECTRON_RETURN_IF_ERROR(ToTenant(request.shard_key()).status());
+  if (!request.placement().empty())
+    return MakeError(Reason::kUnsupported, "placing a tenant on chosen nodes is not supported");
+  gateway::CreateShardKey(rpc.session(), rpc.request().collection_name(),
+                          request.replication_factor(), options.deadline,
+                          rpc.Respond<bool>(kSetResultTrue));
+  return OkStatus();
+}
+
+Status DeleteShardKey(Rpc<pb::DeleteShardKeyRequest, pb::DeleteShardKeyResponse> rpc,
+                      const RequestOptions& options) {
+  VECTRON_ASSIGN_OR_RETURN(std::string tenant, ToTenant(rpc.request().request().shard_key()));
+  const auto fill = [](const gateway::MergedWriteResult& result, pb::DeleteShardKeyResponse* out) {
+    out->set_result(true);
+    return result.status;
+  };
+  rpc.session()->Write(rpc.request().collection_name(), DeleteTenant{std::move(tenant)}, options,
+                       rpc.Respond<gateway::MergedWriteResult>(fill));
+  return OkStatus();
+}
+
+Status ListShardKeys(Rpc<pb::ListShardKeysRequest, pb::ListShardKeysResponse> rpc,
+                     const RequestOptions& options) {
+  const auto fill = [](const Tenants& tenants, pb::ListShardKeysResponse* out) {
+    for (const std::string& tenant : tenants)
+      FillShardKey(tenant, out->add_shard_keys()->mutable_key());
+    return OkStatus();
+  };
+  gateway::ListShardKeys(rpc.session(), rpc.request().collection_name(), options.deadline,
+                         rpc.Respond<Tenants>(fill));
+  return OkStatus();
+}
+
 StatusOr<cluster::AliasChange> ToAliasChange(const pb::AliasOperations& action) {
   cluster::AliasChange change;
   // An AliasChange in which both `collection` and `rename_from` are empty deletes the alias. Reject
@@ -168,6 +205,9 @@ void AddCollectionMethods(QdrantService* service) {
   service->Add("List", ListCollections);
   service->Add("CollectionExists", CollectionExists);
   service->Add("CollectionClusterInfo", GetClusterInfo);
+  service->Add("CreateShardKey", CreateShardKey);
+  service->Add("DeleteShardKey", DeleteShardKey);
+  service->Add("ListShardKeys", ListShardKeys);
   service->Add("UpdateAliases", UpdateAliases);
   service->Add("ListAliases", ListAliases<pb::ListAliasesRequest>);
   service->Add("ListCollectionAliases", ListAliases<pb::ListCollectionAliasesRequest>);

@@ -10,6 +10,7 @@
 
 #include "api/rest/qdrant_json/vector_json.h"
 #include "gateway/decode_budget.h"
+#include "gateway/tenancy.h"
 #include "model/payload/datetime.h"
 
 namespace vectron::api::qdrant_grpc {
@@ -89,6 +90,23 @@ StatusOr<std::vector<PointId>> ToPointIds(const Repeated<pb::PointId>& ids) {
     VECTRON_ASSIGN_OR_RETURN(out.emplace_back(), ToPointId(id));
   }
   return out;
+}
+
+StatusOr<std::string> ToTenant(const pb::ShardKey& key) {
+  if (key.has_number()) return std::to_string(key.number());
+  VECTRON_RETURN_IF_ERROR(ValidateTenant(key.keyword()));
+  return key.keyword();
+}
+
+StatusOr<Tenants> ToTenants(const pb::ShardKeySelector& selector) {
+  if (selector.shard_keys().empty()) return InvalidArgument("expected at least one shard key");
+  Tenants tenants;
+  for (const pb::ShardKey& key : selector.shard_keys()) {
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(std::string)));
+    VECTRON_ASSIGN_OR_RETURN(tenants.emplace_back(), ToTenant(key));
+  }
+  VECTRON_RETURN_IF_ERROR(gateway::NormalizeTenants(&tenants));
+  return tenants;
 }
 
 Status ConvertToUint32(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out) {

@@ -44,16 +44,16 @@ Status ConvertSelectors(const Message& in, Parsed* out) {
   return ConvertSelector(in.with_vectors(), &out->vectors);
 }
 
-// Returns UNSUPPORTED if `message` has a shard_key_selector field that selects anything.
+StatusOr<std::string> ToTenant(const pb::ShardKey& key);
+StatusOr<Tenants> ToTenants(const pb::ShardKeySelector& selector);
+
+// Returns the tenants in the shard_key_selector of `message`, if it has one.
 template <typename Message>
-Status CheckNoShardKey(const Message& message) {
+StatusOr<Tenants> TenantsIn(const Message& message) {
   if constexpr (requires { message.shard_key_selector(); }) {
-    const pb::ShardKeySelector& selector = message.shard_key_selector();
-    if (selector.shard_keys_size() > 0 || selector.has_fallback()) {
-      return MakeError(Reason::kUnsupported, "shard keys are not supported");
-    }
+    if (message.has_shard_key_selector()) return ToTenants(message.shard_key_selector());
   }
-  return OkStatus();
+  return Tenants();
 }
 
 // The ToVector overloads leave NamedVector::name empty and sort a sparse vector's elements by

@@ -53,7 +53,7 @@ Status UpdateBatch(Rpc<pb::UpdateBatchPoints, pb::UpdateBatchResponse> rpc,
     }
     return result.status;
   };
-  gateway::RunWrites(rpc.session(), rpc.request().collection_name(), std::move(writes), options,
+  gateway::RunWrites(rpc.session(), rpc.request().collection_name(), {std::move(writes)}, options,
                      rpc.Respond<gateway::BatchResult>(fill));
   return OkStatus();
 }
@@ -174,14 +174,16 @@ Status Scroll(Rpc<pb::ScrollPoints, pb::ScrollResponse> rpc, const RequestOption
   if (request.has_limit()) {
     VECTRON_RETURN_IF_ERROR(ConvertToUint32("limit", request.limit(), 1, &read.query.limit));
   }
-  if (request.has_offset()) {
+  read.query.from = rest::DecodeCursor(request.offset().uuid());
+  if (request.has_offset() && !read.query.from.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(read.query.from, ToPointId(request.offset()));
   }
   if (request.has_order_by()) {
     VECTRON_ASSIGN_OR_RETURN(read.query.order_by, ToOrderBy(request.order_by()));
   }
   const auto fill = [read](const gateway::RecordsResult& result, pb::ScrollResponse* out) {
-    if (result.next.has_value()) FillPointId(*result.next, out->mutable_next_page_offset());
+    if (result.next.has_value())
+      FillPointId(rest::EncodeCursor(*result.next), out->mutable_next_page_offset());
     return FillRecords(result, read.payload, read.vectors, out->mutable_result());
   };
   rpc.session()->Scroll(request.collection_name(), read.query,

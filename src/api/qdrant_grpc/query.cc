@@ -192,9 +192,9 @@ Status ConvertParams(const pb::SearchParams& in, QueryTree* tree) {
 }
 
 Status ConvertLookup(const pb::LookupLocation& in, QueryTree* tree) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
+  VECTRON_ASSIGN_OR_RETURN(Tenants tenants, TenantsIn(in));
   if (in.collection_name().empty()) return InvalidArgument("lookup_from has no collection_name");
-  tree->lookup_from = {in.collection_name(), in.vector_name()};
+  tree->lookup_from = {in.collection_name(), in.vector_name(), std::move(tenants)};
   rest::SetDefaultLookupVectorField(tree);
   return OkStatus();
 }
@@ -210,7 +210,7 @@ bool HasLimit(const Message& in) {
 // Converts the fields that query messages have in common, skipping those that `Message` lacks.
 template <typename Message>
 Status ConvertCommonFields(const Message& in, QueryTree* tree) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
+  VECTRON_ASSIGN_OR_RETURN(tree->tenants, TenantsIn(in));
   VECTRON_ASSIGN_OR_RETURN(tree->filter, ToFilter(in.filter()));
   VECTRON_RETURN_IF_ERROR(ConvertParams(in.params(), tree));
   tree->has_default_limit = !HasLimit(in);

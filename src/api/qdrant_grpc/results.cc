@@ -1,14 +1,11 @@
 #include "api/qdrant_grpc/results.h"
 
-#include <absl/container/flat_hash_map.h>
-
 #include <algorithm>
 #include <optional>
 #include <string>
 #include <variant>
 
 #include "base/budget.h"
-#include "gateway/query/groups.h"
 
 namespace vectron::api::qdrant_grpc {
 namespace {
@@ -60,6 +57,7 @@ class RecordConverter {
   Status Fill(const Record& record, Message* out) const {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
     FillPointId(record.id, out->mutable_id());
+    if (record.id.has_tenant()) FillShardKey(record.id.tenant(), out->mutable_shard_key());
     if (vectors_.enabled) {
       VECTRON_RETURN_IF_ERROR(ChargeMultivectors(record));
       FillVectors(record.vectors, vectors_, out->mutable_vectors());
@@ -144,7 +142,12 @@ void FillFacetValue(const AggregationValue& value, pb::FacetValue* out) {
 }  // namespace
 
 void FillPointId(const PointId& id, pb::PointId* out) {
-  id.is_number() ? out->set_num(id.number()) : out->set_uuid(id.text());
+  id.is_number() ? out->set_num(id.number()) : out->set_uuid(std::string(id.text()));
+}
+
+void FillShardKey(std::string_view tenant, pb::ShardKey* out) {
+  const std::optional<uint64_t> number = rest::TenantNumberOf(tenant);
+  number.has_value() ? out->set_number(*number) : out->set_keyword(std::string(tenant));
 }
 
 void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out) {
@@ -183,19 +186,16 @@ void FillQueryError(const gateway::QueryError& error, pb::QueryBatchError* out) 
 
 Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroupQuery& request,
                   pb::GroupsResult* out) {
-  absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : result.lookup_result.records) records.emplace(record.id, &record);
   const RecordConverter converter(request.payload, request.vectors, result.groups_result.memory);
   for (const gateway::GroupsResult::Group& group : result.groups_result.groups) {
     pb::PointGroup* const message = out->add_groups();
     FillGroupId(group.value, message->mutable_id());
     VECTRON_RETURN_IF_ERROR(converter.FillAll(group.hits, message->mutable_hits()));
-    const std::optional<PointId> id = gateway::PointIdOf(group.value);
-    const auto found = id.has_value() ? records.find(*id) : records.end();
-    if (found == records.end()) continue;
+    const Record* const found = result.LookupOf(static_cast<size_t>(out->groups_size()) - 1);
+    if (found == nullptr) continue;
     const RecordConverter lookup(request.lookup->payload, request.lookup->vectors,
                                  result.lookup_result.memory);
-    VECTRON_RETURN_IF_ERROR(lookup.Fill(*found->second, message->mutable_lookup()));
+    VECTRON_RETURN_IF_ERROR(lookup.Fill(*found, message->mutable_lookup()));
   }
   return OkStatus();
 }

@@ -13,6 +13,7 @@
 namespace vectron::api::qdrant_grpc {
 
 void FillPointId(const PointId& id, pb::PointId* out);
+void FillShardKey(std::string_view tenant, pb::ShardKey* out);
 // Sets the operation id and the status `Completed`.
 void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out);
 

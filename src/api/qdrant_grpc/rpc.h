@@ -60,7 +60,7 @@ class Rpc {
         options.deadline = std::min(options.deadline, client_deadline);
       }
     }
-    VECTRON_RETURN_IF_ERROR(CheckNoShardKey(fields));
+    VECTRON_ASSIGN_OR_RETURN(options.tenants, TenantsIn(fields));
     return options;
   }
 

@@ -46,34 +46,35 @@ Status ConvertPoint(const Message& in, Point* out) {
 // `Op` is UpsertPoints or UpdateVectors.
 template <typename Op, typename Message>
 StatusOr<WriteRequest> ToWriteWithPoints(Op op, const Message& in) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   for (int i = 0; i < in.points_size(); ++i) {
     const Status status = ConvertPoint(in.points(i), &op.points.emplace_back());
     if (!status.ok()) return Annotate(status, fmt::format("points[{}]", i));
   }
   VECTRON_ASSIGN_OR_RETURN(op.condition, ToFilter(in.update_filter()));
-  return WriteRequest{std::move(op)};
+  VECTRON_ASSIGN_OR_RETURN(Tenants tenants, TenantsIn(in));
+  return WriteRequest{std::move(op), {}, std::move(tenants)};
 }
 
 // Returns a request that applies `op` to the points that `selector` selects, by id or by filter.
-template <typename Op>
-StatusOr<WriteRequest> WithSelection(Op op, const pb::PointsSelector& selector) {
+template <typename Op, typename Message>
+StatusOr<WriteRequest> WithSelection(Op op, const Message& in, const pb::PointsSelector& selector) {
+  VECTRON_ASSIGN_OR_RETURN(Tenants tenants, TenantsIn(in));
   if (selector.has_points()) {
     VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(selector.points().ids()));
-    return WriteRequest{std::move(op)};
+    return WriteRequest{std::move(op), {}, std::move(tenants)};
   }
   if (!selector.has_filter()) return InvalidArgument("either 'points' or 'filter' is required");
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(selector.filter()));
   // A client's empty filter matches all points, but in a WriteRequest an empty filter means "select
   // by id". Therefore replace an empty filter with MatchAll.
-  return WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
+  return WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter),
+                      std::move(tenants)};
 }
 
 // `Op` is DeletePoints or ClearPayload.
 template <typename Op, typename Message>
 StatusOr<WriteRequest> ToDeleteOrClear(const Message& in) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
-  return WithSelection(Op{}, in.points());
+  return WithSelection(Op{}, in, in.points());
 }
 
 template <typename Message>
@@ -88,42 +89,38 @@ StatusOr<WriteRequest> ToUpsert(const Message& in) {
 
 template <typename Message>
 StatusOr<WriteRequest> ToDeleteVectors(const Message& in) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   const Repeated<std::string>& names = in.vectors().names();
   if (names.empty() || static_cast<size_t>(names.size()) > kVectorFieldsMax) {
     return InvalidArgument(fmt::format("'vectors' must have from 1 to {} names", kVectorFieldsMax));
   }
-  return WithSelection(DeleteVectors{.names = std::vector(names.begin(), names.end())},
+  return WithSelection(DeleteVectors{.names = std::vector(names.begin(), names.end())}, in,
                        in.points_selector());
 }
 
 template <typename Message>
 StatusOr<WriteRequest> ToSetPayload(const Message& in) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   SetPayload op;
   VECTRON_ASSIGN_OR_RETURN(op.payload, ToJsonObject(in.payload()));
   if (in.has_key()) {
     VECTRON_ASSIGN_OR_RETURN(op.at, ToPath("key", in.key()));
   }
-  return WithSelection(std::move(op), in.points_selector());
+  return WithSelection(std::move(op), in, in.points_selector());
 }
 
 template <typename Message>
 StatusOr<WriteRequest> ToOverwritePayload(const Message& in) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   if (in.has_key()) return MakeError(Reason::kUnsupported, rest::kKeyInOverwriteMessage);
   OverwritePayload op;
   VECTRON_ASSIGN_OR_RETURN(op.payload, ToJsonObject(in.payload()));
-  return WithSelection(std::move(op), in.points_selector());
+  return WithSelection(std::move(op), in, in.points_selector());
 }
 
 template <typename Message>
 StatusOr<WriteRequest> ToDeletePayload(const Message& in) {
-  VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   DeletePayloadKeys op;
   VECTRON_ASSIGN_OR_RETURN(op.paths, ToPaths(in.keys()));
   rest::MoveTopLevelPathsToKeys(&op);
-  return WithSelection(std::move(op), in.points_selector());
+  return WithSelection(std::move(op), in, in.points_selector());
 }
 
 StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
@@ -134,7 +131,7 @@ StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
     case Operation::kDeletePoints:
       return ToDeleteOrClear<DeletePoints>(in.delete_points());
     case Operation::kDeleteDeprecated:
-      return WithSelection(DeletePoints{}, in.delete_deprecated());
+      return WithSelection(DeletePoints{}, in, in.delete_deprecated());
     case Operation::kUpdateVectors:
       return ToWriteWithPoints(UpdateVectors{}, in.update_vectors());
     case Operation::kDeleteVectors:
@@ -148,7 +145,7 @@ StatusOr<WriteRequest> ToOperation(const pb::PointsUpdateOperation& in) {
     case Operation::kClearPayload:
       return ToDeleteOrClear<ClearPayload>(in.clear_payload());
     case Operation::kClearPayloadDeprecated:
-      return WithSelection(ClearPayload{}, in.clear_payload_deprecated());
+      return WithSelection(ClearPayload{}, in, in.clear_payload_deprecated());
     case Operation::OPERATION_NOT_SET:
       break;
   }

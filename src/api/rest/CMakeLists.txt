@@ -32,6 +32,7 @@ vectron_library(vectron_api_rest
     qdrant_json/query_vector.cc
     qdrant_json/settings_json.cc
     qdrant_json/status_json.cc
+    qdrant_json/tenant_json.cc
     qdrant_json/vector_json.cc
     qdrant_json/write_json.cc
     group_routes.cc
@@ -52,6 +53,7 @@ vectron_library(vectron_api_rest
     router.cc
     service_routes.cc
     snapshot_routes.cc
+    tenant_routes.cc
     write_result.cc
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"

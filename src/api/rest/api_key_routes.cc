@@ -1,4 +1,3 @@
-#include <charconv>
 #include <cstdint>
 #include <limits>
 #include <optional>
@@ -39,22 +38,6 @@ Status ReadCollectionPermissions(JsonReader* json, Permissions* permissions) {
   });
 }
 
-Status ReadTenantBinding(JsonReader* json, TenantBinding* tenant) {
-  return json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "field") return json->ReadString(&tenant->field);
-    if (key != "value") return json->UnknownField(key);
-    if (json->Peek() == JsonReader::Kind::kString) {
-      return json->ReadString(&tenant->value.emplace<std::string>());
-    }
-    std::string_view text;
-    VECTRON_RETURN_IF_ERROR(json->ReadRaw(&text));
-    const char* const end = text.data() + text.size();
-    const auto [rest, error] = std::from_chars(text.data(), end, tenant->value.emplace<int64_t>());
-    if (error == std::errc() && rest == end) return OkStatus();
-    return json->Error("expected a string or a 64-bit integer");
-  });
-}
-
 StatusOr<gateway::ApiKeyRequest> ParseApiKeyRequest(std::string name, std::string_view body) {
   constexpr uint32_t kMax = std::numeric_limits<uint32_t>::max();
   gateway::ApiKeyRequest request{std::move(name)};
@@ -63,7 +46,7 @@ StatusOr<gateway::ApiKeyRequest> ParseApiKeyRequest(std::string name, std::strin
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
         if (key == "global") return ReadAccessLevel(json, &permissions.global);
         if (key == "collections") return ReadCollectionPermissions(json, &permissions);
-        if (key == "tenant") return ReadTenantBinding(json, &permissions.tenant.emplace());
+        if (key == "tenant") return ReadTenant(json, &permissions.tenant.emplace());
         if (key == "expires_in_seconds")
           return ReadUint32(json, 1, kMax, &request.expires_in_seconds);
         if (key != "requests_per_minute_max") return json->UnknownField(key);
@@ -79,11 +62,7 @@ void WriteApiKey(const ApiKey& key, JsonWriter* json) {
     json->Key(collection).Value(AccessName(access));
   }
   json->End('}');
-  if (const std::optional<TenantBinding>& tenant = key.permissions.tenant) {
-    json->Key("tenant").Begin('{').Key("field").Value(tenant->field).Key("value");
-    std::visit([json](const auto& value) { json->Value(value); }, tenant->value);
-    json->End('}');
-  }
+  if (key.permissions.tenant.has_value()) json->Key("tenant").Value(*key.permissions.tenant);
   json->Key("created_at_ms").Value(key.created_at_ms);
   if (key.expires_at_ms != 0) json->Key("expires_at_ms").Value(key.expires_at_ms);
   if (key.requests_per_minute_max != 0) {

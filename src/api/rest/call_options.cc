@@ -20,6 +20,9 @@ std::optional<QueryParam> ParamFromName(std::string_view name) {
   if (name == "wait") return QueryParam::kWait;
   if (name == "force") return QueryParam::kForce;
   if (name == "ordering") return QueryParam::kOrdering;
+  if (name == "shard_key") return QueryParam::kShardKey;
+  if (name == "offset") return QueryParam::kOffset;
+  if (name == "limit") return QueryParam::kLimit;
   return std::nullopt;
 }
 
@@ -88,6 +91,12 @@ Status ApplyQueryParam(QueryParam param, const std::string& name, const std::str
       // Only validated here. Routes that use these flags read them with IsQueryParamTrue. A write
       // is always committed by a majority and applied before the response, regardless of `wait`.
       return ParseBool(name, value).status();
+    case QueryParam::kShardKey:
+      options->tenants = {value};
+      return ValidateTenant(value);
+    case QueryParam::kOffset:
+    case QueryParam::kLimit:
+      return OkStatus();
     case QueryParam::kOrdering:
       // Ignored: writes to a point are always totally ordered.
       if (value == "weak" || value == "medium" || value == "strong") return OkStatus();
@@ -141,6 +150,20 @@ Deadline DeadlineOf(const Call& call, Duration default_timeout) {
         .IgnoreError();
   }
   return options.deadline;
+}
+
+StatusOr<TenantAggregation> ParseTenantPage(const Call& call) {
+  constexpr uint32_t kLimitMax = 10'000;
+  TenantAggregation page;
+  for (const auto& [name, value] : call.query()) {
+    if (name == "offset") page.from = value;
+    if (name != "limit") continue;
+    const uint64_t limit = ParseUint(value).value_or(0);
+    if (limit == 0 || limit > kLimitMax)
+      return InvalidParamError(name, value, fmt::format("from 1 to {}", kLimitMax));
+    page.limit = static_cast<uint32_t>(limit);
+  }
+  return page;
 }
 
 bool IsQueryParamTrue(const Call& call, std::string_view name) {

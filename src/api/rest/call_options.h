@@ -12,7 +12,17 @@
 
 namespace vectron::api::rest {
 
-enum class QueryParam { kTimeout, kConsistency, kAllowPartial, kWait, kOrdering, kForce };
+enum class QueryParam {
+  kTimeout,
+  kConsistency,
+  kAllowPartial,
+  kWait,
+  kOrdering,
+  kForce,
+  kShardKey,
+  kOffset,
+  kLimit
+};
 
 inline constexpr std::initializer_list<QueryParam> kReadParams = {QueryParam::kTimeout,
                                                                   QueryParam::kConsistency};
@@ -20,6 +30,11 @@ inline constexpr std::initializer_list<QueryParam> kSearchParams = {
     QueryParam::kTimeout, QueryParam::kConsistency, QueryParam::kAllowPartial};
 inline constexpr std::initializer_list<QueryParam> kWriteParams = {
     QueryParam::kTimeout, QueryParam::kWait, QueryParam::kOrdering};
+// For the routes that take the tenant from the URL.
+inline constexpr std::initializer_list<QueryParam> kKeyedReadParams = {
+    QueryParam::kTimeout, QueryParam::kConsistency, QueryParam::kShardKey};
+inline constexpr std::initializer_list<QueryParam> kKeyedWriteParams = {
+    QueryParam::kTimeout, QueryParam::kWait, QueryParam::kOrdering, QueryParam::kShardKey};
 inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::kTimeout};
 
 // Parses the URL's query parameters. Returns INVALID_ARGUMENT if a parameter is not in `allowed`,
@@ -32,6 +47,9 @@ void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions
 // Returns the call's deadline without parsing the other options. Ignores an invalid timeout
 // parameter, which ParseCallOptions reports.
 Deadline DeadlineOf(const Call& call, Duration default_timeout);
+
+// Returns the `offset` and the `limit` of a list of tenants, which ParseCallOptions does not read.
+StatusOr<TenantAggregation> ParseTenantPage(const Call& call);
 
 // Returns true if the query string contains `name`=true.
 bool IsQueryParamTrue(const Call& call, std::string_view name);

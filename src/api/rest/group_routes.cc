@@ -1,4 +1,3 @@
-#include <absl/container/flat_hash_map.h>
 
 #include <optional>
 #include <string>
@@ -12,7 +11,6 @@
 #include "api/rest/write_result.h"
 #include "gateway/merge.h"
 #include "gateway/query/group_lookup.h"
-#include "gateway/query/groups.h"
 #include "model/payload/json_writer.h"
 
 // Routes for queries whose hits are grouped by a payload field.
@@ -22,15 +20,14 @@ namespace {
 
 void SendGroups(const CallPtr& call, const ParsedGroupQuery& request,
                 const gateway::GroupsWithLookup& response) {
-  absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : response.lookup_result.records) records.emplace(record.id, &record);
   SessionToken session = response.groups_result.token;
   gateway::MergeSessionToken(response.lookup_result.token, &session);
   AddSessionHeader(call, session);
   std::string out;
   JsonWriter json(&out);
   json.Begin('{').Key("groups").Begin('[');
-  for (const gateway::GroupsResult::Group& group : response.groups_result.groups) {
+  for (size_t i = 0; i < response.groups_result.groups.size(); ++i) {
+    const gateway::GroupsResult::Group& group = response.groups_result.groups[i];
     json.Begin('{').Key("id");
     std::visit([&](const auto& value) { json.Value(value); }, group.value);
     json.Key("hits").Begin('[');
@@ -39,13 +36,10 @@ void SendGroups(const CallPtr& call, const ParsedGroupQuery& request,
       if (!status.ok()) return call->SendError(status);
     }
     json.End(']');
-    const std::optional<PointId> id =
-        request.lookup ? gateway::PointIdOf(group.value) : std::nullopt;
-    const auto found = id.has_value() ? records.find(*id) : records.end();
-    if (found != records.end()) {
+    if (const Record* const found = response.LookupOf(i)) {
       json.Key("lookup");
       const Status status =
-          WriteRecord(*found->second, request.lookup->payload, request.lookup->vectors, &json);
+          WriteRecord(*found, request.lookup->payload, request.lookup->vectors, &json);
       if (!status.ok()) return call->SendError(status);
     }
     json.End('}');

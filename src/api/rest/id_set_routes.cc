@@ -3,6 +3,7 @@
 
 #include "api/rest/call_options.h"
 #include "api/rest/qdrant_json/id_set_json.h"
+#include "api/rest/qdrant_json/tenant_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_result.h"
 #include "model/payload/json_writer.h"
@@ -16,7 +17,7 @@ namespace {
 void HandleIdSetChange(const RestContext& context, const CallPtr& call,
                        StatusOr<ChangeIdSet> change) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
-                         ParseCallOptions(*call, kWriteParams, context.default_timeout));
+                         ParseCallOptions(*call, kKeyedWriteParams, context.default_timeout));
   if (!change.ok()) return call->SendError(change.status());
   const bool is_delete = change->kind == ChangeIdSet::Kind::kDelete;
   call->session()->Write(call->param(0), *std::move(change), std::move(options),
@@ -57,13 +58,15 @@ void HandleIdSetDelete(const RestContext& context, const CallPtr& call) {
 }
 
 void WriteIdSet(const std::pair<AggregationValue, uint64_t>& set, JsonWriter* json) {
-  json->Begin('{').Key("name").Value(std::get<std::string>(set.first));
+  const std::string& name = std::get<std::string>(set.first);
+  json->Begin('{').Key("name").Value(UnqualifiedName(name));
+  if (!TenantOfName(name).empty()) WriteTenant(TenantOfName(name), &json->Key("shard_key"));
   json->Key("count").Value(set.second).End('}');
 }
 
 void HandleIdSetGet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
-                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+                         ParseCallOptions(*call, kKeyedReadParams, context.default_timeout));
   // Validate the name here, because IdSetAggregation treats an empty name as "all sets".
   const Status name_status = ValidateIdSetName(call->param(1));
   if (!name_status.ok()) return call->SendError(name_status);
@@ -80,7 +83,7 @@ void HandleIdSetGet(const RestContext& context, const CallPtr& call) {
 
 void HandleIdSetList(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
-                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+                         ParseCallOptions(*call, kKeyedReadParams, context.default_timeout));
   call->session()->Aggregate(call->param(0), {IdSetAggregation{}}, std::move(options),
                              OnSuccess<gateway::MergedAggregationResult>(
                                  call, [call](const gateway::MergedAggregationResult& result) {
@@ -97,7 +100,7 @@ void HandleIdSetList(const RestContext& context, const CallPtr& call) {
 
 void HandleIdSetScroll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
-                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+                         ParseCallOptions(*call, kKeyedReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ScrollQuery query,
                          ParseIdSetScroll(call->param(1), call->request().body));
   call->session()->Scroll(

@@ -67,7 +67,7 @@ void RunMatrixQuery(const RestContext& context, const CallPtr& call, MatrixWrite
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const gateway::MatrixQuery request,
-                         ParseMatrix(call->request().body));
+                         ParseMatrix(call->request().body, &options.tenants));
   call->session()->QueryMatrix(
       call->param(0), request, std::move(options),
       OnSuccess<gateway::DistanceMatrixResult>(

@@ -83,8 +83,9 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
     if (schema == "UpdateOperations") return text(ParseWriteBatch(body, limits));
     if (schema == "PointRequest") return text(ParseRetrieve(body));
     if (schema == "ScrollRequest") return text(ParseScroll(body));
-    if (schema == "CountRequest") return text(ParseCount(body));
-    if (schema == "FacetRequest") return text(ParseFacet(body));
+    Tenants tenants;
+    if (schema == "CountRequest") return text(ParseCount(body, &tenants));
+    if (schema == "FacetRequest") return text(ParseFacet(body, &tenants));
     if (schema == "OrderBy") return text(ParseScroll(R"({"order_by":)" + body + "}"));
     if (schema == "QueryRequest") return text(ParseQuery(body));
     if (schema == "SearchRequest") return text(ParseSearch(body));
@@ -92,7 +93,7 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
     if (schema == "DiscoverRequest") return text(ParseDiscover(body));
     if (schema == "QueryGroupsRequest") return text(ParseQueryGroups(body));
     if (schema == "SearchGroupsRequest") return text(ParseSearchGroups(body));
-    if (schema == "MatrixRequest") return text(ParseMatrix(body));
+    if (schema == "MatrixRequest") return text(ParseMatrix(body, &tenants));
     if (schema == "QueryKind") return text(ParseQuery(R"({"query":)" + body + "}"));
     if (schema == "Prefetch") return text(ParseQuery(R"({"prefetch":)" + body + "}"));
     if (schema == "SearchParams") {

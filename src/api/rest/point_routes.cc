@@ -33,6 +33,7 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request, ParseRetrieve(call->request().body));
+  options.tenants = std::move(request.tenants);
   if (request.ids.empty()) return SendEmptyListIfCollectionExists(call, options.deadline);
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Get(
@@ -46,7 +47,7 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
 
 void GetPoint(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
-                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+                         ParseCallOptions(*call, kKeyedReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const std::vector<PointId> ids, ParsePathId(call->param(1)));
   const Select select = MakeSelect(PayloadSelector::All(), VectorSelector::All());
   // The records are in the order of `ids`, so the first one has the preferred id.
@@ -74,7 +75,7 @@ void SendScrollPage(const CallPtr& call, const gateway::RecordsResult& result,
     if (!status.ok()) return call->SendError(status);
   }
   json.End(']').Key("next_page_offset");
-  result.next.has_value() ? json.Value(*result.next) : json.Null();
+  result.next.has_value() ? json.Value(EncodeCursor(*result.next)) : json.Null();
   json.End('}');
   call->SendOk(std::move(out));
 }
@@ -83,6 +84,7 @@ void Scroll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ScrollRequestBody request, ParseScroll(call->request().body));
+  options.tenants = std::move(request.tenants);
   const ScrollQuery query = request.query;
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Scroll(
@@ -96,7 +98,8 @@ void Scroll(const RestContext& context, const CallPtr& call) {
 void Count(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, FilterRef filter, ParseCount(call->request().body));
+  VECTRON_ASSIGN_OR_SEND(call, FilterRef filter,
+                         ParseCount(call->request().body, &options.tenants));
   call->session()->Count(
       call->param(0), std::move(filter), std::move(options),
       OnSuccess<gateway::CountResult>(call, [call](const gateway::CountResult& result) {
@@ -108,7 +111,8 @@ void Count(const RestContext& context, const CallPtr& call) {
 void Facet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query, ParseFacet(call->request().body));
+  VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query,
+                         ParseFacet(call->request().body, &options.tenants));
   call->session()->Aggregate(
       call->param(0), std::move(query), std::move(options),
       OnSuccess<gateway::MergedAggregationResult>(

@@ -67,6 +67,7 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
   AddWriteRoutes(context_, &router_);
   AddQueryRoutes(context_, &router_);
   AddIdSetRoutes(context_, &router_);
+  AddTenantRoutes(context_, &router_);
   AddGroupedQueryRoutes(context_, &router_);
   AddMatrixRoutes(context_, &router_);
   AddBackupRoutes(context_, &router_);

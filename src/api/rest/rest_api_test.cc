@@ -55,8 +55,8 @@ TEST_F(RestApiTest, RejectsUnknownPathsAndMethods) {
   EXPECT_EQ(options.status, 204);
   EXPECT_THAT(options.Header("Allow"), HasSubstr("POST, PUT"));
   EXPECT_EQ(Do("HEAD", "/collections").status, 200);
-  EXPECT_EQ(Error("POST", "/collections/c/shards/delete", "{}"),
-            "400 POST /collections/{collection_name}/shards/delete is not supported");
+  EXPECT_EQ(Error("POST", "/collections/c/cluster", "{}"),
+            "400 POST /collections/{collection_name}/cluster is not supported");
   EXPECT_EQ(Error("POST", "/collections/c/facet", "{}"), "400 'key' is missing");
 }
 
@@ -198,7 +198,7 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
               HasSubstr("the 'comparator' is missing"));
   EXPECT_THAT(create(valid_vectors, R"(,"sparse_vectors":{"s":{"modifier":"tf"}})"),
               HasSubstr("sparse_vectors.s.modifier: expected idf or none"));
-  EXPECT_THAT(create(valid_vectors, R"(,"sharding_method":"custom")"),
+  EXPECT_THAT(create(valid_vectors, R"(,"sharding_method":"manual")"),
               HasSubstr("sharding_method:"));
   EXPECT_THAT(create(valid_vectors, R"(,"quantization_config":{"product":{}})"),
               HasSubstr("'compression' is missing"));

@@ -79,8 +79,6 @@ void AddUnsupportedRoutes(Router* router) {
       {"GET", "/quotas"},
       {"PUT", "/quotas"},
       {"DELETE", "/cluster/peer/{peer_id}"},
-      {"PUT", "/collections/{collection_name}/shards"},
-      {"POST", "/collections/{collection_name}/shards/delete"},
   };
   for (const auto& [method, pattern] : kRoutes) router->AddUnsupported(method, pattern);
 }

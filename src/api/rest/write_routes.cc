@@ -22,26 +22,27 @@ void HandleWrite(const RestContext& context, WriteParser read, const CallPtr& ca
       }));
 }
 
+void SendBatchResult(const CallPtr& call, const gateway::BatchResult& result) {
+  AddSessionHeader(call, result.token);
+  if (!result.status.ok()) return call->SendError(result.status);
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('[');
+  for (const gateway::MergedWriteResult& done : result.done)
+    AppendCompletedWriteResult(done, &json);
+  json.End(']');
+  call->SendOk(std::move(out), result.is_atomic ? R"("atomic":true)" : R"("atomic":false)");
+}
+
 void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, std::vector<gateway::WriteRequest> requests,
+  VECTRON_ASSIGN_OR_SEND(call, gateway::BatchRequest request,
                          ParseWriteBatch(call->request().body, context.limits));
   gateway::RunWrites(
-      call->session(), call->param(0), std::move(requests), std::move(options),
-      OnSuccess<gateway::BatchResult>(call,
-                                      [call](const gateway::BatchResult& result) {
-                                        AddSessionHeader(call, result.token);
-                                        if (!result.status.ok())
-                                          return call->SendError(result.status);
-                                        std::string out;
-                                        JsonWriter json(&out);
-                                        json.Begin('[');
-                                        for (const gateway::MergedWriteResult& done : result.done)
-                                          AppendCompletedWriteResult(done, &json);
-                                        json.End(']');
-                                        call->SendOk(std::move(out));
-                                      }),
+      call->session(), call->param(0), std::move(request), std::move(options),
+      OnSuccess<gateway::BatchResult>(
+          call, [call](const gateway::BatchResult& result) { SendBatchResult(call, result); }),
       // Keeps the thread that completed one write from also having to start the next write.
       [call](Callback<gateway::MergedWriteResult> on_write) {
         return OnResult<gateway::MergedWriteResult>(call, std::move(on_write));

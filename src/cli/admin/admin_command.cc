@@ -325,7 +325,7 @@ void AddCreateKey(Commands* commands) {
       commands->Add("create", "Create a named API key and print its secret",
                     [](const Arguments& parsed) { return CreateKey(parsed.options, parsed.key); });
   ApiKeyOptions& key = arguments->key;
-  // Reject an empty --tenant-field (for example, from an unset shell variable), because it would
+  // Reject an empty --tenant (for example, from an unset shell variable), because it would
   // create a key that is not restricted to a tenant.
   const CLI::Validator is_not_empty(
       [](const std::string& text) -> std::string {
@@ -341,19 +341,10 @@ void AddCreateKey(Commands* commands) {
   command->add_option("--manage", key.manage,
                       "collection that the key may read, write, create, change and drop; may be "
                       "repeated");
-  CLI::Option* field =
-      command
-          ->add_option("--tenant-field", key.tenant_field,
-                       "restrict the key to points that have a given value in this payload field")
-          ->check(is_not_empty);
-  CLI::Option* text =
-      command
-          ->add_option("--tenant-value", key.tenant_value, "value of --tenant-field, if a string")
-          ->needs(field);
   command
-      ->add_option("--tenant-integer", key.tenant_integer, "value of --tenant-field, if an integer")
-      ->needs(field)
-      ->excludes(text);
+      ->add_option("--tenant", key.tenant,
+                   "bind the key to this tenant of multi-tenant collections")
+      ->check(is_not_empty);
   const std::map<std::string, uint32_t> units = {{"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86'400}};
   command
       ->add_option("--expires-in", key.expires_in_seconds,

@@ -38,13 +38,7 @@ void WriteKeyFields(const v1::ApiKeyInfo& key, JsonWriter* json) {
   for (const auto& [name, level] : SortedGrants(permissions))
     json->Key(name).Value(LevelName(level));
   json->End('}');
-  if (!permissions.tenant_field().empty()) {
-    json->Key("tenant").Begin('{');
-    json->Key("field").Value(permissions.tenant_field());
-    permissions.has_tenant_text() ? json->Key("value").Value(permissions.tenant_text())
-                                  : json->Key("value").Value(permissions.tenant_integer());
-    json->End('}');
-  }
+  if (permissions.has_tenant()) json->Key("tenant").Value(permissions.tenant());
   json->Key("created_at_ms").Value(key.created_at_ms());
   if (key.expires_at_ms() != 0) json->Key("expires_at_ms").Value(key.expires_at_ms());
   if (key.requests_per_minute_max() != 0) {
@@ -61,13 +55,6 @@ std::string GrantsText(const v1::ApiKeyPermissions& permissions) {
     grants.push_back(fmt::format("{}: {}", name, LevelName(level)));
   }
   return fmt::format("{}", fmt::join(grants, ", "));
-}
-
-std::string TenantText(const v1::ApiKeyPermissions& permissions) {
-  if (permissions.tenant_field().empty()) return "-";
-  return permissions.has_tenant_text()
-             ? fmt::format("{} = \"{}\"", permissions.tenant_field(), permissions.tenant_text())
-             : fmt::format("{} = {}", permissions.tenant_field(), permissions.tenant_integer());
 }
 
 std::string ExpiryText(int64_t expires_at_ms) {
@@ -91,9 +78,7 @@ Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
   for (const std::string& name : key.read) grants[name] = v1::ACCESS_LEVEL_READ;
   for (const std::string& name : key.write) grants[name] = v1::ACCESS_LEVEL_WRITE;
   for (const std::string& name : key.manage) grants[name] = v1::ACCESS_LEVEL_MANAGE;
-  permissions->set_tenant_field(key.tenant_field);
-  if (!key.tenant_value.empty()) permissions->set_tenant_text(key.tenant_value);
-  if (key.tenant_integer.has_value()) permissions->set_tenant_integer(*key.tenant_integer);
+  if (!key.tenant.empty()) permissions->set_tenant(key.tenant);
   VECTRON_ASSIGN_OR_RETURN(const auto response, CallKeyMethod<v1::CreateApiKeyResponse>(
                                                     options, "CreateApiKey", request));
   if (!options.json) {
@@ -129,7 +114,8 @@ Status ListKeys(const AdminOptions& options) {
   Table table({"NAME", "ACCESS", "TENANT", "REQUESTS/MIN", "EXPIRES"});
   for (const v1::ApiKeyInfo& key : response.keys()) {
     const uint32_t rate = key.requests_per_minute_max();
-    table.Add({key.name(), GrantsText(key.permissions()), TenantText(key.permissions()),
+    table.Add({key.name(), GrantsText(key.permissions()),
+               key.permissions().has_tenant() ? key.permissions().tenant() : "-",
                rate == 0 ? "-" : std::to_string(rate), ExpiryText(key.expires_at_ms())});
   }
   fmt::print("{}", table.Render());

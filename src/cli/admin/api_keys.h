@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,11 +18,7 @@ struct ApiKeyOptions {
   std::vector<std::string> read;
   std::vector<std::string> write;
   std::vector<std::string> manage;
-  // If `tenant_field` is set, the key can access only the points in which this payload field equals
-  // `tenant_value` (for a string field) or `tenant_integer` (for an integer field).
-  std::string tenant_field;
-  std::string tenant_value;
-  std::optional<int64_t> tenant_integer;
+  std::string tenant;  // If not empty, the key is bound to this tenant.
   uint32_t expires_in_seconds = 0;
   uint32_t requests_per_minute_max = 0;
 };

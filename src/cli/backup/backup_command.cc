@@ -36,6 +36,7 @@ struct BackupArguments {
   uint32_t shard_count = 0;
   uint32_t replication_factor = 0;
   bool replace = false;
+  bool pause_expiry = false;
   bool api_keys = false;
   std::string job_id;
 };
@@ -127,6 +128,7 @@ Status RestoreBackup(const BackupArguments& arguments) {
   json.Begin('{').Key("collection").Value(arguments.collection);
   json.Key("new_name").Value(arguments.new_name).Key("replace").Value(arguments.replace);
   json.Key("api_keys").Value(arguments.api_keys);
+  json.Key("pause_expiry").Value(arguments.pause_expiry);
   if (arguments.shard_count != 0) json.Key("shard_number").Value(arguments.shard_count);
   if (arguments.replication_factor != 0) {
     json.Key("replication_factor").Value(arguments.replication_factor);
@@ -286,6 +288,8 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
   restore->add_option("--replication-factor", arguments.replication_factor, "replicas per shard")
       ->check(CLI::PositiveNumber);
   restore->add_flag("--replace", arguments.replace, "replace an existing collection atomically");
+  restore->add_flag("--pause-expiry", arguments.pause_expiry,
+                    "keep the points that have expired since the backup");
   restore->add_flag(
       "--with-api-keys", arguments.api_keys,
       "also restore the named API keys, even those that were revoked after the backup");

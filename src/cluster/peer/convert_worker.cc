@@ -25,12 +25,8 @@ static_assert(static_cast<int>(ExampleScoring::Kind::kWeightedSum) ==
 void Pack(const PointId& id, internal::PointId* out) { EncodePointId(id, out); }
 
 Status Unpack(const internal::PointId& message, PointId* out) {
-  if (message.has_number()) {
-    *out = PointId(message.number());
-  } else {
-    VECTRON_ASSIGN_OR_RETURN(*out, PointId::FromString(message.text()));
-  }
-  return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(*out, DecodePointId(message));
+  return out->is_number() ? OkStatus() : PointId::ValidateText(out->text());
 }
 
 void Pack(const PayloadPath& path, std::string* out) { *out = path.ToString(); }
@@ -228,6 +224,7 @@ void PackRead(const Request& request, Message* out) {
   peer::ReadOptions* read = out->mutable_read();
   read->set_consistency(static_cast<peer::ReadOptions::Consistency>(options.consistency));
   read->set_min_index(options.min_index.value());
+  if (!options.tenant.empty()) read->set_tenant(options.tenant);
   if (options.work_max.has_value()) read->set_work_max(*options.work_max);
   if (options.memory_bytes_max.has_value()) read->set_memory_bytes_max(*options.memory_bytes_max);
 }
@@ -241,6 +238,8 @@ Status UnpackRead(const Message& message, Request* out) {
   }
   out->read.consistency = static_cast<Consistency>(read.consistency());
   out->read.min_index = LogIndex(read.min_index());
+  if (!read.tenant().empty()) VECTRON_RETURN_IF_ERROR(ValidateTenant(read.tenant()));
+  out->read.tenant = read.tenant();
   if (read.has_work_max()) out->read.work_max = read.work_max();
   if (read.has_memory_bytes_max()) out->read.memory_bytes_max = read.memory_bytes_max();
   return OkStatus();
@@ -279,12 +278,14 @@ template <typename Row>
 void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
   constexpr bool kIsScored = std::is_same_v<Row, ScoredRecord>;
   bool has_text_ids = false;
+  bool has_tenants = false;
   bool has_payloads = false;
   bool has_vectors = false;
   bool has_order_values = false;
   for (const Row& row : rows) {
     const Record& record = RecordOf(row);
     has_text_ids |= !record.id.is_number();
+    has_tenants |= record.id.has_tenant();
     has_payloads |= !record.payload.empty();
     has_vectors |= !record.vectors.empty();
     has_order_values |= record.order_value.has_value();
@@ -302,6 +303,7 @@ void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
       std::string* text = out->add_id_texts();
       if (!record.id.is_number()) *text = record.id.text();
     }
+    if (has_tenants) *out->add_tenants() = record.id.tenant();
     if (has_payloads) out->add_payloads(record.payload);
     if (has_vectors) PackAll(record.vectors, out->add_vectors()->mutable_vectors());
     if (has_order_values) {
@@ -319,6 +321,7 @@ Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vecto
   const auto is_empty_or_full_size = [count](int size) { return size == 0 || size == count; };
   if (message.versions_size() != count || (kIsScored && message.scores_size() != count) ||
       !is_empty_or_full_size(message.id_texts_size()) ||
+      !is_empty_or_full_size(message.tenants_size()) ||
       !is_empty_or_full_size(message.payloads_size()) ||
       !is_empty_or_full_size(message.vectors_size()) ||
       !is_empty_or_full_size(message.order_values_size())) {
@@ -335,6 +338,10 @@ Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vecto
       record.id = PointId(message.id_numbers(i));
     } else {
       VECTRON_ASSIGN_OR_RETURN(record.id, PointId::FromString(message.id_texts(i)));
+    }
+    if (!message.tenants().empty()) {
+      VECTRON_RETURN_IF_ERROR(ValidateTenant(message.tenants(i)));
+      record.id = record.id.WithTenant(message.tenants(i));
     }
     record.version = message.versions(i);
     if (!message.payloads().empty()) record.payload = message.payloads(i);
@@ -358,6 +365,7 @@ void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
   EncodeWriteOp(value.op, out->mutable_command());
   out->set_max_mod_index(value.max_mod_index);
   EncodeRange(value.range, out->mutable_range());
+  EncodeTenantUsage(value.quotas, out->mutable_quotas());
 }
 
 Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
@@ -366,16 +374,19 @@ Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
   VECTRON_ASSIGN_OR_RETURN(out->op, DecodeWriteOp(message.command()));
   out->max_mod_index = message.max_mod_index();
   if (message.has_range()) out->range = DecodeRange(message.range());
+  out->quotas = DecodeTenantUsage(message.quotas());
   return OkStatus();
 }
 
 void ToProto(const WriteResult& value, peer::WriteResult* out) {
   out->set_index(value.index.value());
   out->set_changed_count(value.changed_count);
+  out->mutable_step_counts()->Add(value.step_counts.begin(), value.step_counts.end());
 }
 
 Status FromProto(const peer::WriteResult& message, WriteResult* out) {
   *out = {LogIndex(message.index()), message.changed_count()};
+  out->step_counts.assign(message.step_counts().begin(), message.step_counts().end());
   return OkStatus();
 }
 
@@ -554,6 +565,9 @@ void ToProto(const AggregationRequest& value, peer::AggregationRequest* out) {
     peer::AggregationRequest::SparseIndex* spec = out->mutable_sparse_index();
     spec->set_vector_name(sparse->vector_name);
     spec->mutable_indices()->Add(sparse->indices.begin(), sparse->indices.end());
+  } else if (const auto* tenants = std::get_if<TenantAggregation>(&value.query.spec)) {
+    out->mutable_tenants()->set_from(tenants->from);
+    out->mutable_tenants()->set_limit(tenants->limit);
   } else {
     out->mutable_id_set()->set_name(std::get<IdSetAggregation>(value.query.spec).name);
   }
@@ -578,6 +592,9 @@ Status FromProto(const peer::AggregationRequest& message, AggregationRequest* ou
     case peer::AggregationRequest::kIdSet:
       out->query.spec = IdSetAggregation{message.id_set().name()};
       return OkStatus();
+    case peer::AggregationRequest::kTenants:
+      out->query.spec = TenantAggregation{message.tenants().from(), message.tenants().limit()};
+      return OkStatus();
     case peer::AggregationRequest::SPEC_NOT_SET:
       break;
   }
@@ -587,6 +604,7 @@ Status FromProto(const peer::AggregationRequest& message, AggregationRequest* ou
 void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
   PackReadHeader(value, out->mutable_header());
   out->set_point_count(value.aggregation.point_count);
+  EncodeTenantUsage(value.aggregation.tenants, out->mutable_tenants());
   for (const auto& [key, count] : value.aggregation.counts) {
     peer::AggregationResponse::Count* entry = out->add_counts();
     entry->set_count(count);
@@ -605,6 +623,7 @@ void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
 Status FromProto(const peer::AggregationResponse& message, AggregationResponse* out) {
   UnpackReadHeader(message.header(), out);
   out->aggregation.point_count = message.point_count();
+  out->aggregation.tenants = DecodeTenantUsage(message.tenants());
   auto& counts = out->aggregation.counts;
   counts.reserve(static_cast<size_t>(message.counts_size()));
   for (const peer::AggregationResponse::Count& entry : message.counts()) {

@@ -224,6 +224,7 @@ TEST_F(WorkerStubsTest, LargeRequestsAndResponsesRoundTrip) {
   write.op = points;
   EXPECT_TRUE(Call(&WorkerApi::Write, write).ok());
   EXPECT_EQ(std::get<UpsertPoints>(worker_.write.op).points, points.points);
+  worker_.get_response.records.clear();
   for (Point& point : points.points) {
     worker_.get_response.records.push_back({point.id, 1, std::move(point.vectors), "{}"});
   }

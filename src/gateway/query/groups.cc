@@ -137,12 +137,4 @@ std::optional<PointId> PointIdOf(const AggregationValue& value) {
   return id.ok() ? std::optional(*std::move(id)) : std::nullopt;
 }
 
-std::vector<PointId> PointIdsOf(const GroupsResult& result) {
-  std::vector<PointId> ids;
-  for (const GroupsResult::Group& group : result.groups) {
-    if (auto id = PointIdOf(group.value)) ids.push_back(*std::move(id));
-  }
-  return ids;
-}
-
 }  // namespace vectron::gateway

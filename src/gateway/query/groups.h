@@ -75,6 +75,5 @@ class GroupCollector {
 
 // Converts a group's value to a point id, if possible, for a lookup in another collection.
 std::optional<PointId> PointIdOf(const AggregationValue& value);
-std::vector<PointId> PointIdsOf(const GroupsResult& result);
 
 }  // namespace vectron::gateway

@@ -86,11 +86,50 @@ void AppendResults(SearchResult next, SearchResult* all) {
   all->memory.reset();  // The caller charges the whole result.
 }
 
+// Calls run(queries, callback) for each half of the batch, and joins the results.
+template <typename Run>
+void RunHalves(const Limits& limits, std::vector<QueryTree> queries, const Run& run,
+               Callback<SearchResult> reply) {
+  const auto halves = std::make_shared<std::array<SearchResult, 2>>();
+  const auto calls =
+      WaitGroup::Begin([halves, limits, reply = std::move(reply)](Status status) mutable {
+        auto& [all, second] = *halves;
+        if (!status.ok()) return reply(std::move(status));
+        AppendResults(std::move(second), &all);
+        status = CheckResponseSize(all.results, limits);
+        status.ok() ? reply(std::move(all)) : reply(std::move(status));
+      });
+  const auto middle = queries.begin() + std::ssize(queries) / 2;
+  std::array<std::vector<QueryTree>, 2> parts;
+  std::move(queries.begin(), middle, std::back_inserter(parts[0]));
+  std::move(middle, queries.end(), std::back_inserter(parts[1]));
+  for (size_t i = 0; i < parts.size(); ++i) run(std::move(parts[i]), calls->AddCall(&(*halves)[i]));
+  calls->DoneAdding();
+}
+
 }  // namespace
+
+bool MoveTenantsToOptions(std::vector<QueryTree>* queries, RequestOptions* options) {
+  if (queries->empty()) return true;
+  const auto differs = [&](const QueryTree& tree) {
+    return tree.tenants != queries->front().tenants;
+  };
+  if (std::any_of(queries->begin(), queries->end(), differs)) return false;
+  if (!queries->front().tenants.empty()) options->tenants = queries->front().tenants;
+  for (QueryTree& tree : *queries) tree.tenants.clear();
+  return true;
+}
 
 void RunQueries(DataGateway* gateway, Runtime* runtime, const Limits& limits,
                 std::string collection, std::vector<QueryTree> queries, Select select,
                 RequestOptions options, Callback<SearchResult> reply) {
+  if (!MoveTenantsToOptions(&queries, &options)) {
+    const auto run = [&](std::vector<QueryTree> half, Callback<SearchResult> done) {
+      RunQueries(gateway, runtime, limits, collection, std::move(half), select, options,
+                 std::move(done));
+    };
+    return RunHalves(limits, std::move(queries), run, std::move(reply));
+  }
   const bool are_plain = std::all_of(queries.begin(), queries.end(), IsPlainSearch);
   auto nodes = RunWithBudget(options.budget.get(), [&] { return PlanQueries(&queries, limits); });
   if (!nodes.ok()) return reply(nodes.status());
@@ -121,24 +160,11 @@ void RunQueriesIsolatingErrors(DataGateway* gateway, Runtime* runtime, const Lim
       failed.errors[0] = {result.status(), MissingPointOf(queries.data(), result.status())};
       return reply(std::move(failed));
     }
-    const auto halves = std::make_shared<std::array<SearchResult, 2>>();
-    const auto calls =
-        WaitGroup::Begin([halves, limits, reply = std::move(reply)](Status status) mutable {
-          auto& [all, second] = *halves;
-          if (!status.ok()) return reply(std::move(status));
-          AppendResults(std::move(second), &all);
-          status = CheckResponseSize(all.results, limits);
-          status.ok() ? reply(std::move(all)) : reply(std::move(status));
-        });
-    const auto middle = queries.begin() + std::ssize(queries) / 2;
-    std::array<std::vector<QueryTree>, 2> parts;
-    std::move(queries.begin(), middle, std::back_inserter(parts[0]));
-    std::move(middle, queries.end(), std::back_inserter(parts[1]));
-    for (size_t i = 0; i < parts.size(); ++i) {
-      RunQueriesIsolatingErrors(gateway, runtime, limits, collection, std::move(parts[i]), select,
-                                options, calls->AddCall(&(*halves)[i]));
-    }
-    calls->DoneAdding();
+    const auto run = [&](std::vector<QueryTree> half, Callback<SearchResult> done) {
+      RunQueriesIsolatingErrors(gateway, runtime, limits, collection, std::move(half), select,
+                                options, std::move(done));
+    };
+    RunHalves(limits, std::move(queries), run, std::move(reply));
   };
   RunQueries(gateway, runtime, limits, collection, std::move(attempt), select, options,
              std::move(on_result));

@@ -11,6 +11,9 @@ namespace vectron::gateway {
 
 // For all functions, `gateway` must outlive the call, and `options` must have a deadline.
 
+// If all queries are for the same tenants, makes these the tenants of the request and returns true.
+bool MoveTenantsToOptions(std::vector<QueryTree>* queries, RequestOptions* options);
+
 // Runs a batch of queries, each of which may have nested subqueries. If all of them are plain
 // nearest neighbor searches (see IsPlainSearch), the batch goes directly to DataGateway::Search.
 // Otherwise a QueryExecutor runs it.

@@ -396,6 +396,8 @@ Status QueryExecutor::ProcessStage() {
   for (ScrollCall& call : scrolls_) call.result.memory.reset();
   for (SearchCall& call : searches_) {
     MergeSessionToken(call.result.token, &result_.token);
+    first_read_index_ =
+        std::min(first_read_index_, call.result.read_index.value_or(first_read_index_));
     for (const ShardId shard : call.result.missing_shards) {
       auto& missing = result_.missing_shards;
       if (std::find(missing.begin(), missing.end(), shard) == missing.end()) {
@@ -500,7 +502,6 @@ void QueryExecutor::FetchRecords(size_t first) {
   calls->DoneAdding();
 }
 
-// Returns false if a point was deleted or no longer matches the filter.
 StatusOr<bool> QueryExecutor::AttachRecords() {
   for (FetchCall& call : fetches_) {
     call.result.memory.reset();
@@ -509,7 +510,8 @@ StatusOr<bool> QueryExecutor::AttachRecords() {
     for (Record& record : call.result.records) records.emplace(record.id, &record);
     for (ScoredRecord& hit : call.root->hits) {
       const auto it = records.find(hit.record.id);
-      if (it == records.end()) return false;
+      // A newer record may belong to an atomic batch whose other points the search has not seen.
+      if (it == records.end() || it->second->version > first_read_index_.value()) return false;
       hit.record = *it->second;
     }
     MergeSessionToken(call.result.token, &result_.token);

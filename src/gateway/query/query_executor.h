@@ -21,8 +21,8 @@ namespace vectron::gateway {
 // relevance) run on the merged hits of all shards, so the results do not depend on the shard count.
 //
 // If the root of a tree is a fusion or a formula, the records (payloads and vectors) of its hits
-// are fetched at the end and checked against the filters again. If a point was deleted or no longer
-// matches, all stages are rerun, this time reading the records together with the hits.
+// are fetched at the end and checked against the filters again. If a point was deleted or has
+// changed, all stages are rerun, this time reading the records together with the hits.
 //
 // Its callbacks keep the executor alive until it has replied.
 class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
@@ -86,7 +86,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
 
   // Fetches the records for the next batch of top-level queries, starting at nodes_[first].
   void FetchRecords(size_t first);
-  // Copies the fetched records into the hits. Returns false if a hit's record is missing.
+  // Copies the fetched records into the hits. Returns false if a hit's record is missing or newer.
   StatusOr<bool> AttachRecords();
   // Reruns all stages, reading the records together with the hits.
   void RerunWithInlineRecords();
@@ -112,7 +112,8 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   PayloadSchema payload_schema_;
   // For each query, the points that it specifies by id. They are excluded from its results.
   std::vector<std::vector<PointId>> referenced_ids_;
-  bool reads_records_inline_ = false;  // Set by RerunWithInlineRecords.
+  bool reads_records_inline_ = false;      // Set by RerunWithInlineRecords.
+  LogIndex first_read_index_{UINT64_MAX};  // The lowest SearchResult::read_index.
 
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;

@@ -143,6 +143,7 @@ struct SampleQuery {};  // Selects random points.
 struct LookupLocation {
   std::string collection;
   std::string vector_name;
+  Tenants tenants = {};  // Empty means those of the query, if `collection` has tenants.
 };
 
 // A query and its prefetches. A prefetch is a subquery whose hits are the input of the parent
@@ -172,6 +173,8 @@ struct QueryTree {
   bool reports_prefetch_results = false;
   // Root only. An error in this query goes to SearchResult::errors instead of failing the batch.
   bool may_fail_alone = false;
+  // Root only. If not empty, replaces RequestOptions::tenants for this query.
+  Tenants tenants = {};
 };
 
 // Returns limit + offset, capped at UINT32_MAX.

@@ -45,12 +45,13 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   }
 
   void Start() {
-    sources_.try_emplace(collection_);
-    for (const auto& node : nodes_) sources_.try_emplace(LocationOf(*node->tree).collection);
+    sources_.try_emplace({collection_, {}});
+    for (const auto& node : nodes_) sources_.try_emplace(KeyOf(LocationOf(*node->tree)));
     auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
       status.ok() ? self->GetPoints() : self->done_(status);
     });
-    for (auto& [name, source] : sources_) {
+    for (auto& [key, source] : sources_) {
+      const std::string& name = key.first;
       const bool is_queried_collection = name == collection_;
       gateway_->FindCollection(
           name, options_,
@@ -66,14 +67,21 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   }
 
  private:
-  // A collection from which referenced points are read.
+  // A collection, or some of its tenants, from which referenced points are read.
   struct Source {
     cluster::CollectionInfo info;
     std::vector<PointId> ids;
     std::vector<std::string> vector_names;
     RecordsResult found;
+    // By the id without its tenant. Null if several tenants have the id.
     absl::flat_hash_map<PointId, const Record*> records;
   };
+  using SourceKey = std::pair<std::string, Tenants>;
+
+  static SourceKey KeyOf(const LookupLocation& from) { return {from.collection, from.tenants}; }
+  const CollectionConfig& queried_config() const {
+    return sources_.at({collection_, {}}).info.config;
+  }
 
   LookupLocation LocationOf(const QueryTree& tree) const {
     return tree.lookup_from.value_or(LookupLocation{collection_, tree.vector_name});
@@ -82,14 +90,10 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   void GetPoints() {
     for (const auto& node : nodes_) {
       const LookupLocation from = LocationOf(*node->tree);
-      Source& source = sources_.at(from.collection);
+      Source& source = sources_.at(KeyOf(from));
       const size_t previous_id_count = source.ids.size();
       VisitVectors(node->tree, [&](const VectorInput& input) {
-        const auto* id = std::get_if<PointId>(&input);
-        if (id == nullptr) return;
-        source.ids.push_back(*id);
-        if (from.collection != collection_) return;
-        result_.referenced_ids[RootOf(*node).position].push_back(*id);
+        if (const auto* id = std::get_if<PointId>(&input)) source.ids.push_back(*id);
       });
       // Do not request a vector field that the collection lacks. FindStoredVector returns the error
       // for such a field later, after checking that the point exists.
@@ -104,21 +108,26 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
             RunWithBudget(self->options_.budget.get(), [&] { return self->SubstituteVectors(); });
       status.ok() ? self->done_(std::move(self->result_)) : self->done_(status);
     });
-    for (auto& [name, source] : sources_) {
+    for (auto& [key, source] : sources_) {
       if (source.ids.empty()) continue;
       std::vector<std::string>& names = source.vector_names;
       std::sort(names.begin(), names.end());
       names.erase(std::unique(names.begin(), names.end()), names.end());
       const Select select{.vectors = !names.empty(), .vector_names = names};
-      gateway_->Get(name, DeduplicateIds(std::move(source.ids)), select, options_,
+      RequestOptions options = options_;
+      if (!key.second.empty() || !source.info.config.is_multitenant) options.tenants = key.second;
+      gateway_->Get(key.first, DeduplicateIds(std::move(source.ids)), select, std::move(options),
                     calls->AddCall(&source.found));
     }
     calls->DoneAdding();
   }
 
   Status SubstituteVectors() {
-    for (auto& [name, source] : sources_) {
-      for (const Record& record : source.found.records) source.records.emplace(record.id, &record);
+    for (auto& [key, source] : sources_) {
+      for (const Record& record : source.found.records) {
+        const auto [entry, is_new] = source.records.emplace(record.id.WithoutTenant(), &record);
+        if (!is_new) entry->second = nullptr;
+      }
       MergeSessionToken(source.found.token, &result_.token);
     }
     for (const auto& node : nodes_) {
@@ -130,10 +139,15 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         if (id != nullptr) status = CheckSameModel(from, node->tree->vector_name);
         if (!status.ok()) return;
         StatusOr<QueryVector> vector =
-            id != nullptr ? FindStoredVector(sources_.at(from.collection), *id, from.vector_name)
+            id != nullptr ? FindStoredVector(sources_.at(KeyOf(from)), *id, from.vector_name)
                           : Flatten(std::get<VectorList>(input), node->tree->vector_name);
         status = vector.status();
-        if (vector.ok()) input = *std::move(vector);
+        if (!vector.ok()) return;
+        if (id != nullptr && from.collection == collection_) {
+          result_.referenced_ids[RootOf(*node).position].push_back(
+              sources_.at(KeyOf(from)).records.at(*id)->id);
+        }
+        input = *std::move(vector);
       });
       VECTRON_RETURN_IF_ERROR(status);
     }
@@ -141,16 +155,15 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       std::sort(ids.begin(), ids.end());
       ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
     }
-    result_.info = std::move(sources_.at(collection_).info);
+    result_.info = std::move(sources_.at({collection_, {}}).info);
     return OkStatus();
   }
 
   // Returns an error if `from` and the queried vector field record different embedding models.
   Status CheckSameModel(const LookupLocation& from, const std::string& name) const {
     const VectorConfig* const source =
-        FindVectorField(sources_.at(from.collection).info.config.vectors, from.vector_name);
-    const VectorConfig* const target =
-        FindVectorField(sources_.at(collection_).info.config.vectors, name);
+        FindVectorField(sources_.at(KeyOf(from)).info.config.vectors, from.vector_name);
+    const VectorConfig* const target = FindVectorField(queried_config().vectors, name);
     if (source == nullptr || target == nullptr || source->model.empty() || target->model.empty() ||
         IsSameModel(source->model, target->model)) {
       return OkStatus();
@@ -164,8 +177,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   // Converts a multivector to a QueryVector, which holds all components in one flat array. The
   // dimension must be validated here, because it cannot be recovered from that array.
   StatusOr<QueryVector> Flatten(VectorList& list, const std::string& name) const {
-    VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
-                             FindVectorConfig(sources_.at(collection_).info.config, name));
+    VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(queried_config(), name));
     if (!config->is_multi()) {
       return InvalidArgument(
           fmt::format("the query has {} vectors, but '{}' is not a multivector", list.count, name));
@@ -181,6 +193,11 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
                                          const std::string& name) {
     const auto it = source.records.find(id);
     if (it == source.records.end()) return ExampleNotFound(id);
+    if (it->second == nullptr) {
+      return InvalidArgument(fmt::format(
+          "several tenants have a point {}; name one in the 'shard_key' of 'lookup_from'",
+          id.ToString()));
+    }
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(source.info.config, name).status());
     for (const NamedVector& vector : it->second->vectors) {
       if (vector.name != name) continue;
@@ -199,7 +216,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   const std::vector<std::unique_ptr<QueryNode>>& nodes_;
   const RequestOptions options_;
   Callback<VectorLookupResult> done_;
-  std::map<std::string, Source> sources_;
+  std::map<SourceKey, Source> sources_;
   VectorLookupResult result_;
 };
 

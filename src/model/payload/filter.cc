@@ -137,6 +137,11 @@ class FilterCompiler {
       if (!id.ok()) return Annotate(id.status(), Format(at));
       out->ids.push_back(*std::move(id));
     }
+    for (const std::string& key : in.keys()) {
+      StatusOr<PointId> id = PointId::FromKey(key);
+      if (!id.ok()) return InvalidAt(at, "an id is malformed");
+      out->ids.push_back(*std::move(id));
+    }
     std::sort(out->ids.begin(), out->ids.end());
     return OkStatus();
   }
@@ -396,6 +401,7 @@ class FilterCompiler {
 }  // namespace
 
 Status IdSetNotFound(std::string_view name) {
+  name = UnqualifiedName(name);
   return MakeError(Reason::kInvalidArgument,
                    fmt::format("the collection has no id set \"{}\"", name),
                    {{"unknown_id_set", std::string(name)}});

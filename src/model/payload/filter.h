@@ -119,8 +119,14 @@ struct FieldCondition {
   std::optional<bool> is_null;
 };
 
+// An id without a tenant matches in every tenant.
 struct HasId {
   std::vector<PointId> ids;  // Sorted.
+
+  bool Has(const PointId& id) const {
+    return std::binary_search(ids.begin(), ids.end(), id) ||
+           (id.has_tenant() && std::binary_search(ids.begin(), ids.end(), id.WithoutTenant()));
+  }
 };
 // Matches points whose id is in the stored id set with this name. See ChangeIdSet.
 struct HasIdSet {
@@ -135,7 +141,7 @@ struct Slice {
   uint64_t total = 1;
   uint64_t index = 0;  // Zero-based.
 
-  bool Has(const PointId& id) const { return id.ShardingHash() % total == index; }
+  bool Has(const PointId& id) const { return id.Hash() % total == index; }
 };
 
 struct Condition;
@@ -191,7 +197,7 @@ StatusOr<PayloadPath> ParseNestedPath(std::string_view text);
 class IdSetLookup {
  public:
   virtual ~IdSetLookup() = default;
-  // Returns whether `id` is in `set`, or IdSetNotFound if the set does not exist.
+  // Returns whether `id` is in its tenant's set of this name, or IdSetNotFound if there is none.
   virtual StatusOr<bool> Has(const std::string& set, const PointId& id) const = 0;
 };
 // Returns an INVALID_ARGUMENT error with the set's name attached as a detail.

@@ -40,7 +40,8 @@ void MeasureFilter(const model::Filter& filter, size_t depth, FilterRef::SizeSta
       const size_t step_count =
           std::count_if(path.begin(), path.end(), [](char c) { return c == '.' || c == '['; });
       size_stats->memory_bytes += kConditionMemoryBytes + step_count * kObjectMemoryBytes;
-      MeasureList(condition.has_id().numbers_size(), condition.has_id().texts_size(), size_stats);
+      const model::IdList& ids = condition.has_id();
+      MeasureList(ids.numbers_size(), ids.texts_size() + ids.keys_size(), size_stats);
       for (const auto& predicate : condition.field().predicates())
         MeasurePredicate(predicate, size_stats);
       if (condition.has_filter()) MeasureFilter(condition.filter(), depth + 1, size_stats);
@@ -81,8 +82,7 @@ FilterRef CombineFilters(BooleanOp op, const std::vector<FilterRef>& filters) {
   model::Filter combined;
   for (const FilterRef& filter : distinct) {
     // Nesting a filter that is already at the depth limit would exceed the limit, so append its
-    // conditions to the clauses of `combined` instead. Appending keeps the order of evaluation,
-    // which matters because auth::TenantScope needs its tenant condition to be evaluated first.
+    // conditions to the clauses of `combined` instead.
     if (is_all && filter.size_stats().depth == kFilterDepthMax &&
         CanMergeClauses(combined, filter.message())) {
       combined.MergeFrom(filter.message());
@@ -97,7 +97,11 @@ FilterRef IdListFilter(AddToClause add, const std::vector<PointId>& ids) {
   return SingleCondition(add, [&](model::Condition* condition) {
     model::IdList* const list = condition->mutable_has_id();
     for (const PointId& id : ids) {
-      id.is_number() ? list->add_numbers(id.number()) : list->add_texts(std::string(id.text()));
+      if (id.has_tenant()) {
+        list->add_keys(id.Key());
+      } else {
+        id.is_number() ? list->add_numbers(id.number()) : list->add_texts(std::string(id.text()));
+      }
     }
   });
 }

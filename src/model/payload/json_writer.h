@@ -40,7 +40,7 @@ class JsonWriter {
   }
   JsonWriter& Value(const char* text) { return Value(std::string_view(text)); }
   JsonWriter& Value(const PointId& id) {
-    return id.is_number() ? Value(id.number()) : Value(std::string_view(id.text()));
+    return id.is_number() ? Value(id.number()) : Value(id.text());
   }
   template <typename T>
   requires std::is_arithmetic_v<T> JsonWriter& Value(T value) {

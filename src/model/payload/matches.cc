@@ -36,8 +36,7 @@ class Matcher {
   }
   bool EvaluateOne(const Filter& filter) { return Evaluate(filter); }
   bool EvaluateOne(const HasId& condition) {
-    return input_.id != nullptr &&
-           std::binary_search(condition.ids.begin(), condition.ids.end(), *input_.id);
+    return input_.id != nullptr && condition.Has(*input_.id);
   }
   bool EvaluateOne(const HasIdSet& condition) {
     ChargeWork(work::kRecord);

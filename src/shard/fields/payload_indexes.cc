@@ -21,6 +21,7 @@ namespace {
 // Below these thresholds, keeping obsolete versions is cheaper than rebuilding the columns.
 constexpr size_t kObsoleteVersionsMin = 1 << 20;
 constexpr size_t kObsoleteBytesMin = 64 << 20;
+constexpr size_t kTenantObsoleteVersionsMin = 256;
 // A field gets a column when a filter uses it, even if the user has not declared an index for it.
 // This is the maximum number of such undeclared columns, which is limited because every write must
 // update all columns. Filters on further fields scan the payloads.
@@ -115,8 +116,9 @@ Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
 
 template <typename Visit>
 Status PayloadIndexes::ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const {
-  const auto it = store_.database().NewIterator(
-      Store::kPoints, {.read = {.snapshot = snapshot, .fill_cache = false}});
+  storage::IterateOptions keys = KeysWithPrefix(PointId::KeyPrefixOf(tenant_), snapshot);
+  keys.read.fill_cache = !tenant_.empty();
+  const auto it = store_.database().NewIterator(Store::kPoints, std::move(keys));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key()));
     VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));
@@ -140,6 +142,8 @@ uint32_t PayloadIndexes::NewVersion(const PointId& id) {
   } else {
     latest_versions_.Replace(IdTable::HashOf(id), previous, number);
     visible_.remove(previous);
+    for (size_t field_number = 0; field_number < tenant_slots_.size(); ++field_number)
+      tenant_slots_[field_number].remove(slot_by_version_[field_number][previous]);
   }
   for (std::vector<index::Slot>& slots : slot_by_version_) slots.push_back(index::kNoSlot);
   return number;
@@ -152,6 +156,16 @@ uint32_t PayloadIndexes::VersionAt(const PointId& id, const ReadView& view) cons
 }
 
 Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
+  if (!tenant_.empty()) {
+    slot_by_version_.assign(store_.schema().size(), {index::kNoSlot});
+    versions_with_vector_.resize(store_.schema().size());
+    tenant_slots_.resize(store_.schema().size());
+    return ForEachPayload(nullptr, [&](const PointId& id, std::string_view) {
+      visible_.add(last_put_version_ = NewVersion(id));
+      index.ReportSlots(id, this);
+      return OkStatus();
+    });
+  }
   VECTRON_ASSIGN_OR_RETURN(const StoreState stored, store_.ReadState());
   latest_versions_.Reserve(stored.hash.point_count);
   VECTRON_RETURN_IF_ERROR(ForEachPayload(nullptr, [this](const PointId& id, std::string_view) {
@@ -346,10 +360,16 @@ void PayloadIndexes::Remove(const PointId& id) {
 }
 
 void PayloadIndexes::OnSlotAssigned(size_t field_number, index::Slot slot) {
-  version_by_slot_[field_number][slot].store(last_put_version_, std::memory_order_release);
-  // Grow the array to cover slot + 1, which the next vector may use. An out-of-memory failure can
-  // be ignored, because allocating that vector would fail too.
-  (void)version_by_slot_[field_number].Reserve(uint64_t{slot} + 2);
+  if (tenant_.empty()) {
+    version_by_slot_[field_number][slot].store(last_put_version_, std::memory_order_release);
+    // Grow the array to cover slot + 1, which the next vector may use. An out-of-memory failure can
+    // be ignored, because allocating that vector would fail too.
+    (void)version_by_slot_[field_number].Reserve(uint64_t{slot} + 2);
+  } else {
+    // When a vector is relocated, its version is assigned the old slot and then the new one.
+    tenant_slots_[field_number].remove(slot_by_version_[field_number][last_put_version_]);
+    tenant_slots_[field_number].add(slot);
+  }
   const std::unique_lock lock(mutex_);
   slot_by_version_[field_number][last_put_version_] = slot;
   versions_with_vector_[field_number].add(last_put_version_);
@@ -362,6 +382,8 @@ bool PayloadIndexes::IsStale() const {
   size_t bytes = 0;
   for (const auto& [path, column] : columns_) bytes += column.column.value_bytes();
   const size_t excess = ids_.size() - size_threshold;
+  // A shard can have the indexes of thousands of tenants.
+  if (!tenant_.empty()) return excess > kTenantObsoleteVersionsMin;
   return excess > kObsoleteVersionsMin || excess * (bytes / ids_.size()) > kObsoleteBytesMin;
 }
 
@@ -380,6 +402,7 @@ PayloadIndexes::ReadViewPtr PayloadIndexes::NewViewWithIdSets(
   view->store = store_.database().NewSnapshot();
   view->applied = applied;
   view->id_sets = std::move(id_sets);
+  view->slots = tenant_slots_;
   return view;
 }
 
@@ -400,20 +423,41 @@ PayloadIndexes::ReadViewPtr PayloadIndexes::PublishedView() const {
   return latest_view_;
 }
 
+void PayloadIndexes::DiscardViewBefore(LogIndex index) {
+  ReadViewPtr old_view;  // destroyed after the lock is released
+  MutexLock lock(view_mutex_);
+  if (latest_view_ != nullptr && latest_view_->applied < index) old_view.swap(latest_view_);
+}
+
+uint64_t PayloadIndexes::CountPoints() const {
+  const std::shared_lock lock(mutex_);
+  return visible_.cardinality();
+}
+
+PayloadIndexes::VersionSet PayloadIndexes::StillCurrent(const VersionSet& selected) const {
+  const std::shared_lock lock(mutex_);
+  return selected & visible_;
+}
+
 const Column* PayloadIndexes::ColumnAt(const std::string& path, const ReadView& view) const {
   const auto it = columns_.find(path);
   return it == columns_.end() || view.end < it->second.since ? nullptr : &it->second.column;
 }
 
 std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionSet& selected,
+                                                                  const ReadView& view,
                                                                   size_t field_number) const {
   // Listing the matching slots (positions in the vector index) takes time proportional to the
   // number of matches. If more than 1 in kMatchFractionDivisor points match, return nullopt: it is
   // then faster for the graph search to check each node that it visits.
   constexpr uint64_t kMatchFractionDivisor = 4;
   const uint64_t count = selected.cardinality();
+  if (!tenant_.empty() && 2 * count > view.visible.cardinality()) {
+    return view.slots[field_number] - *SlotsOf(view.visible - selected, view, field_number);
+  }
   const std::shared_lock lock(mutex_);
-  if (count * kMatchFractionDivisor > visible_.cardinality()) return std::nullopt;
+  if (tenant_.empty() && count * kMatchFractionDivisor > visible_.cardinality())
+    return std::nullopt;
   std::vector<uint32_t> slots(count);
   selected.toUint32Array(slots.data());
   const std::vector<index::Slot>& slot_by_version = slot_by_version_[field_number];
@@ -544,14 +588,7 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
     if (column == nullptr || !column->CanEvaluate(*field)) return std::nullopt;
     return column->Find(*field, view.visible);
   }
-  if (const auto* has_id = std::get_if<HasId>(&condition.body)) {
-    std::vector<uint32_t> numbers;
-    for (const PointId& id : has_id->ids) {
-      if (!ChargeWork(work::kLookup)) break;
-      numbers.push_back(VersionAt(id, view));
-    }
-    return MakeVersionSet(std::move(numbers));
-  }
+  if (const auto* has_id = std::get_if<HasId>(&condition.body)) return FindIds(*has_id, view);
   if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
     const StatusOr<size_t> number = store_.schema().Require(vector->name);
     return number.ok() ? versions_with_vector_[*number] : VersionSet();
@@ -560,6 +597,26 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
     return *view.id_sets.at(set->name);
   }
   return std::nullopt;
+}
+
+PayloadIndexes::VersionSet PayloadIndexes::FindIds(const HasId& has_id,
+                                                   const ReadView& view) const {
+  std::vector<uint32_t> numbers;
+  // Ids without a tenant sort first. Finding them in all tenants takes a scan.
+  if (tenant_.empty() && ids_.back().has_tenant() && !has_id.ids.empty() &&
+      !has_id.ids.front().has_tenant()) {
+    for (const uint32_t number : view.visible) {
+      if (!ChargeWork(work::kLookup)) break;
+      if (has_id.Has(ids_[number])) numbers.push_back(number);
+    }
+    return MakeVersionSet(std::move(numbers));
+  }
+  for (const PointId& id : has_id.ids) {
+    if (!ChargeWork(work::kLookup)) break;
+    numbers.push_back(
+        VersionAt(tenant_.empty() || id.has_tenant() ? id : id.WithTenant(tenant_), view));
+  }
+  return MakeVersionSet(std::move(numbers));
 }
 
 StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindInPayloads(const Condition& condition,
@@ -673,7 +730,7 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
-    const uint64_t random = Random(seed + ids_[number].ShardingHash()).Next();
+    const uint64_t random = Random(seed + ids_[number].Hash()).Next();
     const std::pair<int64_t, uint32_t> entry(static_cast<int64_t>(random >> 1), number);
     if (first.size() == count_max) {
       if (entry >= first.front()) continue;

@@ -36,13 +36,14 @@ namespace vectron::shard {
 // Adapts a stored point for filter evaluation. All arguments must outlive the result.
 FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Schema& schema);
 
-// A shard's in-memory payload indexes, used to evaluate filters. The first filtered read creates
-// this object, and every later write updates it. It holds one Column for each payload field that
-// filters use. A Column is the index of one field, which is identified by its path, such as "a.b".
+// The in-memory payload indexes of a whole shard or of one tenant in it, used to evaluate filters.
+// The first filtered read creates this object, and every later write updates it. It holds one
+// Column for each payload field that filters use. A Column is the index of one field, which is
+// identified by its path, such as "a.b".
 //
 // The indexes are multi-versioned. Each write of a point creates a new, immutable version of the
-// point. Version numbers are unique within the shard. A filter is evaluated against a ReadView, so
-// it sees a consistent state without blocking writes.
+// point. Version numbers are unique within this object. A filter is evaluated against a ReadView,
+// so it sees a consistent state without blocking writes.
 //
 // Thread safety: "writer" methods must be called by one thread at a time, with no other write to
 // the shard in progress. Other methods may run concurrently on any thread.
@@ -59,15 +60,18 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
     // For each id set (a stored, named set of point ids) that the filter uses, the versions of the
     // points in it. Filled only by NewViewWithIdSets.
     StringMap<std::shared_ptr<const VersionSet>> id_sets = {};
+    std::vector<VersionSet> slots = {};  // Only for a tenant: its slots in each vector field.
   };
   using ReadViewPtr = std::shared_ptr<const ReadView>;
   // Columns under construction. Each AdvanceBuild call adds the versions up to a newer read view.
   class PendingColumns;
 
   // A column that outgrows `memory` (null means unlimited) is dropped, and filters on its path scan
-  // the payloads instead. All arguments must outlive this object.
-  PayloadIndexes(const Store* store, const MemoryLimit* memory, const Clock* clock)
-      : store_(*store), memory_(memory), clock_(*clock) {}
+  // the payloads instead. All pointers must outlive this object. If `tenant` is empty, the
+  // indexes are for the whole shard.
+  PayloadIndexes(const Store* store, const MemoryLimit* memory, const Clock* clock,
+                 std::string tenant = {})
+      : store_(*store), memory_(memory), clock_(*clock), tenant_(std::move(tenant)) {}
 
   // --- writer ---
 
@@ -107,6 +111,13 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Returns the published view, which reflects the last completed write batch. Returns null if no
   // view is published; the caller can then create one with the writer method PublishView.
   ReadViewPtr PublishedView() const;
+  // Discards the published view if it is older than `index`, because it keeps the data that was
+  // deleted since then on disk.
+  void DiscardViewBefore(LogIndex index);
+  // The number of versions that are neither deleted nor overwritten.
+  uint64_t CountPoints() const;
+  // Returns the versions in `selected` that are neither deleted nor overwritten by now.
+  VersionSet StillCurrent(const VersionSet& selected) const;
   // Returns true if a read at `view` needs no further column to be built. The read evaluates
   // `filter` and, unless `path` is null, sorts or aggregates by the field `path`.
   bool HasRequiredColumns(const Filter& filter, const PayloadPath* path,
@@ -143,8 +154,10 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   }
   // Returns a bitmap of the slots (not version numbers) of the selected versions. Returns nullopt
   // if so many are selected that it is faster to call IsSlotSelectedOrNewer for each slot that a
-  // search visits.
-  std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t field_number) const;
+  // search visits. The indexes of a tenant always return a bitmap, and do not support that call or
+  // IsSlotSelected.
+  std::optional<VersionSet> SlotsOf(const VersionSet& selected, const ReadView& view,
+                                    size_t field_number) const;
   // Returns up to `count_max` points whose selected version has since been overwritten.
   std::vector<PointId> OverwrittenPoints(const VersionSet& selected, size_t count_max) const;
   // Returns the first `count_max` selected points in id order, starting at `from`.
@@ -215,6 +228,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
                             const ReadView& view) const;
   // Evaluates the condition using only the indexes. Returns nullopt if they are insufficient.
   std::optional<VersionSet> FindInColumns(const Condition& condition, const ReadView& view) const;
+  VersionSet FindIds(const HasId& has_id, const ReadView& view) const;  // Requires `mutex_`.
   StatusOr<VersionSet> FindSlice(const Slice& slice, const VersionSet& candidates) const;
   // Evaluates the condition by reading each payload.
   StatusOr<VersionSet> FindInPayloads(const Condition& condition, const VersionSet& candidates,
@@ -223,6 +237,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   const Store& store_;
   const MemoryLimit* const memory_;
   const Clock& clock_;
+  const std::string tenant_;
 
   // Readers hold a shared lock while they use a column. The writer holds it exclusively for
   // updates.
@@ -248,6 +263,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   std::vector<index::TypedSlabArray<std::atomic<uint32_t>>> version_by_slot_;
   std::vector<std::vector<index::Slot>> slot_by_version_;  // [vector field][version] -> slot.
   uint32_t last_put_version_ = 0;
+  std::vector<VersionSet> tenant_slots_;  // See ReadView::slots. It replaces `version_by_slot_`.
 
   mutable Mutex view_mutex_;
   ReadViewPtr latest_view_ ABSL_GUARDED_BY(view_mutex_);

@@ -24,7 +24,6 @@ class IdSetBitmapCache {
  public:
   using VersionSet = PayloadIndexes::VersionSet;
 
-  // Call when the payload indexes are rebuilt, since that renumbers the versions.
   void Clear() { cached_.clear(); }
   // Returns the versions of the set's members as of now. Later writes do not affect the result.
   // Returns IdSetNotFound if the set does not exist.

@@ -24,7 +24,6 @@ constexpr Family kFamily = Store::kIdSets;
 constexpr char kIdTag = 'i';
 // Key of a set's metadata: kNameTag and the name.
 constexpr char kNameTag = 'n';
-constexpr char kEndTag = kNameTag + 1;
 
 constexpr size_t kIdsPerRead = 1'024;
 
@@ -77,13 +76,14 @@ void RemoveFromHash(const PointHash& entry, StateHash* hash) {
 class IdSetWriter {
  public:
   IdSetWriter(const storage::Database& database, LogIndex index, const IdScope& scope,
-              storage::WriteBatch* batch, StateHash* hash)
+              storage::WriteBatch* batch, StateHash* hash, int64_t* size_bytes)
       : database_(database),
         reader_(&database),
         index_(index),
         scope_(scope),
         batch_(*batch),
-        hash_(*hash) {}
+        hash_(*hash),
+        size_bytes_(*size_bytes) {}
 
   // Returns the number of ids changed. If the change is rejected, sets `rejection` and adds
   // nothing to the batch.
@@ -128,6 +128,7 @@ class IdSetWriter {
   void SetInfo(const std::string& name, const std::optional<IdSetInfo>& before,
                const std::optional<IdSetInfo>& after) {
     const std::string key = NameKey(name);
+    size_bytes_ += (after ? after->size_bytes() : 0) - (before ? before->size_bytes() : 0);
     if (before.has_value()) RemoveFromHash(HashPoint(key, EncodeInfo(*before)), &hash_);
     if (!after.has_value()) return batch_.Delete(kFamily, key);
     const std::string value = EncodeInfo(*after);
@@ -256,6 +257,7 @@ class IdSetWriter {
   const IdScope& scope_;
   storage::WriteBatch& batch_;
   StateHash& hash_;
+  int64_t& size_bytes_;
 };
 
 }  // namespace
@@ -279,7 +281,7 @@ StatusOr<bool> IdSetReader::Has(const IdSetInfo& set, const PointId& id) const {
 }
 
 StatusOr<bool> IdSetReader::Has(const std::string& set, const PointId& id) const {
-  VECTRON_ASSIGN_OR_RETURN(const IdSetInfo info, Require(set));
+  VECTRON_ASSIGN_OR_RETURN(const IdSetInfo info, Require(QualifyName(id.tenant(), set)));
   return Has(info, id);
 }
 
@@ -300,12 +302,10 @@ Status IdSetReader::ForEachId(const IdSetInfo& set, const std::optional<PointId>
 }
 
 Status IdSetReader::ForEachSet(
-    const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit) const {
-  storage::IterateOptions options;
-  options.read.snapshot = snapshot_;
-  options.lower_bound = std::string(1, kNameTag);
-  options.upper_bound = std::string(1, kEndTag);
-  const auto it = database_.NewIterator(kFamily, std::move(options));
+    const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit,
+    std::string_view tenant) const {
+  const auto it =
+      database_.NewIterator(kFamily, KeysWithPrefix(NameKey(QualifyName(tenant, "")), snapshot_));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(const IdSetInfo info, DecodeInfo(it->value(), database_.dir()));
     VECTRON_RETURN_IF_ERROR(visit(std::string(it->key().substr(1)), info));
@@ -328,11 +328,11 @@ Status IdSetReader::AddToStateHash(const std::function<Status()>& check_cancelle
 
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
-                        consensus::ApplyResult* result) {
+                        int64_t* size_bytes, consensus::ApplyResult* result) {
   Status rejection;
   VECTRON_ASSIGN_OR_RETURN(
       const uint64_t changed_count,
-      IdSetWriter(database, index, scope, batch, hash).Run(change, &rejection));
+      IdSetWriter(database, index, scope, batch, hash, size_bytes).Run(change, &rejection));
   *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
   return OkStatus();
 }

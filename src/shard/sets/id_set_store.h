@@ -15,8 +15,9 @@
 #include "shard/state_hash.h"
 #include "storage/database.h"
 
-// An id set is a named set of point ids that filters can refer to. Each shard stores its part of
-// every set in a separate RocksDB column family, and modifies it through the Raft log.
+// An id set is a named set of point ids that filters can refer to. Names here are qualified. Each
+// shard stores its part of every set in a separate RocksDB column family, and modifies it through
+// the Raft log.
 //
 // A set's name maps to a generation number, which prefixes the keys of all of its ids. Deleting the
 // ids is therefore one range deletion, and renaming the set does not rewrite them.
@@ -37,6 +38,8 @@ struct IdSetInfo {
   uint64_t high = 0;
   std::string renamed_from = {};  // The previous name, if the last change was a rename.
 
+  // The size that the set counts for in its tenant's usage: an estimate.
+  int64_t size_bytes() const { return static_cast<int64_t>(256 + 32 * count); }
   bool operator==(const IdSetInfo&) const = default;
 };
 
@@ -56,9 +59,10 @@ class IdSetReader final : public IdSetLookup {
   // Calls visit(id) for the set's ids in order, starting at `from`, until `visit` returns false.
   Status ForEachId(const IdSetInfo& set, const std::optional<PointId>& from,
                    const std::function<StatusOr<bool>(PointId)>& visit) const;
-  // Visits the sets in name order.
+  // Visits the sets of `tenant`, or all sets if it is empty, in name order.
   Status ForEachSet(
-      const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit) const;
+      const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit,
+      std::string_view tenant = {}) const;
   // Adds the contribution of all sets to `hash`.
   Status AddToStateHash(const std::function<Status()>& check_cancelled, StateHash* hash) const;
 
@@ -71,12 +75,13 @@ class IdSetReader final : public IdSetLookup {
 // merge has put the ids of several shards into one set. Null selects all ids.
 using IdScope = std::function<bool(const PointId&)>;
 
-// Adds the change to `batch`, which must contain no other id set change, and updates `hash`. Sorts
-// and deduplicates the change's ids. Sets `result` to the response for the client, which may be a
-// rejection. Returns an error only if the database cannot be read. kIdSetIdsMax does not apply to a
-// change with a `scope`, so that it cannot stop a merge.
+// Adds the change to `batch`, which must contain no other change to the same sets. Updates `hash`,
+// and adds the change of IdSetInfo::size_bytes to `size_bytes`. Sorts and deduplicates the change's
+// ids. Sets `result` to the response for the client, which may be a rejection. Returns an error
+// only if the database cannot be read. kIdSetIdsMax does not apply to a change with a `scope`, so
+// that it cannot stop a merge.
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
-                        consensus::ApplyResult* result);
+                        int64_t* size_bytes, consensus::ApplyResult* result);
 
 }  // namespace vectron::shard

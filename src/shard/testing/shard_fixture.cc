@@ -129,6 +129,9 @@ struct ModelWriter {
   StatusOr<uint64_t> operator()(const ClearPayload& op) const {
     return ChangePayloads(op.ids, [](const std::string&) { return std::string(); });
   }
+  // The cluster simulation has the model of these two.
+  StatusOr<uint64_t> operator()(const DeleteTenant&) const { return InvalidArgument("no model"); }
+  StatusOr<uint64_t> operator()(const AtomicBatch&) const { return InvalidArgument("no model"); }
   StatusOr<uint64_t> operator()(const ChangeIdSet& op) const {
     using Kind = ChangeIdSet::Kind;
     if (op.kind == Kind::kDelete) return id_sets->erase(op.name);

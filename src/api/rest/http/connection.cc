@@ -77,9 +77,18 @@ class ConnectionExchange final : public HttpExchange {
     if (chunk.empty()) return OkStatus();
     auto write = [number = request_number_, chunk = std::move(chunk)](HttpConnection* connection,
                                                                       auto promise) mutable {
-      connection->WriteChunk(number, std::move(chunk), std::move(promise));
+      connection->WriteChunk(number, std::move(chunk),
+                             [promise = std::move(promise)]() mutable { promise.set_value(true); });
     };
     return Await<bool>(std::move(write)).status();
+  }
+
+  void SendBodyChunk(std::string chunk, absl::AnyInvocable<void()> accepted) override {
+    loop_->Post([connection = connection_, number = request_number_, chunk = std::move(chunk),
+                 accepted = std::move(accepted)]() mutable {
+      if (const auto open = connection.lock())
+        open->WriteChunk(number, std::move(chunk), std::move(accepted));
+    });
   }
 
  private:
@@ -476,7 +485,10 @@ void HttpConnection::Write(HttpResponse response) {
   }
   if (!context_->allows_keep_alive.load() || !request_complete_) keep_alive_ = false;
   out_head_ = fmt::format("HTTP/1.1 {} {}\r\n", response.status, HttpStatusText(response.status));
-  if (response.status != 204) {
+  if (response.streamed_bytes == HttpResponse::kUnknownLength) {
+    out_head_ +=
+        fmt::format("Transfer-Encoding: chunked\r\nContent-Type: {}\r\n", response.content_type);
+  } else if (response.status != 204) {
     out_head_ += fmt::format("Content-Length: {}\r\nContent-Type: {}\r\n",
                              response.body.size() + response.streamed_bytes, response.content_type);
   }
@@ -490,7 +502,8 @@ void HttpConnection::Write(HttpResponse response) {
   BeginWrite();
 }
 
-void HttpConnection::WriteChunk(uint64_t request, std::string chunk, std::promise<bool> accepted) {
+void HttpConnection::WriteChunk(uint64_t request, std::string chunk,
+                                absl::AnyInvocable<void()> accepted) {
   if (request != request_number_ || chunk.size() > streamed_bytes_left_) return;
   outgoing_chunk_.emplace(OutgoingChunk{std::move(chunk), std::move(accepted)});
   if (state_ == State::kHandling) WriteNextChunk();
@@ -504,8 +517,15 @@ void HttpConnection::WriteNextChunk() {
   state_ = State::kWriting;
   out_head_.clear();
   out_body_ = std::move(outgoing_chunk_->bytes);
-  streamed_bytes_left_ -= out_body_.size();
-  outgoing_chunk_->accepted.set_value(true);
+  if (streamed_bytes_left_ == HttpResponse::kUnknownLength) {
+    if (out_body_.empty()) streamed_bytes_left_ = 0;
+    out_head_ = fmt::format("{:x}\r\n", out_body_.size());
+    out_body_ += "\r\n";
+  } else {
+    streamed_bytes_left_ -= out_body_.size();
+  }
+  response_reservation_.Resize(out_body_.size());
+  loop_->Post(std::move(outgoing_chunk_->accepted));
   outgoing_chunk_.reset();
   BeginWrite();
 }

@@ -55,10 +55,10 @@ class HttpConnection final : public net::Connection {
   // Sends the response to the request whose sequence number is `request`. Ignored unless that
   // request is being handled.
   void SendResponse(uint64_t request, HttpResponse response);
-  // These two methods implement HttpExchange::ReadBodyChunk and WriteBodyChunk. On failure, they
-  // destroy the promise without setting a value.
+  // These two methods implement HttpExchange::ReadBodyChunk and SendBodyChunk. On failure, they
+  // destroy their last argument without using it.
   void ReadChunk(uint64_t request, std::promise<std::string> chunk);
-  void WriteChunk(uint64_t request, std::string chunk, std::promise<bool> accepted);
+  void WriteChunk(uint64_t request, std::string chunk, absl::AnyInvocable<void()> accepted);
   // Closes the connection if the response to `request` is streamed and the handler has not provided
   // the whole body.
   void CloseIfIncomplete(uint64_t request);
@@ -93,7 +93,7 @@ class HttpConnection final : public net::Connection {
   };
   struct OutgoingChunk {
     std::string bytes;
-    std::promise<bool> accepted;
+    absl::AnyInvocable<void()> accepted;
   };
 
   using Parser = boost::beast::http::request_parser<Body>;

@@ -61,6 +61,8 @@ struct HttpResponse {
   // Headers to send in addition to those that the server sets.
   std::vector<std::pair<std::string, std::string>> headers;
   // Number of bytes that follow `body`. The handler sends them with HttpExchange::WriteBodyChunk.
+  // With kUnknownLength, `body` must be empty, and the response has the chunked transfer coding.
+  static constexpr uint64_t kUnknownLength = UINT64_MAX;
   uint64_t streamed_bytes = 0;
 };
 
@@ -98,6 +100,10 @@ class HttpExchange {
   // exchange is destroyed, the connection is closed, so the client sees a truncated response. Fails
   // for a HEAD request.
   virtual Status WriteBodyChunk(std::string chunk) = 0;
+  // Like WriteBodyChunk, but does not block. Calls `accepted` on the connection's thread when the
+  // next chunk may be sent, or destroys it on failure. An empty chunk ends a body of
+  // kUnknownLength.
+  virtual void SendBodyChunk(std::string chunk, absl::AnyInvocable<void()> accepted) = 0;
 
  protected:
   explicit HttpExchange(HttpRequest request) : request_(std::move(request)) {}

@@ -100,6 +100,7 @@ StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body) {
           return ReadUint32(json, 1, kBackupFieldValueMax, &options.replication_factor);
         }
         if (key == "replace") return ReadBackupFlag(json, &options.replace);
+        if (key == "pause_expiry") return ReadBackupFlag(json, &options.pauses_expiry);
         if (key == "api_keys") return ReadBackupFlag(json, &options.api_keys);
         return json->UnknownField(key);
       }));

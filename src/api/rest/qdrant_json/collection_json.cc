@@ -173,11 +173,12 @@ Status ReadNewSparseVectorField(JsonReader* json, VectorSettings* vector) {
   return OkStatus();
 }
 
-Status ReadShardingMethod(JsonReader* json) {
+Status ReadShardingMethod(JsonReader* json, CollectionConfig* config) {
   if (json->TryReadNull()) return OkStatus();
   std::string method;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&method));
-  return method == "auto" ? OkStatus() : json->Unsupported("the only sharding method is auto");
+  config->is_multitenant = method == "custom";
+  return IsOneOf(method, {"auto", "custom"}) ? OkStatus() : json->Error("expected auto or custom");
 }
 
 struct CreateRequest {
@@ -187,6 +188,7 @@ struct CreateRequest {
   Declared declared;
   uint32_t write_consistency_factor = 1;
   cluster::CollectionAttributes attributes;
+  model::Policies policies;
 };
 
 Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request) {
@@ -206,7 +208,9 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
   if (key == "write_consistency_factor") {
     return ReadUint32(json, 1, kReplicationFactorMax, &request->write_consistency_factor);
   }
-  if (key == "sharding_method") return ReadShardingMethod(json);
+  if (key == "sharding_method") return ReadShardingMethod(json, &request->config);
+  if (IsOneOf(key, {"expiry", "tenant_limits"}))
+    return ReadMessageField(json, key, &request->policies);
   if (IsOneOf(key, {"on_disk_payload", "payload", "id_tracker"})) {
     return ReadMessageField(json, key, request->declared.mutable_params());
   }
@@ -274,6 +278,7 @@ void WriteParams(const cluster::CollectionInfo& info, const Declared& shown, Jso
   }
   if (!sparse.empty()) WriteNamedVectors(sparse, shown, &json->Key("sparse_vectors"));
   json->Key("shard_number").Value(info.shards.size());
+  if (info.config.is_multitenant) json->Key("sharding_method").Value("custom");
   json->Key("replication_factor").Value(info.config.replication_factor);
   json->Key("write_consistency_factor").Value(MajorityOf(info.config.replication_factor));
   const ReadReplicaConfig& read_replicas = info.config.read_replicas;
@@ -314,6 +319,7 @@ void WriteConfig(const cluster::CollectionInfo& info, JsonWriter* json) {
   if (!is_quantized) json->Key("quantization_config").Null().Key("quantization").Value("Disabled");
   const std::string strict_mode = StrictModeJson(info.attributes.strict_mode);
   if (!strict_mode.empty()) json->Key("strict_mode_config").Raw(strict_mode);
+  WriteMessageFields(info.attributes.policies, json);
   if (!info.attributes.metadata.empty()) json->Key("metadata").Raw(info.attributes.metadata);
   json->End('}');
 }
@@ -346,6 +352,7 @@ StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
   }
   cluster::CollectionSettings settings{std::move(config), std::move(request.attributes)};
   ApplyDeclaredSettings(request.declared, &settings);
+  VECTRON_RETURN_IF_ERROR(MergePolicies(request.policies, &settings));
   return settings;
 }
 

@@ -291,7 +291,7 @@ Status WritePayloadAndVectors(const Record& record, const PayloadSelector& paylo
 
 Status WriteRecord(const Record& record, const PayloadSelector& payload,
                    const VectorSelector& vectors, JsonWriter* json) {
-  json->Begin('{').Key("id").Value(record.id);
+  WriteIdMembers(record.id, &json->Begin('{'));
   VECTRON_RETURN_IF_ERROR(WritePayloadAndVectors(record, payload, vectors, json));
   json->End('}');
   return OkStatus();
@@ -300,7 +300,7 @@ Status WriteRecord(const Record& record, const PayloadSelector& payload,
 Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
                          const VectorSelector& vectors, JsonWriter* json,
                          const gateway::PrefetchResult* prefetches) {
-  json->Begin('{').Key("id").Value(scored.record.id);
+  WriteIdMembers(scored.record.id, &json->Begin('{'));
   json->Key("version").Value(scored.record.version);
   json->Key("score").Value(scored.score);
   if (prefetches != nullptr) WritePrefetchResults(*prefetches, json);

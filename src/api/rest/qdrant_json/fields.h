@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "api/rest/qdrant_json/json_reader.h"
+#include "api/rest/qdrant_json/tenant_json.h"
 #include "base/error.h"
 #include "gateway/decode_budget.h"
 #include "gateway/gateway.h"
@@ -81,7 +82,6 @@ Status ReadFilter(JsonReader* json, FilterRef* filter);
 // Reads a member that is unsupported unless it is null. The error message is `message_prefix`
 // followed by " not supported".
 Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix);
-inline Status RejectShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
 // Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
 Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.

@@ -44,10 +44,6 @@ Status ReadEnumField(JsonReader* json, const FieldDescriptor& field, Message* ou
       fmt::format("{} is not one of {}", text.substr(0, 64), fmt::join(names, ", ")));
 }
 
-Status ReadNestedMessage(JsonReader* json, Message* out) {
-  return json->ReadObject([&](std::string_view key) { return ReadMessageField(json, key, out); });
-}
-
 // Reflection exposes a map as a list of messages with the fields `key` and `value`.
 Status ReadMapField(JsonReader* json, const FieldDescriptor& field, Message* out) {
   const Reflection& reflection = *out->GetReflection();
@@ -59,7 +55,7 @@ Status ReadMapField(JsonReader* json, const FieldDescriptor& field, Message* out
     }
     Message* const entry = reflection.AddMessage(out, &field);
     entry->GetReflection()->SetString(entry, field.message_type()->map_key(), std::string(key));
-    return ReadNestedMessage(
+    return ReadMessage(
         json, entry->GetReflection()->MutableMessage(entry, field.message_type()->map_value()));
   });
 }
@@ -89,6 +85,9 @@ void WriteFieldValue(const Message& message, const FieldDescriptor& field, JsonW
       break;
     case FieldDescriptor::CPPTYPE_DOUBLE:
       json->Value(reflection.GetDouble(message, &field));
+      break;
+    case FieldDescriptor::CPPTYPE_STRING:
+      json->Value(std::string_view(reflection.GetString(message, &field)));
       break;
     case FieldDescriptor::CPPTYPE_ENUM:
       json->Value(std::string_view(JsonNameOf(*reflection.GetEnum(message, &field))));
@@ -128,12 +127,22 @@ Status ReadMessageField(JsonReader* json, std::string_view key, Message* out) {
       reflection.SetDouble(out, field, value);
       return OkStatus();
     }
+    case FieldDescriptor::CPPTYPE_STRING: {
+      std::string value;
+      VECTRON_RETURN_IF_ERROR(json->ReadString(&value));
+      reflection.SetString(out, field, std::move(value));
+      return OkStatus();
+    }
     case FieldDescriptor::CPPTYPE_ENUM:
       return ReadEnumField(json, *field, out);
     default:
       VECTRON_CHECK(field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE);
-      return ReadNestedMessage(json, reflection.MutableMessage(out, field));
+      return ReadMessage(json, reflection.MutableMessage(out, field));
   }
+}
+
+Status ReadMessage(JsonReader* json, Message* out) {
+  return json->ReadObject([&](std::string_view key) { return ReadMessageField(json, key, out); });
 }
 
 void WriteMessageFields(const Message& message, JsonWriter* json) {

@@ -13,8 +13,8 @@
 //
 // A field's key is its name. An enum value is its name in lower case, without the prefix that names
 // the enum: MEMORY_COLD is "cold". Fields numbered 100 and up are neither read nor written. The
-// supported field types are bool, uint64, double, enums, messages and maps from strings to
-// messages.
+// supported field types are bool, uint64, double, string, enums, messages and maps from strings
+// to messages.
 
 namespace vectron::api::rest {
 
@@ -22,6 +22,9 @@ namespace vectron::api::rest {
 // is merged into a message, and a map is replaced. Returns INVALID_ARGUMENT for an unknown key or a
 // value of the wrong type.
 Status ReadMessageField(JsonReader* json, std::string_view key, google::protobuf::Message* out);
+
+// Reads an object with ReadMessageField.
+Status ReadMessage(JsonReader* json, google::protobuf::Message* out);
 
 // Writes a member for each field that is set, without the enclosing braces.
 void WriteMessageFields(const google::protobuf::Message& message, JsonWriter* json);

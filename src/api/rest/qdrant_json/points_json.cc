@@ -4,6 +4,23 @@
 
 namespace vectron::api::rest {
 
+namespace {
+
+Status ReadOffset(JsonReader* json, std::optional<PointId>* from) {
+  if (json->TryReadNull()) return OkStatus();
+  if (json->Peek() != JsonReader::Kind::kString) return ReadPointId(json, &from->emplace());
+  std::string text;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+  *from = DecodeCursor(text);
+  if (from->has_value()) return OkStatus();
+  const StatusOr<PointId> id = ParseStringId(text);
+  if (!id.ok()) return json->Error(std::string(id.status().message()));
+  *from = *id;
+  return OkStatus();
+}
+
+}  // namespace
+
 StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body) {
   RetrieveRequest request;
   bool has_ids = false;
@@ -17,7 +34,7 @@ StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body) {
         if (key == "with_vector" || key == "with_vectors") {
           return ReadVectorSelector(json, &request.vectors);
         }
-        if (key == "shard_key") return RejectShardKey(json);
+        if (key == "shard_key") return ReadTenants(json, &request.tenants);
         return json->UnknownField(key);
       }));
   if (!has_ids) return InvalidArgument("'ids' is missing");
@@ -28,10 +45,7 @@ StatusOr<ScrollRequestBody> ParseScroll(std::string_view body) {
   ScrollRequestBody request;
   VECTRON_RETURN_IF_ERROR(
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-        if (key == "offset") {
-          if (json->TryReadNull()) return OkStatus();
-          return ReadPointId(json, &request.query.from.emplace());
-        }
+        if (key == "offset") return ReadOffset(json, &request.query.from);
         if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &request.query.limit);
         if (key == "filter") return ReadFilter(json, &request.query.filter);
         if (key == "order_by") {
@@ -42,13 +56,13 @@ StatusOr<ScrollRequestBody> ParseScroll(std::string_view body) {
         if (key == "with_vector" || key == "with_vectors") {
           return ReadVectorSelector(json, &request.vectors);
         }
-        if (key == "shard_key") return RejectShardKey(json);
+        if (key == "shard_key") return ReadTenants(json, &request.tenants);
         return json->UnknownField(key);
       }));
   return request;
 }
 
-StatusOr<AggregationQuery> ParseFacet(std::string_view body) {
+StatusOr<AggregationQuery> ParseFacet(std::string_view body, Tenants* tenants) {
   AggregationQuery query;
   FieldAggregation facet;
   VECTRON_RETURN_IF_ERROR(
@@ -57,7 +71,7 @@ StatusOr<AggregationQuery> ParseFacet(std::string_view body) {
         if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &facet.limit);
         if (key == "filter") return ReadFilter(json, &query.filter);
         if (key == "exact") return SkipIgnoredValue(json);
-        if (key == "shard_key") return RejectShardKey(json);
+        if (key == "shard_key") return ReadTenants(json, tenants);
         return json->UnknownField(key);
       }));
   if (facet.path.steps.empty()) return InvalidArgument("'key' is missing");
@@ -65,7 +79,7 @@ StatusOr<AggregationQuery> ParseFacet(std::string_view body) {
   return query;
 }
 
-StatusOr<FilterRef> ParseCount(std::string_view body) {
+StatusOr<FilterRef> ParseCount(std::string_view body, Tenants* tenants) {
   FilterRef filter;
   VECTRON_RETURN_IF_ERROR(
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
@@ -74,7 +88,7 @@ StatusOr<FilterRef> ParseCount(std::string_view body) {
           return json->TryReadNull() ? OkStatus() : json->ReadBool(&exact);
         }
         if (key == "filter") return ReadFilter(json, &filter);
-        if (key == "shard_key") return RejectShardKey(json);
+        if (key == "shard_key") return ReadTenants(json, tenants);
         return json->UnknownField(key);
       }));
   return filter;

@@ -16,6 +16,7 @@ struct RetrieveRequest {
   std::vector<PointId> ids;
   PayloadSelector payload = PayloadSelector::All();
   VectorSelector vectors;
+  Tenants tenants = {};
 };
 StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body);
 
@@ -23,15 +24,16 @@ struct ScrollRequestBody {
   ScrollQuery query;
   PayloadSelector payload = PayloadSelector::All();
   VectorSelector vectors;
+  Tenants tenants = {};
 };
 StatusOr<ScrollRequestBody> ParseScroll(std::string_view body);
 
 // Parses a facet request, which counts the points for each value of the payload field "key". It may
 // also have a "limit" and a "filter". Counts are always exact.
-StatusOr<AggregationQuery> ParseFacet(std::string_view body);
+StatusOr<AggregationQuery> ParseFacet(std::string_view body, Tenants* tenants);
 
 // Parses a count request and returns its filter. "exact" is ignored because counts are always
 // exact.
-StatusOr<FilterRef> ParseCount(std::string_view body);
+StatusOr<FilterRef> ParseCount(std::string_view body, Tenants* tenants);
 
 }  // namespace vectron::api::rest

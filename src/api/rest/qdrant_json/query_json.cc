@@ -88,13 +88,16 @@ Status ReadThreshold(JsonReader* json, gateway::QueryTree* tree) {
   return OkStatus();
 }
 
-// Reads the last hit of the previous page, {"score":..., "id":...}. This is a Vectron extension.
+// Reads the last hit of the previous page, {"score":..., "id":..., "shard_key":...}. This is a
+// Vectron extension.
 Status ReadAfter(JsonReader* json, gateway::QueryTree* tree) {
   if (json->TryReadNull()) return OkStatus();
   SearchQuery::Hit& after = tree->after.emplace(SearchQuery::Hit{});
   bool has_score = false;
   bool has_id = false;
+  std::string tenant;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "shard_key") return json->TryReadNull() ? OkStatus() : ReadTenant(json, &tenant);
     if (key == "score") {
       has_score = true;
       return json->ReadFloat(&after.score);
@@ -103,6 +106,7 @@ Status ReadAfter(JsonReader* json, gateway::QueryTree* tree) {
     has_id = true;
     return ReadPointId(json, &after.id);
   }));
+  after.id = after.id.WithTenant(tenant);
   return has_score && has_id ? OkStatus()
                              : json->Error("expected the 'score' and the 'id' of a hit");
 }
@@ -214,7 +218,7 @@ class QueryReader {
     } else if (key == "with_vector" || key == "with_vectors") {
       *status = ReadVectorSelector(json_, &query->vectors);
     } else if (key == "shard_key") {
-      *status = RejectShardKey(json_);
+      *status = ReadTenants(json_, &tree.tenants);
     } else if (key == "explain") {
       *status = ReadBoolParam(json_, &model::SearchParams::set_explain, &tree);
     } else {
@@ -283,7 +287,7 @@ class QueryReader {
       if (key == "vector") {
         return json_->TryReadNull() ? OkStatus() : json_->ReadString(&from.vector_name);
       }
-      if (key == "shard_key") return RejectShardKey(json_);
+      if (key == "shard_key") return ReadTenants(json_, &from.tenants);
       return json_->UnknownField(key);
     }));
     return from.collection.empty() ? json_->Error("'collection' is missing") : OkStatus();
@@ -480,7 +484,7 @@ StatusOr<ParsedGroupQuery> ParseRecommendGroups(std::string_view body) {
   return ParseGroups(body, &QueryReader::ReadRecommend);
 }
 
-StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body) {
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body, Tenants* tenants) {
   gateway::MatrixQuery matrix;
   VECTRON_RETURN_IF_ERROR(
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
@@ -490,7 +494,7 @@ StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body) {
         if (key == "using") {
           return json->TryReadNull() ? OkStatus() : json->ReadString(&matrix.vector_name);
         }
-        if (key == "shard_key") return RejectShardKey(json);
+        if (key == "shard_key") return ReadTenants(json, tenants);
         return json->UnknownField(key);
       }));
   return matrix;

@@ -59,6 +59,6 @@ StatusOr<ParsedGroupQuery> ParseRecommendGroups(std::string_view body);
 
 // Parses the body of …/points/search/matrix/…. That endpoint takes a sample of the points and, for
 // each one, finds its nearest neighbors among the other sampled points.
-StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body);
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body, Tenants* tenants);
 
 }  // namespace vectron::api::rest

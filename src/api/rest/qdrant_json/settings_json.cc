@@ -120,6 +120,8 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
     });
   }
   if (key == "params") return ReadParams(json, patch);
+  if (IsOneOf(key, {"expiry", "tenant_limits"}))
+    return ReadMessageField(json, key, &patch->policies);
   if (key == "metadata") return ReadObjectText(json, &patch->metadata);
   if (key == "strict_mode_config") {
     VECTRON_RETURN_IF_ERROR(ReadObjectText(json, &patch->strict_mode));
@@ -204,6 +206,15 @@ std::string StrictModeJson(const model::StrictMode& mode) {
   return text;
 }
 
+Status MergePolicies(const model::Policies& patch, cluster::CollectionSettings* settings) {
+  if (!settings->config.is_multitenant &&
+      (patch.has_tenant_limits() || !patch.tenant_overrides().empty())) {
+    return InvalidArgument("only a multi-tenant collection can have limits on tenants");
+  }
+  settings->attributes.policies.MergeFrom(patch);
+  return ValidatePolicies(settings->attributes.policies);
+}
+
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body) {
   SettingsPatch patch;
   VECTRON_RETURN_IF_ERROR(ParseJsonObjectBody(
@@ -241,6 +252,7 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
                              MergeJsonObjects(attributes.metadata, patch.metadata));
     if (attributes.metadata == "{}") attributes.metadata.clear();
   }
+  VECTRON_RETURN_IF_ERROR(MergePolicies(patch.policies, settings));
   return MergeStrictMode(patch.strict_mode, &attributes.strict_mode);
 }
 

@@ -28,6 +28,7 @@ struct SettingsPatch {
   // JSON objects that are merged key by key, or empty. A null value removes a metadata key.
   std::string metadata;
   std::string strict_mode;
+  model::Policies policies;
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 
@@ -40,6 +41,10 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
 Status MergeStrictMode(std::string_view text, model::StrictMode* mode);
 // Returns a JSON object, or an empty string if nothing is set.
 std::string StrictModeJson(const model::StrictMode& mode);
+
+// Merges `patch` into the collection's policies. Returns INVALID_ARGUMENT if it limits tenants and
+// the collection has none.
+Status MergePolicies(const model::Policies& patch, cluster::CollectionSettings* settings);
 
 // These two read the member `key` of a collection's settings or of a dense vector field's, in
 // requests that create or update it. They return INVALID_ARGUMENT for an unknown key.

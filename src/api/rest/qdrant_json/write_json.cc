@@ -52,7 +52,9 @@ enum class PointParts { kAll, kVectors };
 Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* point) {
   bool has_id = false;
   bool has_vector = false;
+  std::string tenant;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "shard_key") return json->TryReadNull() ? OkStatus() : ReadTenant(json, &tenant);
     if (key == "id") {
       has_id = true;
       return ReadPointId(json, &point->id);
@@ -69,6 +71,7 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
     return key == "payload" ? ReadPayload(json, &point->payload) : json->UnknownField(key);
   }));
   if (!has_id) return json->Error("'id' is missing");
+  if (!tenant.empty()) point->id = point->id.WithTenant(tenant);
   return has_vector ? OkStatus() : json->Error("'vector' is missing");
 }
 
@@ -163,27 +166,34 @@ class PointSelectionParser {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
       if (key == "points") {
         has_ids_ = !json_->TryReadNull();
-        return has_ids_ ? ReadPointIds(json_, &ids) : OkStatus();
+        return has_ids_ ? ReadPointIds(json_, &ids_) : OkStatus();
       }
       if (key == "filter") {
         has_filter_ = !json_->TryReadNull();
-        if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter));
+        if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter_));
         // In a WriteRequest, an empty filter means "select by id", so use MatchAll instead.
-        if (has_filter_ && filter.empty()) filter = MatchAll();
+        if (has_filter_ && filter_.empty()) filter_ = MatchAll();
         return OkStatus();
       }
-      return key == "shard_key" ? RejectShardKey(json_) : visit(key);
+      return key == "shard_key" ? ReadTenants(json_, &tenants_) : visit(key);
     }));
     if (has_ids_ && has_filter_) return json_->Error("either 'points' or 'filter', not both");
     return has_ids_ || has_filter_ ? OkStatus()
                                    : json_->Error("either 'points' or 'filter' is required");
   }
 
-  std::vector<PointId> ids;
-  FilterRef filter;
+  // Returns a request that applies `op` to the selected points.
+  template <typename Op>
+  gateway::WriteRequest Finish(Op op) {
+    op.ids = std::move(ids_);
+    return {std::move(op), std::move(filter_), std::move(tenants_)};
+  }
 
  private:
   JsonReader* const json_;
+  std::vector<PointId> ids_;
+  FilterRef filter_;
+  Tenants tenants_;
   bool has_ids_ = false;
   bool has_filter_ = false;
 };
@@ -222,6 +232,7 @@ Status ReadOperation(JsonReader* json, std::vector<gateway::WriteRequest>* reque
 
 StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json) {
   UpsertPoints op;
+  Tenants tenants;
   bool has_points = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "points" || key == "batch") {
@@ -230,42 +241,43 @@ StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json) {
       return key == "points" ? ReadPointList(json, PointParts::kAll, &op.points)
                              : ReadBatch(json, &op.points);
     }
-    if (key == "shard_key") return RejectShardKey(json);
+    if (key == "shard_key") return ReadTenants(json, &tenants);
     if (key == "update_filter") return ReadFilter(json, &op.condition);
     if (key == "update_mode") return ReadUpdateMode(json, &op.mode);
     return json->UnknownField(key);
   }));
   if (!has_points) return json->Error("'points' or 'batch' is missing");
-  return gateway::WriteRequest{std::move(op), {}};
+  return gateway::WriteRequest{std::move(op), {}, std::move(tenants)};
 }
 
 StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json) {
   UpdateVectors op;
+  Tenants tenants;
   bool has_points = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "points") {
       has_points = true;
       return ReadPointList(json, PointParts::kVectors, &op.points);
     }
-    if (key == "shard_key") return RejectShardKey(json);
+    if (key == "shard_key") return ReadTenants(json, &tenants);
     return key == "update_filter" ? ReadFilter(json, &op.condition) : json->UnknownField(key);
   }));
   if (!has_points) return json->Error("'points' is missing");
-  return gateway::WriteRequest{std::move(op), {}};
+  return gateway::WriteRequest{std::move(op), {}, std::move(tenants)};
 }
 
 StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json) {
   PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(
       points.Read([&](std::string_view key) { return json->UnknownField(key); }));
-  return gateway::WriteRequest{DeletePoints{std::move(points.ids)}, std::move(points.filter)};
+  return points.Finish(DeletePoints());
 }
 
 StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json) {
   PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(
       points.Read([&](std::string_view key) { return json->UnknownField(key); }));
-  return gateway::WriteRequest{ClearPayload{std::move(points.ids)}, std::move(points.filter)};
+  return points.Finish(ClearPayload());
 }
 
 StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
@@ -280,8 +292,7 @@ StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
   }));
   if (op.names.empty())
     return json->ValidationError("must specify vector names to delete", "vector");
-  op.ids = std::move(points.ids);
-  return gateway::WriteRequest{std::move(op), std::move(points.filter)};
+  return points.Finish(std::move(op));
 }
 
 StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
@@ -296,16 +307,15 @@ StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
     return json->TryReadNull() ? OkStatus() : ReadPayloadPath(json, &op.at);
   }));
   if (op.payload.empty()) return json->Error("'payload' is missing");
-  op.ids = std::move(points.ids);
-  return gateway::WriteRequest{std::move(op), std::move(points.filter)};
+  return points.Finish(std::move(op));
 }
 
 StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json) {
   VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, ReadSetPayload(json));
   auto& set = std::get<SetPayload>(request.op);
   if (!set.at.steps.empty()) return json->Unsupported(kKeyInOverwriteMessage);
-  OverwritePayload op{std::move(set.ids), std::move(set.payload)};
-  return gateway::WriteRequest{std::move(op), std::move(request.filter)};
+  request.op = OverwritePayload{std::move(set.ids), std::move(set.payload)};
+  return request;
 }
 
 void MoveTopLevelPathsToKeys(DeletePayloadKeys* op) {
@@ -326,8 +336,7 @@ StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json) {
   }));
   if (!has_keys) return json->Error("'keys' is missing");
   MoveTopLevelPathsToKeys(&op);
-  op.ids = std::move(points.ids);
-  return gateway::WriteRequest{std::move(op), std::move(points.filter)};
+  return points.Finish(std::move(op));
 }
 
 StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read) {
@@ -339,25 +348,29 @@ StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser re
   return request;
 }
 
-StatusOr<std::vector<gateway::WriteRequest>> ParseWriteBatch(std::string_view body,
-                                                             const Limits& limits) {
-  std::vector<gateway::WriteRequest> requests;
+StatusOr<gateway::BatchRequest> ParseWriteBatch(std::string_view body, const Limits& limits) {
+  gateway::BatchRequest batch;
   bool has_operations = false;
   VECTRON_RETURN_IF_ERROR(
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (IsOneOf(key, {"atomic", "abort_on_failed_condition"})) {
+          if (json->TryReadNull()) return OkStatus();
+          return json->ReadBool(key == "atomic" ? &batch.must_be_atomic
+                                                : &batch.aborts_on_failed_condition);
+        }
         if (key != "operations") return json->UnknownField(key);
         has_operations = true;
         return json->ReadArray([&]() -> Status {
-          if (requests.size() >= limits.batch_queries_max) {
+          if (batch.writes.size() >= limits.batch_queries_max) {
             return MakeError(
                 Reason::kLimitExceeded,
                 fmt::format("more than {} operations in one request", limits.batch_queries_max));
           }
-          return ReadOperation(json, &requests);
+          return ReadOperation(json, &batch.writes);
         });
       }));
   if (!has_operations) return InvalidArgument("'operations' is missing");
-  return requests;
+  return batch;
 }
 
 }  // namespace vectron::api::rest

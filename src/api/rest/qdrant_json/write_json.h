@@ -45,8 +45,8 @@ StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json);
 // Parses a body that contains a single write.
 StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read);
 // Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
-// as the request body of the REST endpoint for that kind of write.
-StatusOr<std::vector<gateway::WriteRequest>> ParseWriteBatch(std::string_view body,
-                                                             const Limits& limits);
+// as the request body of the REST endpoint for that kind of write. "atomic" and
+// "abort_on_failed_condition" are optional.
+StatusOr<gateway::BatchRequest> ParseWriteBatch(std::string_view body, const Limits& limits);
 
 }  // namespace vectron::api::rest

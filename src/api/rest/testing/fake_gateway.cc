@@ -293,6 +293,8 @@ void FakeGateway::Write(std::string collection, WriteOp op, gateway::RequestOpti
         last_options_ = options;
         VECTRON_ASSIGN_OR_RETURN(Collection * found, Find(collection));
         VECTRON_RETURN_IF_ERROR(ValidateWrite(found->info.config, op, Limits{}));
+        if (std::holds_alternative<AtomicBatch>(op))
+          return MakeError(Reason::kNotAtomic, "as if there were several shards");
         if (write_result_.has_value()) return *write_result_;
         ++write_count_;
         gateway::MergedWriteResult result;

@@ -29,7 +29,7 @@ concept StringKeyedMap = std::same_as<typename T::key_type, std::string>;
 // fields are covered automatically. The function Same() below compares two such values.
 class RandomFiller {
  public:
-  explicit RandomFiller(uint64_t seed) : random_(seed) {}
+  explicit RandomFiller(uint64_t seed) : random_(seed), has_tenants_(seed % 4 == 3) {}
 
   void Fill(bool* value) { *value = random_.Below(2) == 1; }
   void Fill(float* value) { *value = static_cast<float>(random_.Uniform()) - 0.5f; }
@@ -41,6 +41,7 @@ class RandomFiller {
   void Fill(PointId* id) {
     *id = random_.Below(2) == 0 ? PointId(RandomNumber())
                                 : PointId(std::string(1 + random_.Below(kPointIdBytesMax), 'i'));
+    if (has_tenants_) *id = id->WithTenant(RandomTenant());
   }
   template <typename Tag, typename Rep>
   void Fill(StrongId<Tag, Rep>* id) {
@@ -136,6 +137,20 @@ class RandomFiller {
     versions->min = static_cast<ClusterVersion>(1 + random_.Below(9));
     versions->max = static_cast<ClusterVersion>(versions->min + random_.Below(9));
   }
+  void Fill(DeleteTenant* op) { op->tenant = RandomTenant(); }
+  void Fill(WriteStep* step) {
+    if (random_.Below(2) == 0) {
+      Fill(&step->op.emplace<UpsertPoints>());
+    } else {
+      Fill(&step->op.emplace<DeletePoints>());
+    }
+    Fill(&step->filter);
+    if (random_.Below(2) == 0) step->tenants = {RandomTenant()};
+  }
+  void Fill(cluster::HeartbeatResponse* response) {
+    FillFields(response);
+    if (response->time.has_value()) response->time->latest_ms |= 1;
+  }
   void Fill(PayloadIndex* index) {
     FillFields(index);
     if (index->type != PayloadType::kText) index->text = {};
@@ -166,6 +181,7 @@ class RandomFiller {
   void Fill(cluster::ReadOptions* read) {
     FillFields(read);
     read->must_offload = false;
+    read->tenant = random_.Below(2) == 0 ? "" : RandomTenant();
   }
 
   template <typename T>
@@ -206,8 +222,10 @@ class RandomFiller {
   }
   // Returns a number with a random bit length.
   uint64_t RandomNumber() { return random_.Next() >> random_.Below(64); }
+  std::string RandomTenant() { return "tenant " + std::to_string(RandomNumber()); }
 
   Random random_;
+  const bool has_tenants_;  // The ids of one collection all have a tenant, or none has.
 };
 
 template <typename T>

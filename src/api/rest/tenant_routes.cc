@@ -1,0 +1,260 @@
+// Routes for the tenants of a multi-tenant collection, including Qdrant's routes for shard keys.
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "api/rest/call_options.h"
+#include "api/rest/qdrant_json/fields.h"
+#include "api/rest/qdrant_json/message_json.h"
+#include "api/rest/qdrant_json/settings_json.h"
+#include "api/rest/rest_api.h"
+#include "api/rest/write_result.h"
+#include "gateway/collection_requests.h"
+#include "gateway/settings_change.h"
+#include "gateway/tenancy.h"
+
+namespace vectron::api::rest {
+namespace {
+
+using gateway::RequestOptions;
+
+// Returns the options of a request whose path names a tenant.
+StatusOr<RequestOptions> ParseTenantOptions(const RestContext& context, const Call& call,
+                                            std::initializer_list<QueryParam> allowed) {
+  VECTRON_ASSIGN_OR_RETURN(RequestOptions options,
+                           ParseCallOptions(call, allowed, context.default_timeout));
+  VECTRON_RETURN_IF_ERROR(ValidateTenant(call.param(1)));
+  options.tenants = {call.param(1)};
+  call.session()->MarkTenantAdministration();
+  return options;
+}
+
+void WriteUsageMembers(const TenantUsage& usage, JsonWriter* json) {
+  json->Key("name").Value(usage.tenant).Key("points_count").Value(usage.point_count);
+  json->Key("size_bytes").Value(usage.size_bytes);
+}
+
+void ListTenants(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
+                         ParseCallOptions(*call,
+                                          {QueryParam::kTimeout, QueryParam::kConsistency,
+                                           QueryParam::kOffset, QueryParam::kLimit},
+                                          context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, TenantAggregation page, ParseTenantPage(*call));
+  const size_t limit = page.limit++;  // One more tenant tells where the next page starts.
+  const auto respond = [call, limit](const gateway::MergedAggregationResult& result) {
+    const std::vector<TenantUsage>& tenants = result.aggregation.tenants;
+    AddSessionHeader(call, result.token);
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('{').Key("tenants").Begin('[');
+    for (size_t i = 0; i < std::min(limit, tenants.size()); ++i) {
+      WriteUsageMembers(tenants[i], &json.Begin('{'));
+      json.End('}');
+    }
+    json.End(']').Key("next_page_offset");
+    tenants.size() > limit ? json.Value(tenants[limit].tenant) : json.Null();
+    json.End('}');
+    call->SendOk(std::move(out));
+  };
+  call->session()->Aggregate(call->param(0), {std::move(page)}, std::move(options),
+                             OnSuccess<gateway::MergedAggregationResult>(call, respond));
+}
+
+void GetTenant(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
+                         ParseTenantOptions(context, *call, kReadParams));
+  const auto read_usage = [call, options](const cluster::CollectionInfo& info) {
+    const auto respond = [call, limits = gateway::EffectiveLimits(
+                                    info, call->param(1), &call->session()->tenant_limits())](
+                             const gateway::MergedAggregationResult& result) {
+      const std::vector<TenantUsage>& found = result.aggregation.tenants;
+      std::string out;
+      JsonWriter json(&out);
+      WriteUsageMembers(found.empty() ? TenantUsage{call->param(1)} : found.front(),
+                        &json.Begin('{'));
+      WriteMessage(limits, &json.Key("limits"));
+      json.End('}');
+      call->SendOk(std::move(out));
+    };
+    call->session()->Aggregate(call->param(0), {TenantAggregation()}, options,
+                               OnSuccess<gateway::MergedAggregationResult>(call, respond));
+  };
+  call->session()->FindCollection(call->param(0), options,
+                                  OnSuccess<cluster::CollectionInfo>(call, read_usage));
+}
+
+void HandleTenantDelete(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
+                         ParseTenantOptions(context, *call, kWriteParams));
+  call->session()->Write(
+      call->param(0), DeleteTenant{call->param(1)}, std::move(options),
+      OnSuccess<gateway::MergedWriteResult>(call, [call](const gateway::MergedWriteResult& result) {
+        SendWriteResult(call, result);
+      }));
+}
+
+void PutTenantLimits(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
+                         ParseTenantOptions(context, *call, kTimeoutParam));
+  model::Policies patch;
+  model::TenantLimits* const limits = &(*patch.mutable_tenant_overrides())[call->param(1)];
+  const Status parsed =
+      ReadJson(call->request().body, [&](JsonReader* json) { return ReadMessage(json, limits); });
+  if (!parsed.ok()) return call->SendError(parsed);
+  const auto change = [patch, tenant = call->param(1)](cluster::CollectionSettings* settings) {
+    VECTRON_RETURN_IF_ERROR(MergePolicies(patch, settings));
+    auto& overrides = *settings->attributes.policies.mutable_tenant_overrides();
+    if (overrides.at(tenant).ByteSizeLong() == 0) overrides.erase(tenant);
+    return OkStatus();
+  };
+  gateway::ChangeSettings(call->session(), call->param(0), change, options.deadline,
+                          OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+}
+
+// Streams a tenant's points as JSON lines. It reads the next page while the client receives the
+// last one. An error after the first page closes the connection, so that the response is
+// incomplete.
+class TenantExport : public std::enable_shared_from_this<TenantExport> {
+ public:
+  // `options.deadline` gives the time that each page may take.
+  TenantExport(CallPtr call, RequestOptions options, const Clock* clock)
+      : call_(std::move(call)),
+        options_(std::move(options)),
+        page_timeout_(options_.deadline - clock->Now()),
+        clock_(*clock) {
+    options_.normalize_cosine = false;
+  }
+
+  void ReadPage(std::optional<PointId> from) {
+    constexpr uint32_t kPagePoints = 256;
+    options_.deadline = clock_.Now() + page_timeout_;
+    call_->session()->Scroll(
+        call_->param(0), {std::move(from), kPagePoints}, {.payload = true, .vectors = true},
+        options_,
+        OnResult<gateway::RecordsResult>(
+            call_, [self = shared_from_this()](const StatusOr<gateway::RecordsResult>& page) {
+              const Status status = page.ok() ? self->SendPage(*page) : page.status();
+              if (!status.ok() && !self->has_responded_) self->call_->SendError(status);
+            }));
+  }
+
+ private:
+  Status SendPage(const gateway::RecordsResult& page) {
+    std::string lines;
+    for (const Record& record : page.records) {
+      std::string line;
+      JsonWriter json(&line);
+      VECTRON_RETURN_IF_ERROR(
+          WriteRecord(record, PayloadSelector::All(), VectorSelector::All(), &json));
+      lines.append(line).push_back('\n');
+    }
+    if (!std::exchange(has_responded_, true)) {
+      call_->Send(
+          {.content_type = "application/jsonl", .streamed_bytes = HttpResponse::kUnknownLength});
+    }
+    auto proceed = [self = shared_from_this(), next = page.next, memory = page.memory] {
+      if (next.has_value()) return self->ReadPage(next);
+      self->call_->exchange().SendBodyChunk("", [self] {});
+    };
+    lines.empty() ? proceed()
+                  : call_->exchange().SendBodyChunk(std::move(lines), std::move(proceed));
+    return OkStatus();
+  }
+
+  const CallPtr call_;
+  RequestOptions options_;
+  const Duration page_timeout_;
+  const Clock& clock_;
+  bool has_responded_ = false;
+};
+
+void ExportTenant(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
+                         ParseTenantOptions(context, *call, kReadParams));
+  std::make_shared<TenantExport>(call, std::move(options), context.runtime)->ReadPage(std::nullopt);
+}
+
+// Qdrant's routes ---------------------------------------------------------------------------------
+
+struct ShardKeyRequest {
+  std::string tenant;
+  uint32_t replication_factor = 0;
+};
+
+StatusOr<ShardKeyRequest> ParseShardKeyRequest(std::string_view body) {
+  ShardKeyRequest request;
+  VECTRON_RETURN_IF_ERROR(
+      ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+        if (key == "shard_key") return ReadTenant(json, &request.tenant);
+        if (key == "replication_factor")
+          return ReadUint32(json, 1, kReplicationFactorMax, &request.replication_factor);
+        if (key == "placement")
+          return RejectUnlessNull(json, "placing a tenant on chosen nodes is");
+        // A tenant is always active, and has as many shards as its size needs.
+        return IsOneOf(key, {"shards_number", "initial_state"}) ? SkipIgnoredValue(json)
+                                                                : json->UnknownField(key);
+      }));
+  if (request.tenant.empty()) return InvalidArgument("'shard_key' is missing");
+  return request;
+}
+
+void CreateShardKey(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, const ShardKeyRequest request,
+                         ParseShardKeyRequest(call->request().body));
+  gateway::CreateShardKey(call->session(), call->param(0), request.replication_factor,
+                          options.deadline,
+                          OnSuccess<bool>(call, [call](bool) { call->SendOk("true"); }));
+}
+
+void DeleteShardKey(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, const ShardKeyRequest request,
+                         ParseShardKeyRequest(call->request().body));
+  call->session()->Write(
+      call->param(0), DeleteTenant{request.tenant}, std::move(options),
+      OnSuccess<gateway::MergedWriteResult>(call, [call](const gateway::MergedWriteResult& result) {
+        result.status.ok() ? call->SendOk("true") : call->SendError(result.status);
+      }));
+}
+
+void ListShardKeys(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  const auto respond = [call](const Tenants& tenants) {
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('{').Key("shard_keys").Begin('[');
+    for (const std::string& tenant : tenants) {
+      WriteTenant(tenant, &json.Begin('{').Key("key"));
+      json.End('}');
+    }
+    json.End(']').End('}');
+    call->SendOk(std::move(out));
+  };
+  gateway::ListShardKeys(call->session(), call->param(0), options.deadline,
+                         OnSuccess<Tenants>(call, respond));
+}
+
+}  // namespace
+
+void AddTenantRoutes(const RestContext& context, Router* router) {
+  const auto add = RouteAdder(context, router);
+  add("GET", "/collections/{collection_name}/tenants", RouteBody::kNone, ListTenants);
+  add("GET", "/collections/{collection_name}/tenants/{tenant}", RouteBody::kNone, GetTenant);
+  add("DELETE", "/collections/{collection_name}/tenants/{tenant}", RouteBody::kNone,
+      HandleTenantDelete);
+  add("PUT", "/collections/{collection_name}/tenants/{tenant}/limits", RouteBody::kJson,
+      PutTenantLimits);
+  add("GET", "/collections/{collection_name}/tenants/{tenant}/export", RouteBody::kNone,
+      ExportTenant);
+  add("GET", "/collections/{collection_name}/shards", RouteBody::kNone, ListShardKeys);
+  add("PUT", "/collections/{collection_name}/shards", RouteBody::kJson, CreateShardKey);
+  add("POST", "/collections/{collection_name}/shards/delete", RouteBody::kJson, DeleteShardKey);
+}
+
+}  // namespace vectron::api::rest
