@@ -210,12 +210,6 @@ def test_migration_copies_vectors_as_the_source_stores_them(
     assert stored_points(shared_server, name) == {1: {"vector": stored, "payload": {"a": 1}}}
 
 
-def test_custom_sharding_is_refused(tool, source):
-    config = QDRANT_CONFIG | {"params": QDRANT_CONFIG["params"] | {"sharding_method": "custom"}}
-    with rest_proxy(source.http_url, with_config(config)) as url:
-        assert "custom sharding" in tool.fails("migrate", url, "docs", "--rename", "sharded")
-
-
 def test_source_has_its_own_credentials(tool, source, tls, monkeypatch):
     keys = set()
 

@@ -21,7 +21,7 @@ from vectron.data import text
 from vectron.data.delimited import CsvFile
 from vectron.data.jsonl import JsonlFile, read_lines
 from vectron.data.npy import NumpyFile
-from vectron.data.points import BadRow, MultiVector, SparseVector, parse_id
+from vectron.data.points import BadRow, MultiVector, SparseVector, TenantId, parse_id
 from vectron.data.table import Text
 
 _decode_exactly = json.JSONDecoder(parse_float=decimal.Decimal).decode
@@ -215,7 +215,7 @@ def _embedded_json(cell):
 class Row(NamedTuple):
     """The cells of one row, and the Mapping that says where each must be found."""
 
-    id: int | str
+    id: int | str | TenantId
     cells: dict
     mapping: object
 
@@ -282,6 +282,9 @@ def read_rows(table, mapping, first_position):
             if type(point_id) is Text:
                 is_number = mapping.types[mapping.id] in ("integer", "number")
                 point_id = int(point_id) if is_number else str(point_id)
-            yield Row(parse_id(point_id), cells, mapping)
+            point_id = parse_id(point_id)
+            if mapping.tenant is not None:
+                point_id = TenantId(str(cells[mapping.tenant]), point_id)
+            yield Row(point_id, cells, mapping)
         except (ValueError, TypeError, KeyError) as error:
             yield BadRow(f"the row has no valid id: {error}")

@@ -96,6 +96,11 @@ def _add_command(commands, name, description):
 def _add_load_options(parser):
     add = parser.add_argument
     add("--append", action="store_true", help="write into an existing collection")
+    add(
+        "--tenant",
+        metavar="NAME",
+        help="column or payload field that names each point's tenant (default: a column shard_key)",
+    )
     add("--skip-bad-rows", action="store_true", help="log bad rows or files instead of stopping")
     add("--restart", action="store_true", help="start over instead of resuming from the checkpoint")
     add(

@@ -12,7 +12,7 @@ from google.protobuf import json_format
 
 from vectron.data import jsonl
 from vectron.data.errors import RequestFailed, TransferError, print_status
-from vectron.data.points import Document, MultiVector, Point, SparseVector
+from vectron.data.points import Document, MultiVector, Point, SparseVector, TenantId, split_id
 from vectron.data.rest import EMBEDDING_TIMEOUT_S, allowed_page_size, collection_path
 
 METRICS = {
@@ -22,6 +22,7 @@ METRICS = {
     "Manhattan": "METRIC_MANHATTAN",
 }
 _ID_SET_PAGE_SIZE = 10_000
+_POLICIES = ("expiry", "tenant_limits")
 _SELECT_ALL = {"payload": True, "vectors": True}
 
 
@@ -61,9 +62,10 @@ def _create_over_rest(rest, name, rest_config, config):
     """Creates a collection for which REST reports `rest_config`, with the shards of `config`."""
     params = dict(rest_config["params"], shard_number=config.get("shard_count"))
     params["replication_factor"] = config.get("replication_factor")
+    params["sharding_method"] = "custom" if config.get("multitenant") else None
     params.pop("write_consistency_factor", None)  # follows from the replication factor
     update_only = {key: params.pop(key) for key in list(params) if key.startswith("read_fan_out")}
-    set_later = ("params", "strict_mode_config", "metadata", "embedding_models")
+    set_later = ("params", "strict_mode_config", "metadata", "embedding_models", *_POLICIES)
     body = {key: value for key, value in rest_config.items() if key not in set_later}
     body["optimizers_config"] = body.pop("optimizer_config", None)
     rest.create_collection(name, without_nulls(body | params))
@@ -73,19 +75,24 @@ def _create_over_rest(rest, name, rest_config, config):
             rest.call("PATCH", collection_path(name), {key: value})
 
 
-def _encode_id(point_id):
-    return {"number": point_id} if type(point_id) is int else {"text": point_id}
+def _encode_id(qualified_id):
+    tenant, point_id = split_id(qualified_id)
+    return {"number" if type(point_id) is int else "text": point_id, "tenant": tenant}
 
 
 def _decode_id(message):
-    return message.text or message.number
+    point_id = message.text or message.number
+    return TenantId(message.tenant, point_id) if message.tenant else point_id
 
 
 def _encode_point(point, message):
-    if type(point.id) is int:
-        message.id.number = point.id
+    point_id = point.id
+    if type(point_id) is TenantId:
+        message.id.tenant, point_id = point_id
+    if type(point_id) is int:
+        message.id.number = point_id
     else:
-        message.id.text = point.id
+        message.id.text = point_id
     if point.payload:
         message.payload = point.payload
     for name, vector in point.vectors.items():
@@ -185,6 +192,11 @@ class Collection:
                     f"warning: {self.name}: the strict mode limit {key} was not copied: {error}"
                 )
 
+    def set_policies(self, settings):
+        """Copies the expiry rule and the limits on all tenants."""
+        if body := {key: value for key, value in settings.rest_config.items() if key in _POLICIES}:
+            self._rest.call("PATCH", self._path, body)
+
     def add_alias(self, alias):
         """Creates the alias, unless it already routes requests to another collection."""
         aliases = self._rest.call("GET", "/aliases")["aliases"]
@@ -202,7 +214,7 @@ class Collection:
         """Returns the lowest integer id that is in use and at least `start`, or None."""
         # Integer ids sort before string ids.
         page = next(self._pages("Scroll", start, 1))
-        found = _decode_id(page.points[0].id) if page.points else None
+        found = split_id(_decode_id(page.points[0].id))[1] if page.points else None
         return found if type(found) is int else None
 
     def upsert(self, points):
@@ -221,7 +233,9 @@ class Collection:
         """Returns a dict from id to point, without the ids that do not exist."""
         ids = list(map(_encode_id, ids))
         response = self._grpc.call("GetVectors", collection=self.name, ids=ids, select=_SELECT_ALL)
-        return {point.id: point for point in self._decode(response.points)}
+        found = self._decode(response.points)
+        # A credential that is bound to a tenant asks for plain ids.
+        return {key: point for point in found for key in (point.id, split_id(point.id)[1])}
 
     def scroll(self, first_id, page_size):
         """Yields (points, next_id) for each page, starting at `first_id` if it is not None.
@@ -233,19 +247,23 @@ class Collection:
             yield self._decode(page.points), next_id
 
     def id_set_names(self):
-        """Lists the id sets: named sets of point ids, stored on the server for use in filters."""
-        return [each.name for each in self._grpc.call("ListIdSets", collection=self.name).id_sets]
+        """Lists the id sets. That of a tenant is called TENANT/NAME."""
+        sets = self._grpc.call("ListIdSets", collection=self.name).id_sets
+        return [f"{each.tenant}/{each.name}" if each.tenant else each.name for each in sets]
 
     def read_id_set(self, name):
-        """Yields the ids in order."""
-        for page in self._pages("ScrollIdSet", None, _ID_SET_PAGE_SIZE, name=name):
-            yield from map(_decode_id, page.ids)
+        """Yields the ids in order, without their tenant."""
+        tenant, _, name = name.rpartition("/")
+        read = {"tenants": [tenant] if tenant else []}
+        for page in self._pages("ScrollIdSet", None, _ID_SET_PAGE_SIZE, name=name, read=read):
+            yield from (each.text or each.number for each in page.ids)
 
     def write_id_set(self, name, ids):
         """Replaces the contents of the id set `name` with the ids from the iterator `ids`."""
+        tenant, _, name = name.rpartition("/")
         change = "replace"
         while (page := list(itertools.islice(ids, _ID_SET_PAGE_SIZE))) or change == "replace":
-            fields = {"name": name, change: {"ids": list(map(_encode_id, page))}}
+            fields = {"name": name, "tenant": tenant, change: {"ids": list(map(_encode_id, page))}}
             request = self._grpc.request("ChangeIdSet", collection=self.name, **fields)
             self._grpc.write("ChangeIdSet", request)
             change = "add"

@@ -17,6 +17,7 @@ from vectron.data.errors import TransferError, print_status
 from vectron.data.loader import Loader, LoadOptions
 from vectron.data.mapping import MappingOptions
 from vectron.data.rest import Endpoint, RestClient, Retrier
+from vectron.data.source import SourceWithTenants
 
 _BATCH_SIZE = 1000
 # Options by the inputs that they apply to. Giving one for another input is an error.
@@ -25,6 +26,7 @@ _ROW_OPTIONS = (
     *("no_flatten", "exclude", "type", "non_finite_as_null", "distance", "payloads"),
 )
 _LOAD_OPTIONS = ("restart", "state_dir", "parallel", "shards", "replication_factor", "no_verify")
+_LOAD_OPTIONS += ("tenant",)
 _DOCUMENT_OPTIONS = ("chunk_size", "source")
 
 
@@ -124,6 +126,8 @@ def _load(args, jobs, batch_size=_BATCH_SIZE):
     loaders = {}
     for source, collection in jobs:
         _require_settings(args, collection)
+        if args.tenant is not None and not isinstance(source, files.FileSource):
+            source = SourceWithTenants(source, args.tenant)
         stem = collection.name.replace("/", "_")
         options = LoadOptions(
             checkpoint_path=state_dir / f"{stem}.checkpoint",
@@ -170,6 +174,7 @@ def _import_rows(args, target):
     options = MappingOptions(
         id=args.id,
         first_id=args.first_id,
+        tenant=args.tenant,
         vectors=_vector_fields(args.vector or []),
         text=args.text,
         model=args.model,

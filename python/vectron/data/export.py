@@ -17,7 +17,7 @@ from vectron.data.collection import Settings
 from vectron.data.errors import TransferError, print_status, progress
 from vectron.data.mapping import Mapping
 from vectron.data.source import Source, split_into_batches
-from vectron.data.table import PAYLOAD_COLUMN
+from vectron.data.table import PAYLOAD_COLUMN, TENANT_COLUMN
 
 MANIFEST = "manifest.json"
 FORMATS = ("parquet", "jsonl", "npy")
@@ -40,7 +40,8 @@ class Manifest(msgspec.Struct):
     collection_id: str
     settings: Settings
     parts: list[Part] = []
-    next_id: int | str | None = None  # where the next part starts; None after the last part
+    # Where the next part starts, or None after the last part.
+    next_id: int | str | points.TenantId | None = None
     id_sets: dict[str, File] = {}
     complete: bool = False
 
@@ -74,7 +75,8 @@ class ExportSource(Source):
         for part in self._manifest.parts:
             if position < first + part.row_count:
                 table, vectors = self._open(part)
-                mapping = Mapping(id="id", vectors=vectors, flattened=PAYLOAD_COLUMN)
+                tenant = TENANT_COLUMN if self.settings().config.get("multitenant") else None
+                mapping = Mapping(id="id", vectors=vectors, flattened=PAYLOAD_COLUMN, tenant=tenant)
                 start = max(0, position - first)
                 rows = mapping.points(table, first, start)
                 yield from split_into_batches(table.path, rows, size, first, start)

@@ -204,9 +204,11 @@ class FileSource(Source):
             return
         doubts = {}
         # String ids sort after the highest integer.
-        for first_id in (None, 2**64 - 1):
+        for first_id in [None] if self.mapping.tenant else [None, 2**64 - 1]:
             for point in next(collection.scroll(first_id, _SAMPLE_ROWS))[0]:
-                stored = json.loads(point.payload or "{}") | {self.mapping.id: point.id}
+                stored = json.loads(point.payload or "{}") | {
+                    self.mapping.id: points.split_id(point.id)[1]
+                }
                 for name in self._guessed:
                     found = _STORED_TYPES.get(type(stored.get(name)), "json")
                     guess = self.mapping.types[name].replace("integer", "number")
@@ -248,7 +250,7 @@ class FileSource(Source):
             # Without a dimension, the server asks the model for it.
             dense = {"name": text.DENSE, "model": self.mapping.model}
             vectors.append(dense | {"metric": METRICS[self._distance]})
-        return Settings({"vectors": vectors})
+        return Settings({"vectors": vectors, "multitenant": self.mapping.tenant is not None})
 
     def batches(self, size, position=0, cursor=None):
         for table, first in self._tables_with_positions():
@@ -269,7 +271,9 @@ class FileSource(Source):
     def _require_same_layout(self):
         mapping = self.mapping
         inputs = [*mapping.vectors, *filter(None, [mapping.text])]
-        for table, names in itertools.product(self._tables, ([mapping.id], inputs)):
+        for table, names in itertools.product(
+            self._tables, ([mapping.id], [mapping.tenant], inputs)
+        ):
             if any(names) and not any(name in table.columns for name in names):
                 raise TransferError(
                     f"{table.path} has no column '{names[0]}', unlike the other files. Import it "
@@ -278,7 +282,7 @@ class FileSource(Source):
 
     def _ids(self):
         """Yields (id as text, index of the file, row) for each row that has a valid id."""
-        selection = Selection({self.mapping.id})
+        selection = Selection({self.mapping.id, self.mapping.tenant} - {None})
         has_warned = False
         for index, table in enumerate(self._tables):
             for row, record in enumerate(table.records(selection), 1):
@@ -286,6 +290,7 @@ class FileSource(Source):
                     continue
                 try:
                     point_id = points.parse_id(written := self.mapping.raw_id(record))
+                    key = self.mapping.qualify(point_id, record)
                 except points.ROW_ERRORS:
                     continue  # The import reports the row.
                 if type(written) is str and written != point_id and not has_warned:
@@ -294,7 +299,7 @@ class FileSource(Source):
                         f"warning: ids such as {written} are UUIDs. The server accepts them in "
                         f"this form, but returns them as {point_id}."
                     )
-                yield repr(point_id), index, row
+                yield repr(key), index, row
 
     def _sample_shapes(self):
         """Counts the (kind, dimension) of the first vectors of each field."""

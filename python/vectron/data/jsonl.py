@@ -14,7 +14,14 @@ import orjson
 from vectron.data import points
 from vectron.data.errors import TransferError, progress
 from vectron.data.points import FLOAT, BadRow, Document, MultiVector, SparseVector
-from vectron.data.table import Column, Content, Table, classify_json, non_finite_error
+from vectron.data.table import (
+    TENANT_COLUMN,
+    Column,
+    Content,
+    Table,
+    classify_json,
+    non_finite_error,
+)
 
 _LINE_BYTES_MAX = 256 << 20
 _COLUMN_COUNT_MAX = 100_000
@@ -115,7 +122,8 @@ def _vector_json(vector):
 
 def encode_point(point):
     """Returns one line in the REST API's format. Floats use the fewest digits that round-trip."""
-    line = {"id": point.id}
+    tenant, point_id = points.split_id(point.id)
+    line = {"id": point_id, TENANT_COLUMN: tenant} if tenant else {"id": point_id}
     vectors = {name: _vector_json(vector) for name, vector in point.vectors.items()}
     line["vector"] = vectors[""] if vectors.keys() == {""} else vectors
     if point.payload:

@@ -82,9 +82,10 @@ class Loader:
             state.replaced_count = max(0, state.written_count - added_count)
             if self._options.verify:
                 self._verify()
-            # Strict mode (per-collection request limits) is set last because it could reject the
-            # requests above. Aliases are set last so that they never expose a partial collection.
+            # Limits and expiry are set last because they could disturb the requests above. Aliases
+            # are set last so that they never expose a partial collection.
             if settings:
+                collection.set_policies(settings)
                 collection.set_strict_mode(settings.strict_mode)
             for alias in self._source.aliases:
                 collection.add_alias(alias)

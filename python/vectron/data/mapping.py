@@ -15,7 +15,14 @@ import msgspec
 from vectron.data import points, table, text
 from vectron.data.errors import TransferError
 from vectron.data.points import BadRow, Document, MultiVector, Point
-from vectron.data.table import PAYLOAD_COLUMN, UNNAMED_INDEX, Content, Selection, Text
+from vectron.data.table import (
+    PAYLOAD_COLUMN,
+    TENANT_COLUMN,
+    UNNAMED_INDEX,
+    Content,
+    Selection,
+    Text,
+)
 
 _CONVENTIONAL_VECTOR_NAME = re.compile(r"_*(vector|embedding|vec|emb)s?", re.IGNORECASE)
 _VECTOR_NAME = re.compile(r"vector|embed|(?<![a-z])(vec|emb)s?(?![a-z])", re.IGNORECASE)
@@ -31,6 +38,7 @@ class MappingOptions:
 
     id: str | None = None
     first_id: int | None = None  # numbers the rows, even if a column could be the id
+    tenant: str | None = None
     vectors: dict[str, str] = dataclasses.field(default_factory=dict)  # as in Mapping
     text: str | None = None
     model: str | None = None
@@ -52,10 +60,12 @@ class Mapping:
     model: str | None = None  # embeds `text`. Without it, there is only a BM25 vector.
     types: dict[str, str] = dataclasses.field(default_factory=dict)  # of the columns with Text
     non_finite_as_null: bool = False
+    tenant: str | None = None  # the column that names each row's tenant
 
     @functools.cached_property
     def selection(self):
-        columns = {self.id, self.text, self.flattened, *self.vectors, *self.fields} - {None}
+        columns = {self.id, self.tenant, self.text, self.flattened, *self.vectors, *self.fields}
+        columns -= {None}
         return Selection(columns, set(self.vectors), self.non_finite_as_null)
 
     def points(self, file, first_position, start=0):
@@ -70,7 +80,9 @@ class Mapping:
                 continue
             try:
                 point_id = number if self.id is None else points.parse_id(self.raw_id(record))
-                yield Point(point_id, self._vectors(record), self._payload(record))
+                yield Point(
+                    self.qualify(point_id, record), self._vectors(record), self._payload(record)
+                )
             except points.ROW_ERRORS as error:
                 yield BadRow(str(error))
 
@@ -79,6 +91,12 @@ class Mapping:
         if self.id not in record:
             raise ValueError(f"'{self.id}' is missing")
         return _decoded(self._typed(self.id, record[self.id]))
+
+    def qualify(self, point_id, record):
+        """Adds the row's tenant to its id, if there is one. Raises one of points.ROW_ERRORS."""
+        if self.tenant is None:
+            return point_id
+        return points.TenantId(points.parse_tenant(_decoded(record.get(self.tenant))), point_id)
 
     def describe(self, columns):
         """Returns a table that shows the user what becomes of each of `columns`."""
@@ -101,7 +119,7 @@ class Mapping:
         return "\n".join(lines)
 
     def _describe_use(self, name, column):
-        uses = ["id"] if name == self.id else []
+        uses = [use for use in ("id", "tenant") if name == getattr(self, use)]
         if name in self.vectors:
             is_rounded = column.is_rounded or column.type in ("JSON", "text")
             field = f"vector '{self.vectors[name]}'" if self.vectors[name] else "vector"
@@ -295,7 +313,8 @@ def _choose_payload(options, columns):
 
 
 def _check_options(options, columns):
-    roles = [options.id, *options.vectors, options.flatten, *dict.fromkeys(options.excluded)]
+    roles = [options.id, options.tenant, *options.vectors, options.flatten]
+    roles += dict.fromkeys(options.excluded)
     roles = [name for name in roles if name is not None]
     for name in (*roles, options.text, *options.types):
         if name is not None and name not in columns:
@@ -344,7 +363,12 @@ def resolve(options, columns, declared_vectors=None):
     _check_options(options, columns)
     taken = {*options.excluded, *options.vectors}
     free = {name: column for name, column in columns.items() if name not in taken}
+    has_tenants = TENANT_COLUMN in free and free[TENANT_COLUMN].content > Content.NOTHING
+    tenant = options.tenant or (TENANT_COLUMN if has_tenants else None)
+    free.pop(tenant, None)
     id_column = _choose_id(options, free)
+    if tenant is not None and id_column is None:
+        raise TransferError("rows with a tenant need an id. Name its column with --id.")
     if id_column != options.text:
         free.pop(id_column, None)
     if options.vectors:
@@ -368,8 +392,7 @@ def resolve(options, columns, declared_vectors=None):
         for name, column in columns.items()
         if column.text_types
     }
-    if options.text in types:
-        types[options.text] = "string"
+    types |= {name: "string" for name in (options.text, tenant) if name in types}
     mapping = Mapping(
         id=id_column,
         vectors=vectors,
@@ -380,6 +403,7 @@ def resolve(options, columns, declared_vectors=None):
         model=options.model,
         types=types | options.types,
         non_finite_as_null=options.non_finite_as_null,
+        tenant=tenant,
     )
     for name, column in columns.items():
         if column.problem and name in mapping.selection.columns:

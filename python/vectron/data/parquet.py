@@ -10,9 +10,10 @@ import pyarrow.parquet as pq
 
 from vectron.data import arrow_values, points
 from vectron.data.errors import TransferError
-from vectron.data.points import FLOAT, BadRow
+from vectron.data.points import FLOAT, BadRow, split_id
 from vectron.data.table import (
     PAYLOAD_COLUMN,
+    TENANT_COLUMN,
     UNNAMED_INDEX,
     Column,
     Content,
@@ -247,10 +248,13 @@ def _vector_column(vectors, config):
 
 def write(file, rows, vector_configs):
     """Writes the points in `rows`. `vector_configs` has the settings of each vector field."""
+    tenants, ids = zip(*(split_id(p.id) for p in rows)) if rows else ((), ())
     columns = {
-        "id": pa.array([p.id if type(p.id) is int else None for p in rows], pa.uint64()),
-        _TEXT_ID_COLUMN: pa.array([p.id if type(p.id) is str else None for p in rows], pa.string()),
+        "id": pa.array([i if type(i) is int else None for i in ids], pa.uint64()),
+        _TEXT_ID_COLUMN: pa.array([i if type(i) is str else None for i in ids], pa.string()),
     }
+    if any(tenants):
+        columns[TENANT_COLUMN] = pa.array(tenants, pa.string())
     names = {}
     for config in vector_configs:
         name = config.get("name", "")

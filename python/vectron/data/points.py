@@ -57,8 +57,23 @@ class Document(NamedTuple):
     model: str
 
 
-class Point(NamedTuple):
+class TenantId(NamedTuple):
+    """The id of a point in a multi-tenant collection."""
+
+    tenant: str
     id: int | str
+
+    def __str__(self):
+        return f"{self.id} of tenant {self.tenant}"
+
+
+def split_id(point_id):
+    """Returns the tenant, which may be "", and the id within it."""
+    return point_id if type(point_id) is TenantId else ("", point_id)
+
+
+class Point(NamedTuple):
+    id: int | str | TenantId
     # By field name. "" is the unnamed field.
     vectors: dict[str, bytes | SparseVector | MultiVector | Document]
     payload: str  # a JSON object, or "" for none
@@ -99,6 +114,15 @@ def parse_id(value):
     raise ValueError(
         f"the id is {reprlib.repr(value)}, but must be an unsigned 64-bit integer, a UUID or a "
         "non-empty string"
+    )
+
+
+def parse_tenant(value):
+    """Returns a tenant's name as the server stores it, or raises ValueError."""
+    if (type(value) is int and value >= 0) or (isinstance(value, str | uuid.UUID) and value):
+        return str(value)
+    raise ValueError(
+        f"the tenant is {reprlib.repr(value)}, but must be an unsigned integer or a non-empty string"
     )
 
 

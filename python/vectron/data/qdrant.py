@@ -4,7 +4,7 @@ import msgspec
 
 from vectron.data import points
 from vectron.data.collection import METRICS, Settings, payload_indexes, without_nulls
-from vectron.data.errors import TransferError, print_status
+from vectron.data.errors import RequestFailed, TransferError, print_status
 from vectron.data.rest import allowed_page_size, collection_path
 from vectron.data.source import Batch, Source
 
@@ -41,11 +41,14 @@ def list_collections(rest):
     return sorted(each["name"] for each in rest.call("GET", "/collections")["collections"])
 
 
-def _parse_record(record):
+def _parse_record(record, shard_key):
     try:
         vectors = points.parse_vectors(msgspec.json.decode(record.vector))
         payload = points.parse_payload(record.payload)
-        return points.Point(points.parse_id(record.id), vectors, payload)
+        point_id = points.parse_id(record.id)
+        if shard_key is not None:
+            point_id = points.TenantId(points.parse_tenant(shard_key), point_id)
+        return points.Point(point_id, vectors, payload)
     except points.ROW_ERRORS as error:
         return points.BadRow(f"id {record.id}: {error}")
 
@@ -96,7 +99,10 @@ def _sparse_config(name, params):
 
 
 class QdrantSource(Source):
-    """Scrolls in id order. The cursor is the id of the next point."""
+    """Scrolls each shard key in id order. Qdrant returns an id only once if several keys have it.
+
+    The cursor is the position of a key, and the id of its next point.
+    """
 
     def __init__(self, rest, name):
         self._rest = rest
@@ -110,30 +116,48 @@ class QdrantSource(Source):
         aliases = rest.call("GET", f"{self._path}/aliases")["aliases"]
         self.aliases = [each["alias_name"] for each in aliases]
         self.row_count = info.get("points_count") or 0
-        self.fingerprint = [rest.url, name]
+        self._shard_keys = (
+            self._list_shard_keys() if self._settings.config["multitenant"] else [None]
+        )
+        self.fingerprint = [rest.url, name, self._shard_keys]
 
     def settings(self):
         return self._settings
 
     def batches(self, size, position=0, cursor=None):
         limit = allowed_page_size(self._settings.strict_mode, min(size, _PAGE_SIZE_MAX))
-        while cursor is not None or position == 0:
-            body = {"offset": cursor, "limit": limit, "with_payload": True, "with_vector": True}
-            page = self._rest.call("POST", f"{self._path}/points/scroll", body, _Page)
-            rows, cursor = list(map(_parse_record, page.points)), page.next_page_offset
-            yield Batch(self._rest.url + self._path, position + 1, position, rows, cursor)
-            if cursor is None:
-                return
+        index, offset = cursor or (0, None)
+        while index < len(self._shard_keys):
+            key = self._shard_keys[index]
+            body = {"offset": offset, "limit": limit, "with_payload": True, "with_vector": True}
+            page = self._rest.call(
+                "POST", f"{self._path}/points/scroll", body | {"shard_key": key}, _Page
+            )
+            rows, offset = [_parse_record(each, key) for each in page.points], page.next_page_offset
+            index += offset is None
+            yield Batch(self._rest.url + self._path, position + 1, position, rows, (index, offset))
             position += len(rows)
+
+    def _list_shard_keys(self):
+        try:
+            listed = self._rest.call("GET", f"{self._path}/shards")["shard_keys"]
+            keys = {each["key"] for each in listed or []}
+        except RequestFailed as error:
+            if error.reason:  # Only Vectron gives one. Older versions of Qdrant lack the route.
+                raise
+            info = self._rest.call("GET", f"{self._path}/cluster")
+            keys = {each["shard_key"] for each in info["local_shards"] + info["remote_shards"]}
+        if len(set(map(str, keys))) < len(keys):
+            raise TransferError(
+                f"{self._name} has an integer and a string with the same digits as shard keys, "
+                "which are one tenant in Vectron"
+            )
+        return sorted(keys, key=str)
 
     def _convert_settings(self, info):
         config = info["config"]
         params = config["params"]
-        if params.get("sharding_method") == "custom":
-            raise TransferError(
-                f"{self._name} uses custom sharding, which Vectron does not have. Its shard keys "
-                "would be lost, and points with the same id would replace each other."
-            )
+        is_multitenant = params.get("sharding_method") == "custom"
 
         def warn(text):
             print_status(f"warning: {self._name}: {text}")
@@ -148,7 +172,9 @@ class QdrantSource(Source):
         return Settings(
             config={
                 "vectors": vectors,
-                "shard_count": params.get("shard_number"),
+                "multitenant": is_multitenant,
+                # With shard keys, Qdrant's number is for each key.
+                "shard_count": None if is_multitenant else params.get("shard_number"),
                 "replication_factor": params.get("replication_factor"),
             },
             payload_indexes=payload_indexes(info),

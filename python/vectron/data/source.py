@@ -3,7 +3,10 @@
 import abc
 from typing import NamedTuple
 
-from vectron.data.points import BadRow, Point
+import msgspec
+
+from vectron.data.errors import TransferError, print_status
+from vectron.data.points import ROW_ERRORS, BadRow, Point, TenantId, parse_tenant
 
 _BATCH_BYTES = 4 << 20
 
@@ -49,6 +52,36 @@ class Source(abc.ABC):
         `ids` is an iterator, sorted in the order in which the server lists ids.
         """
         return ()
+
+
+class SourceWithTenants(Source):
+    """Gives each point of a source without tenants the tenant that a payload field names."""
+
+    def __init__(self, source, field):
+        if source.settings().config.get("multitenant"):
+            raise TransferError("--tenant does not apply to a collection that has tenants")
+        if names := [name for name, _ in source.id_sets()]:
+            print_status(f"warning: id sets have no tenant, and are not copied: {', '.join(names)}")
+        self._source = source
+        self._field = field
+        self.row_count, self.aliases = source.row_count, source.aliases
+        self.fingerprint = [source.fingerprint, field]
+
+    def settings(self):
+        settings = self._source.settings()
+        return msgspec.structs.replace(settings, config=settings.config | {"multitenant": True})
+
+    def batches(self, size, position=0, cursor=None):
+        for batch in self._source.batches(size, position, cursor):
+            rows = [self._qualify(row) if type(row) is Point else row for row in batch.rows]
+            yield batch._replace(rows=rows)
+
+    def _qualify(self, point):
+        try:
+            tenant = parse_tenant(msgspec.json.decode(point.payload or "{}").get(self._field))
+        except ROW_ERRORS as error:
+            return BadRow(f"id {point.id}: {error}")
+        return point._replace(id=TenantId(tenant, point.id))
 
 
 def split_into_batches(path, rows, size, first_position, start):

@@ -13,6 +13,7 @@ import msgspec
 
 # The column that holds a point's whole payload in the REST API's format and in exported files.
 PAYLOAD_COLUMN = "payload"
+TENANT_COLUMN = "shard_key"  # Likewise for its tenant.
 # The name that pandas gives to an index without a name when it stores the index as a column.
 UNNAMED_INDEX = "__index_level_0__"
 
