@@ -72,6 +72,32 @@ def test_create_a_collection_by_keyboard(page, cluster):
     expect(page.get_by_text("Too few points")).to_be_visible()
 
 
+def test_list_browse_export_and_delete_tenants(page, cluster, create_collection):
+    points = [{"id": 1, "vector": [n], "shard_key": f"tenant {n:02}"} for n in range(25)]
+    settings = {"sharding_method": "custom", "expiry": {"ttl_seconds": 86_400}}
+    create_collection("shared", points, vectors={"size": 1, "distance": "Dot"}, **settings)
+    page.goto("/dashboard#/collections/shared")
+    expect(page.get_by_text("Points expire 86,400 seconds after their last write.")).to_be_visible()
+
+    page.get_by_role("tab", name="Points").click()
+    button(page, "Next").click()
+    expect(page.get_by_role("cell", name="tenant 24")).to_be_visible()
+    page.get_by_label("Tenant", exact=True).fill("tenant 03")
+    button(page, "Apply filter").click()
+    expect(page.locator("tbody td:nth-child(2)")).to_have_text(["tenant 03"])
+
+    page.get_by_role("tab", name="Tenants").click()
+    page.get_by_label("Start at name").fill("tenant 24")
+    expect(first_column(page)).to_have_text(["tenant 24"])
+    with page.expect_download() as download:
+        button(page, "Export").click()
+    assert '"shard_key":"tenant 24"' in download.value.path().read_text()
+    button(page, "Delete").click()
+    button(page.get_by_role("dialog"), "Delete").click()
+    expect(page.get_by_text("No tenants")).to_be_visible()
+    assert cluster.nodes[1].http("GET", "/collections/shared")[1]["result"]["points_count"] == 24
+
+
 def test_browse_filter_and_find_similar(page, shirts):
     page.goto("/dashboard#/collections")
     page.get_by_role("link", name="shirts").click()

@@ -19,6 +19,8 @@ export type PointId = number | bigint | string;
 
 export interface Point {
   id: PointId;
+  /** The tenant, in a multi-tenant collection. */
+  shard_key?: PointId;
   score?: number;
   payload?: Record<string, unknown>;
   vector?: unknown;
@@ -42,9 +44,18 @@ export interface Collection {
       sparse_vectors?: Record<string, object>;
       shard_number: number;
       replication_factor: number;
+      sharding_method?: "custom";
     };
+    expiry?: { ttl_seconds?: number; field?: string; paused?: boolean };
+    tenant_limits?: { max_points?: number; max_bytes?: number };
   };
   payload_schema: Record<string, { data_type: string; points: number }>;
+}
+
+export interface Tenant {
+  name: string;
+  points_count: number;
+  size_bytes: number;
 }
 
 export interface Snapshot {

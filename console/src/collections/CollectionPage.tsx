@@ -9,10 +9,12 @@ import { Overview } from "./Overview";
 import { Points } from "./Points";
 import { Projection } from "./Projection";
 import { StatusBadge } from "./summary";
+import { Tenants } from "./Tenants";
 
 const TABS = [
   { id: "overview", label: "Overview", Content: Overview },
   { id: "points", label: "Points", Content: Points },
+  { id: "tenants", label: "Tenants", Content: Tenants },
   { id: "projection", label: "Projection", Content: Projection },
   { id: "backups", label: "Backups", Content: Backups },
 ];
@@ -20,7 +22,10 @@ const TABS = [
 export function CollectionPage({ name, tab }: { name: string; tab?: string }) {
   const [, navigate] = useLocation();
   const query = useCollection(name);
-  const current = TABS.find(({ id }) => id === tab) ?? TABS[0];
+  const tabs = TABS.filter(
+    ({ id }) => id !== "tenants" || query.data?.config.params.sharding_method,
+  );
+  const current = tabs.find(({ id }) => id === tab) ?? tabs[0];
   return (
     <Stack>
       <Group>
@@ -32,7 +37,7 @@ export function CollectionPage({ name, tab }: { name: string; tab?: string }) {
       </Group>
       <Tabs value={current.id} onChange={(id) => navigate(`${collectionPath(name)}/${id}`)}>
         <Tabs.List mb="md">
-          {TABS.map(({ id, label }) => (
+          {tabs.map(({ id, label }) => (
             <Tabs.Tab key={id} value={id}>
               {label}
             </Tabs.Tab>

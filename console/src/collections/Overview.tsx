@@ -26,8 +26,16 @@ function IndexingProgress({ collection }: { collection: Collection }) {
   );
 }
 
+function describeExpiry({ ttl_seconds, field, paused }: Collection["config"]["expiry"] = {}) {
+  if (!ttl_seconds && !field) return undefined;
+  const delay = ttl_seconds ? `${plural(ttl_seconds, "second")} after` : "at";
+  const start = field ? `the time in the payload field “${field}”` : "their last write";
+  return `Points expire ${delay} ${start}.${paused ? " Expiry is paused." : ""}`;
+}
+
 export function Overview({ collection }: CollectionProps) {
   const { config, optimizer_status } = collection;
+  const expiry = describeExpiry(config.expiry);
   const vectors = vectorFields(collection).map(({ name, kind, size, distance }) => [
     name || "(unnamed)",
     kind,
@@ -42,6 +50,7 @@ export function Overview({ collection }: CollectionProps) {
   return (
     <>
       {optimizer_status !== "ok" && <Alert color="red">{optimizer_status.error}</Alert>}
+      {expiry && <Alert color={config.expiry?.paused ? "yellow" : "blue"}>{expiry}</Alert>}
       <SimpleGrid cols={{ base: 2, md: 4 }}>
         <Stat label="Points" value={formatCount(collection.points_count)} />
         <IndexingProgress collection={collection} />

@@ -25,19 +25,25 @@ function parseFilter(text: string) {
 
 interface ListProps extends CollectionProps {
   filter: string;
+  tenant?: PointId;
   onFindSimilar?: (point: Point) => void;
 }
 
-function AllPoints({ name, filter, onFindSimilar }: ListProps) {
+function AllPoints({ name, filter, tenant, onFindSimilar }: ListProps) {
   // The first point id of each page, from the second page to the current one.
   const [offsets, setOffsets] = useState<PointId[]>([]);
   const query = useQuery({
-    queryKey: ["scroll", name, filter, toJson(offsets)],
+    queryKey: ["scroll", name, filter, toJson([tenant, offsets])],
     queryFn: ({ signal }) =>
       request<{ points: Point[]; next_page_offset?: PointId | null }>(
         "POST",
         `${collectionPath(name)}/points/scroll`,
-        { filter: parseFilter(filter), offset: offsets.at(-1), limit: PAGE_SIZE },
+        {
+          filter: parseFilter(filter),
+          shard_key: tenant,
+          offset: offsets.at(-1),
+          limit: PAGE_SIZE,
+        },
         signal,
       ),
   });
@@ -67,7 +73,7 @@ function AllPoints({ name, filter, onFindSimilar }: ListProps) {
         {({ result: { points } }) =>
           points.length > 0 ? (
             <PointTable points={points} onFindSimilar={onFindSimilar} />
-          ) : filter ? (
+          ) : filter || tenant ? (
             <Empty title="No point matches the filter" />
           ) : (
             <Empty title="This collection is empty">
@@ -81,14 +87,15 @@ function AllPoints({ name, filter, onFindSimilar }: ListProps) {
 }
 
 function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) {
-  const { name, collection, filter, id } = props;
+  const { name, collection, filter, tenant, id } = props;
   const fields = vectorFields(collection);
   const [field, setField] = useState(fields[0].name);
   const query = useQuery({
-    queryKey: ["similar", name, filter, toJson(id), field],
+    queryKey: ["similar", name, filter, toJson([tenant, id]), field],
     queryFn: async ({ signal }) => {
       const body = {
         query: id,
+        shard_key: tenant,
         ...using(field),
         filter: parseFilter(filter),
         limit: PAGE_SIZE,
@@ -131,16 +138,22 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
 export function Points(props: CollectionProps) {
   const [filter, setFilter] = useState("");
   const [source, setSource] = useState<Point>();
+  const [tenant, setTenant] = useState<string>();
   const hasVectors = vectorFields(props.collection).length > 0;
-  const list = { ...props, filter, onFindSimilar: hasVectors ? setSource : undefined };
+  const list = { ...props, filter, tenant, onFindSimilar: hasVectors ? setSource : undefined };
   function applyFilter(event: FormEvent<HTMLFormElement>) {
     event.preventDefault();
-    setFilter(String(new FormData(event.currentTarget).get("filter")).trim());
+    const form = new FormData(event.currentTarget);
+    setFilter(String(form.get("filter")).trim());
+    setTenant(String(form.get("tenant") ?? "") || undefined);
   }
   return (
     <>
       <form onSubmit={applyFilter}>
         <Group gap="xs">
+          {props.collection.config.params.sharding_method && (
+            <TextInput name="tenant" aria-label="Tenant" placeholder="All tenants" />
+          )}
           <TextInput
             name="filter"
             aria-label="Filter"
@@ -153,10 +166,17 @@ export function Points(props: CollectionProps) {
           </Button>
         </Group>
       </form>
-      {source && <SimilarPoints {...list} id={source.id} onClose={() => setSource(undefined)} />}
+      {source && (
+        <SimilarPoints
+          {...list}
+          tenant={source.shard_key}
+          id={source.id}
+          onClose={() => setSource(undefined)}
+        />
+      )}
       {/* AllPoints is hidden instead of unmounted, so that it remembers the current page. */}
       <div hidden={source !== undefined}>
-        <AllPoints key={filter} {...list} />
+        <AllPoints key={toJson([filter, tenant])} {...list} />
       </div>
     </>
   );

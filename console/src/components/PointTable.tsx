@@ -44,12 +44,14 @@ export function PointTable(props: {
 }) {
   const { points, maxHeight, onFindSimilar } = props;
   const hasScores = points.some(({ score }) => score !== undefined);
+  const hasTenants = points.some(({ shard_key }) => shard_key !== undefined);
   return (
     <Table.ScrollContainer minWidth={0} maxHeight={maxHeight} type="native">
       <Table highlightOnHover>
         <Table.Thead>
           <Table.Tr>
             <Table.Th miw={80}>ID</Table.Th>
+            {hasTenants && <Table.Th miw={90}>Tenant</Table.Th>}
             {hasScores && <Table.Th miw={90}>Score</Table.Th>}
             <Table.Th w="100%" miw={200}>
               Payload
@@ -59,12 +61,13 @@ export function PointTable(props: {
         </Table.Thead>
         <Table.Tbody>
           {points.map((point) => (
-            <Table.Tr key={toJson(point.id)}>
+            <Table.Tr key={toJson([point.id, point.shard_key])}>
               <Table.Td style={{ whiteSpace: "nowrap" }}>
                 <Anchor component="button" size="sm" onClick={() => showPoint(point)}>
                   {truncate(String(point.id), 40)}
                 </Anchor>
               </Table.Td>
+              {hasTenants && <Table.Td>{truncate(String(point.shard_key), 40)}</Table.Td>}
               {hasScores && <Table.Td>{Number(point.score).toPrecision(6)}</Table.Td>}
               <Table.Td>
                 <PayloadPreview payload={point.payload} />

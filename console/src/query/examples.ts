@@ -32,8 +32,9 @@ export async function loadExamples(name: string, collection: Collection) {
   const filter = point && filterFor(point, collection);
   const examples: Record<string, object> = {};
   if (field && point) {
-    const vector = using(field.name);
-    const ids = points.map(({ id }) => id);
+    const { shard_key } = point;
+    const vector = { ...using(field.name), shard_key };
+    const ids = points.filter((each) => each.shard_key === shard_key).map(({ id }) => id);
     examples["Nearest to a point"] = { ...vector, query: point.id };
     examples["Nearest to a vector"] = { ...vector, query: point.vector };
     if (filter) examples["Nearest, with a filter"] = { ...vector, query: point.id, filter };

@@ -33,7 +33,7 @@ function countCorrect(hits: Point[], truth: Point[]) {
   return hits.filter(({ id, score }) => ids.has(id) || score === truth.at(-1)?.score).length;
 }
 
-/** Takes `using`, `filter` and `limit` from the query `body`. Sends one request at a time. */
+/** Takes `using`, `filter`, `shard_key` and `limit` from `body`. Sends one request at a time. */
 export async function measureRecall(
   name: string,
   collection: Collection,
@@ -43,11 +43,11 @@ export async function measureRecall(
 ): Promise<RecallReport> {
   const field = denseFields(collection).find((each) => each.name === (body.using ?? ""));
   if (!field) throw new Error('Recall needs a dense vector field. Choose one with "using".');
-  const { filter } = body;
+  const { filter, shard_key } = body;
   const k = Number(body.limit ?? 10);
-  const sample = { query: { sample: "random" }, filter, limit: QUERY_COUNT };
+  const sample = { query: { sample: "random" }, filter, shard_key, limit: QUERY_COUNT };
   const queries = await pointsWithVector(name, field.name, sample, signal);
-  const common = { ...using(field.name), filter, limit: k + 1, explain: true };
+  const common = { ...using(field.name), filter, shard_key, limit: k + 1, explain: true };
 
   async function searchAll(params: object) {
     const searches = [];
