@@ -21,7 +21,35 @@ def may_have_applied(response):
     return is_partial or status["reason"] in ("OUTCOME_UNKNOWN", "OUTCOME_FORGOTTEN")
 
 
-class Registers:
+class Workload:
+    """The clients of a collection, whose history must be linearizable."""
+
+    SETTINGS = ()  # of the collection, as pairs of a name and a value
+
+    def __init__(self, cluster):
+        self.history = []  # in the format of src/consensus/testing/history.h
+        self._cluster = cluster
+        self._rng = cluster.world.rng
+
+    def check(self, program):
+        lines = "\n".join(map(json.dumps, self.history))
+        checked = subprocess.run(
+            [program], input=lines, capture_output=True, text=True, check=False
+        )
+        if checked.returncode != 0:
+            raise Failure(checked.stdout[-3_000:] + checked.stderr)
+
+    def _record(self, entry, response):
+        self.history.append({**entry, "begin": response.begin, "end": response.end})
+
+    def _record_write(self, entry, response):
+        if response.status == 200:
+            self._record(entry, response)
+        elif may_have_applied(response):
+            self._record(entry, response._replace(end=None))
+
+
+class Registers(Workload):
     """Overwrites, deletes and reads a few points, whose history must be linearizable.
 
     Every write has a unique value, so one that is applied twice, or despite an error that says
@@ -34,9 +62,7 @@ class Registers:
     POINTS = (1, 2, 3)
 
     def __init__(self, cluster):
-        self.history = []  # in the format of src/consensus/testing/history.h
-        self._cluster = cluster
-        self._rng = cluster.world.rng
+        super().__init__(cluster)
         self._values = itertools.count(1)
         # Each takes a node, and returns whether it succeeded. Some are listed more than once.
         self.operations = [self._upsert] * 4 + [self._delete, self._get, self._get, self.read_all]
@@ -55,14 +81,6 @@ class Registers:
             self._record({"search": found, "points": self.POINTS}, response)
         return response.status == 200
 
-    def check(self, program):
-        lines = "\n".join(map(json.dumps, self.history))
-        checked = subprocess.run(
-            [program], input=lines, capture_output=True, text=True, check=False
-        )
-        if checked.returncode != 0:
-            raise Failure(checked.stdout[-3_000:] + checked.stderr)
-
     def _upsert(self, node):
         point, value = self._rng.choice(self.POINTS), next(self._values)
         body = {"points": [{"id": point, "vector": [point, value], "payload": {"value": value}}]}
@@ -75,10 +93,7 @@ class Registers:
 
     def _write(self, entry, node, method, path, body):
         response = self._cluster.request(node, method, f"{self.PATH}/{path}", body)
-        if response.status == 200:
-            self._record(entry, response)
-        elif may_have_applied(response):
-            self._record(entry, response._replace(end=None))
+        self._record_write(entry, response)
         return response.status == 200
 
     def _get(self, node):
@@ -88,9 +103,6 @@ class Registers:
             value = response.body["result"]["payload"]["value"] if response.status == 200 else None
             self._record({"point": point, "read": value}, response)
         return response.status in (200, 404)
-
-    def _record(self, entry, response):
-        self.history.append({**entry, "begin": response.begin, "end": response.end})
 
 
 @dataclasses.dataclass
@@ -111,6 +123,7 @@ class Documents:
     NAME = "documents"
     PATH = f"/collections/{NAME}"
     DIMENSION = 8
+    SETTINGS = ()
     COLORS = ("red", "green", "blue")
 
     def __init__(self, cluster):

@@ -99,12 +99,12 @@ BUGS = {
     "keep_old_vector_in_index": [
         Edit(
             "shard/shard.cc",
-            "VECTRON_RETURN_IF_ERROR(index.Set(change.id,",
-            "if (!BUG || !index.Contains(change.id)) OLD",
+            "if (change.vectors_changed)",
+            "if (change.vectors_changed && (!BUG || !index.Contains(change.id)))",
         ),
     ],
     "keep_deleted_point_in_payload_index": [
-        unless_bug("shard/shard.cc", "payload_indexes != nullptr) payload_indexes->Remove("),
+        Edit("shard/shard.cc", "payload_indexes.Remove(change.id);", "if (!BUG) OLD"),
     ],
     "apply_depends_on_clock": [
         Edit(
@@ -130,6 +130,24 @@ BUGS = {
               return host->WaitApplied(group, LogIndex(), read.deadline, std::move(done));
             }
             OLD""",
+        ),
+    ],
+    "apply_overtaken_batch": [unless_bug("shard/write_stage.cc", "last_write > read_index")],
+    "fetch_hits_after_batch": [
+        Edit(
+            "gateway/query/query_executor.cc",
+            "it->second->version > first_read_index_.value()",
+            "(!BUG && OLD)",
+        ),
+    ],
+    "expire_rewritten_point": [
+        Edit("worker/expirer.cc", "read_index.value()", "BUG ? 0 : OLD"),
+    ],
+    "expire_by_own_clock": [
+        Edit(
+            "worker/expirer.cc",
+            "environment_.time->EarliestSeconds()",
+            "BUG ? std::optional(environment_.runtime->WallTimeMs() / 1000) : OLD",
         ),
     ],
 }

@@ -2,6 +2,7 @@
 
 from simulation.clients import Documents, IdSets, Metadata, Registers, Stop
 from simulation.faults import Faults
+from simulation.tenants import Chunks, Expiring
 from simulation.world import MS, SECOND, Failure
 
 FAULT_PHASE = 8 * SECOND  # in which faults begin
@@ -14,7 +15,10 @@ def run(cluster, check_history):
         node.serve()
     registers, documents, id_sets = Registers(cluster), Documents(cluster), IdSets(cluster)
     world.wait_until("the cluster to form", lambda: all(_is_up(cluster, n) for n in cluster.nodes))
-    for workload in (registers, documents):
+    chunks, expiring = Chunks(cluster), Expiring(cluster)
+    has_tenants = world.rng.random() < 0.35
+    workloads = [registers, documents, *[chunks] * has_tenants]
+    for workload in workloads:
         _create_collection(cluster, workload)
 
     stop = Stop(world)
@@ -30,7 +34,7 @@ def run(cluster, check_history):
         while not stop.wait(1):
             faults.reshard()
 
-    faults = Faults(cluster, [registers.NAME, documents.NAME])
+    faults = Faults(cluster, [workload.NAME for workload in workloads])
     metadata = Metadata(cluster, registers.history, stop)
     clients = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
     # A split or a merge is short, so only a steady supply of them meets faults at every step.
@@ -38,7 +42,10 @@ def run(cluster, check_history):
         clients += [world.spawn(keep_resharding), world.spawn(run_client, id_sets, 0.1)]
     # A shard that is created while nodes are down or drained starts with too few replicas to
     # survive the loss of a disk.
-    if not faults.is_destructive and world.rng.random() < 0.4:
+    if has_tenants:
+        clients += [world.spawn(run_client, chunks, 0) for _ in range(3)]
+        clients.append(world.spawn(run_client, expiring, 0.1))
+    elif not faults.is_destructive and world.rng.random() < 0.5:
         clients += map(world.spawn, metadata.clients())
     else:
         clients += [world.spawn(run_client, registers, 0) for _ in range(3)]
@@ -51,7 +58,9 @@ def run(cluster, check_history):
     world.log("fault", "all faults have ended")
 
     try:
-        _await_recovery(cluster, registers, documents, id_sets)
+        _await_recovery(cluster, workloads, id_sets)
+        if has_tenants:
+            world.wait_until("points to expire", lambda: expiring.check(cluster.any_node()))
     except Failure:
         for command in ("status", "shards"):  # for the trace
             cluster.admin(command)
@@ -59,6 +68,7 @@ def run(cluster, check_history):
     if metadata.incorrect:
         raise Failure(str(metadata.incorrect[0]))
     registers.check(check_history)
+    chunks.check(check_history)
 
 
 def _is_up(cluster, node):
@@ -71,6 +81,7 @@ def _create_collection(cluster, workload):
         "shard_number": cluster.world.rng.choice([1, 1, 2]),
         "replication_factor": 3,
         "read_replicas": cluster.world.rng.choice([0, "all"]),
+        **dict(workload.SETTINGS),
     }
     cluster.world.wait_until(
         f"the creation of {workload.PATH}",
@@ -96,13 +107,14 @@ def _start_faults(cluster, faults):
     return tasks
 
 
-def _await_recovery(cluster, registers, documents, id_sets):
+def _await_recovery(cluster, workloads, id_sets):
+    documents = next(workload for workload in workloads if isinstance(workload, Documents))
     cluster.world.wait_until(
         "the splits and merges to end", lambda: (cluster.status() or {}).get("reshardings") == []
     )
     cluster.world.wait_until("the id sets", lambda: id_sets.read_all(cluster.any_node()))
     # A run proves little if its requests fail, so each kind must work in the end.
-    for operation in dict.fromkeys(documents.operations + registers.operations):
+    for operation in dict.fromkeys(op for workload in workloads for op in workload.operations):
         cluster.world.wait_until(
             f"{operation.__name__.strip('_')} to succeed",
             lambda operation=operation: operation(cluster.any_node()),
@@ -111,7 +123,7 @@ def _await_recovery(cluster, registers, documents, id_sets):
         cluster.world.wait_until(
             f"{node.name} to serve every shard",
             lambda node=node: (
-                documents.insert(node) and registers.read_all(node) and documents.read_all(node)
+                documents.insert(node) and all(workload.read_all(node) for workload in workloads)
             ),
         )
     cluster.world.wait_until("a comparison of the replicas", lambda: _are_replicas_equal(cluster))
