@@ -99,8 +99,8 @@ BUGS = {
     "keep_old_vector_in_index": [
         Edit(
             "shard/shard.cc",
-            "if (change.vectors_changed)",
-            "if (change.vectors_changed && (!BUG || !index.Contains(change.id)))",
+            "if (change.vectors_changed) return",
+            "if (change.vectors_changed && (!BUG || !index.Contains(change.id))) return",
         ),
     ],
     "keep_deleted_point_in_payload_index": [
