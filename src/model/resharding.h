@@ -22,9 +22,8 @@
 //    driver commits the decision to switch, which is final.
 //
 // 4. Seal. Each source commits a seal. It then answers every request with SealedError, and its
-// feeds
-//    send their last changes and the results of recent writes (shard/write_outcome.h). A target
-//    starts to serve when all its feeds have ended. Requests wait from the seal until then.
+//    feeds send their last changes and the results of recent writes (shard/write_outcome.h). A
+//    target starts to serve when all its feeds have ended. Requests wait from the seal until then.
 //
 //    This step does not need the placement driver. A source that has missed the decision seals when
 //    a target tells it that another source has. A gateway that gets SealedError turns to the

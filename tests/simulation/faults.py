@@ -29,6 +29,10 @@ class Faults:
         # The faults of this run.
         self.names = [self._rng.choice(BASIC), *self._rng.sample(others, self._rng.randint(0, 5))]
         self.is_destructive = self._rng.random() < 0.4
+        # Most other faults keep a resharding from getting as far as its switch.
+        self.is_for_switches = not self.is_destructive and self._rng.random() < 0.3
+        if self.is_for_switches:
+            self.names = ["partition_during_switch"]
         if self.is_destructive:
             self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
         self._victim = self._rng.choice(cluster.nodes)
@@ -171,6 +175,17 @@ class Faults:
         if self._rng.random() < 0.2:
             self._wait()
             self._cluster.request(self._cluster.any_node(), "DELETE", path)
+
+    def partition_during_switch(self):
+        """Splits and merges in turn. A switch is too short to meet a fault by chance."""
+        path = (
+            f"/collections/{self._rng.choice([self._collections[0], *self._collections])}/reshard"
+        )
+        for count in (3, 1, 2, 1):
+            self._cluster.request(self._cluster.any_node(), "PUT", path, {"shard_number": count})
+            if self._world.wait_for_log("switching to the new shards", 3 * SECOND):
+                self._world.wait(self._rng.randrange(5) * self._world.tick)
+                self._isolate([self._cluster.any_node()], self._rng.randint(300, 2_000) * MS)
 
     def change_read_replicas(self):
         path = f"/collections/{self._rng.choice(self._collections)}"

@@ -38,7 +38,7 @@ def run(cluster, check_history):
     metadata = Metadata(cluster, registers.history, stop)
     clients = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
     # A split or a merge is short, so only a steady supply of them meets faults at every step.
-    if world.rng.random() < 0.5:
+    if not faults.is_for_switches and world.rng.random() < 0.5:
         clients += [world.spawn(keep_resharding), world.spawn(run_client, id_sets, 0.1)]
     # A shard that is created while nodes are down or drained starts with too few replicas to
     # survive the loss of a disk.
@@ -96,7 +96,7 @@ def _start_faults(cluster, faults):
     world, tasks = cluster.world, []
     end = world.now + FAULT_PHASE
     # Many faults at once often stop all progress, and some bugs need progress during a fault.
-    overlap_max = world.rng.choice([1, 2, 100])
+    overlap_max = 1 if faults.is_for_switches else world.rng.choice([1, 2, 100])
     while world.now < end:
         world.wait(int(world.rng.expovariate(1.0) * SECOND))
         name = world.rng.choice(faults.names)

@@ -57,7 +57,7 @@ class Chunks(Workload):
         register, version = self._register(tenant, document), next(self._versions)
         payload = {"tenant": tenant, "document": document, "version": version, "count": count}
         # Some ids are those of the old version, and the first always is.
-        ids = [100 * document + i for i in [0, *self._rng.sample(range(1, 20), count - 1)]]
+        ids = [100 * document + i for i in [0, *self._rng.sample(range(1, count + 1), count - 1)]]
         points = [{"id": i, "vector": [i, version], "payload": payload} for i in ids]
         steps = [
             ("delete", {"filter": _match("document", document)}),

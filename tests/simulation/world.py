@@ -27,6 +27,7 @@ class World:
         # Long ticks make a run faster, and short ones allow more orders of events.
         self.tick = self.rng.choices([2 * MS, 10 * MS, 20 * MS], [1, 9, 20])[0]
         self.trace = []
+        self._log_watchers = []  # pairs of a text and a function that wakes a task
         self._hash = hashlib.blake2b(digest_size=8)
         self._events = []
         self._order = itertools.count()
@@ -72,9 +73,18 @@ class World:
             self.wait(pause)
             pause = min(pause * 3 // 2, 3 * SECOND)
 
+    def wait_for_log(self, text, timeout):
+        """Blocks the task until a line with `text` is logged. Returns whether one was."""
+        watchers, first = self._log_watchers, len(self.trace)
+        self.wait(timeout, lambda wake: watchers.append((text, wake)))
+        return any(text in line for line in self.trace[first:])
+
     def log(self, source, text):
         line = f"{self.now / SECOND:11.6f} {source:8} {text}"
         self.trace.append(line)
+        for watcher in [each for each in self._log_watchers if each[0] in text]:
+            self._log_watchers.remove(watcher)
+            watcher[1]()
         self.observe(line.encode())
 
     def observe(self, data):
