@@ -2,9 +2,9 @@
 
 import contextlib
 import itertools
+import multiprocessing
 import pathlib
 import statistics
-import threading
 import time
 
 from vectron_tools import local_cluster, texmex
@@ -129,16 +129,21 @@ class Tenants:
 
     @contextlib.contextmanager
     def _flood(self, request):
-        stop = threading.Event()
+        # In a process of its own, or the measured requests would wait for the interpreter lock.
+        context = multiprocessing.get_context("fork")
+        stop = context.Event()
         requests = itertools.takewhile(
             lambda each: each and not stop.is_set(), itertools.repeat(request)
         )
-        flooder = load.Load(lambda _: rest.send_all(self.node, requests, FLOOD_CLIENTS), 1, count=1)
-        with flooder:
-            try:
-                yield
-            finally:
-                stop.set()
+        flooder = context.Process(target=rest.send_all, args=(self.node, requests, FLOOD_CLIENTS))
+        flooder.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            flooder.join()
+        if flooder.exitcode != 0:
+            raise RuntimeError("a request of the flood has failed")
 
 
 def measure(arguments, directory):
