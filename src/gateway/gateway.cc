@@ -21,7 +21,6 @@
 #include "gateway/verify_or_compact_request.h"
 #include "gateway/write_request.h"
 #include "model/cluster_version.h"
-#include "model/vector_values.h"
 #include "model/write_op.h"
 
 namespace vectron::gateway {
@@ -67,9 +66,7 @@ class GatewayImpl final : public Gateway {
     if (Status status = QualifyWrite(options.tenants, &op); !status.ok()) return done(status);
     // The guard must see every tenant that the write names, wherever it does so.
     if (Tenants tenants = TenantsOf(op); !tenants.empty()) options.tenants = std::move(tenants);
-    bool has_points = false;
-    ForEachOp(op, [&](const WriteOp& step) { has_points |= !WrittenPoints(step).empty(); });
-    const bool needs_count = has_points && HasSizeLimit(collection);
+    const bool needs_count = CountPointsWithVectors(op) > 0 && HasSizeLimit(collection);
     const Deadline deadline = options.deadline;
     WriteOperation write(std::move(collection), std::move(op), std::move(options),
                          WithMetrics(Operation::kWrite, std::move(done)));

@@ -66,8 +66,7 @@ Status ValidateCursor(const CollectionConfig& config, const PointId& id) {
   if (id.has_tenant()) return NotMultitenantError(config.name);
   return InvalidArgument(
       "the request is for several tenants, so a plain id does not say where the page starts; pass "
-      "on "
-      "the 'next_page_offset' of the previous page, or the 'shard_key' of its last hit");
+      "on the 'next_page_offset' of the previous page, or the 'shard_key' of its last hit");
 }
 
 }  // namespace vectron::gateway

@@ -118,6 +118,9 @@ struct WriteStep {
   WriteOp op;
   FilterRef filter = {};
   Tenants tenants = {};  // For the filter, and for the ids that have no tenant yet.
+
+  // Returns the tenant of the filter, or the empty name. A step of an AtomicBatch has at most one.
+  std::string_view tenant() const { return tenants.empty() ? std::string_view() : tenants.front(); }
 };
 
 // The operations that list points or ids: all but DeleteTenant and AtomicBatch.

@@ -346,7 +346,7 @@ Status ValidateStep(const CollectionConfig& config, const WriteStep& step, const
   WriteOp op = step.op;
   std::vector<PointId>* const ids = MutableIdsOf(&op);
   if (ids == nullptr || !ids->empty()) return InvalidArgument("the operation cannot have a filter");
-  ids->push_back(PointId().WithTenant(step.tenants.empty() ? "" : step.tenants.front()));
+  ids->push_back(PointId().WithTenant(step.tenant()));
   return ValidateWrite(config, op, limits);
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "model/limits.h"
+#include "model/vector_values.h"
 
 namespace vectron {
 namespace {
@@ -76,6 +77,12 @@ size_t CountIds(const WriteOp& op) {
   return count;
 }
 
+size_t CountPointsWithVectors(const WriteOp& op) {
+  size_t count = 0;
+  ForEachOp(op, [&](const WriteOp& step) { count += WrittenPoints(step).size(); });
+  return count;
+}
+
 std::vector<PointId>* MutableIdsOf(WriteOp* op) {
   return std::visit(
       [](auto& body) -> std::vector<PointId>* {
@@ -142,7 +149,7 @@ Status CheckBatchFits(const AtomicBatch& batch, const HashRange& range) {
       return MakeError(Reason::kNotAtomic,
                        "the batch cannot be atomic, because a filter is for several tenants");
     }
-    const HashRange filtered = TenantRange(step.tenants.empty() ? "" : step.tenants.front());
+    const HashRange filtered = TenantRange(step.tenant());
     fits = fits && range.Contains(filtered.first) && range.Contains(filtered.last);
   }
   if (fits) return OkStatus();

@@ -33,6 +33,8 @@ void ForEachId(const WriteOp& op, const Visit& visit) {
 
 // Returns the number of ids that ForEachId visits.
 size_t CountIds(const WriteOp& op);
+// Returns the number of points whose vectors the write stores.
+size_t CountPointsWithVectors(const WriteOp& op);
 
 // Returns the `ids` of an operation, or null if it has none.
 std::vector<PointId>* MutableIdsOf(WriteOp* op);

@@ -148,8 +148,11 @@ void EventLoop::RunTasks() {
       if (batch == kTaskBatchesBetweenPolls) break;
       std::swap(running_tasks_, tasks_);
     }
-    for (Task& task : running_tasks_)
+    waiting_task_count_ = running_tasks_.size();
+    for (Task& task : running_tasks_) {
+      --waiting_task_count_;
       RunCatchingExceptions([&] { std::exchange(task, nullptr)(); });
+    }
     running_tasks_.clear();
   }
   boost::asio::post(*io_, [this] { RunTasks(); });

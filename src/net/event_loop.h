@@ -83,6 +83,9 @@ class EventLoop {
   // Loop thread only.
   void Add(std::shared_ptr<Connection> connection);
   void Remove(const std::shared_ptr<Connection>& connection);
+  // Returns whether other tasks wait for the running one. A task that is posted from an I/O
+  // callback runs after the callbacks of all other sockets that were ready at the same time.
+  bool HasWaitingTasks() const { return waiting_task_count_ > 0; }
 
   Runtime& runtime() const { return runtime_; }
   TimePoint Now() const { return runtime_.Now(); }
@@ -110,6 +113,7 @@ class EventLoop {
 
   // Accessed only by the loop thread.
   std::vector<Task> running_tasks_;
+  size_t waiting_task_count_ = 0;  // Those of `running_tasks_` that have not started.
   std::multimap<TimePoint, Task> delayed_tasks_;
   std::optional<Timer> timer_;  // For `delayed_tasks_`. Empty once the loop is stopping.
 

@@ -677,7 +677,7 @@ Status WriteStage::UpdateMatches(LogIndex read_index, WriteStep* step, Status* r
     *rejection = InvalidArgument("the operation cannot have a filter");
     return OkStatus();
   }
-  const std::string tenant = step->tenants.empty() ? "" : step->tenants.front();
+  const std::string tenant(step->tenant());
   LogIndex last_write = state_.last_write;
   if (!tenant.empty()) {
     VECTRON_ASSIGN_OR_RETURN(const TenantEntry* entry, EntryOf(tenant));

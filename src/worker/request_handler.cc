@@ -179,11 +179,12 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   return is_deletion ? DiskSpaceUse::kDeleteData : DiskSpaceUse::kAddData;
 }
 
-// Returns the number of points by which a write may increase the indexing backlog.
-size_t CountPointsWithVectors(const WriteOp& op) {
-  size_t count = 0;
-  ForEachOp(op, [&](const WriteOp& step) { count += WrittenPoints(step).size(); });
-  return count;
+// A collection or tenant has one of each in the executor, so that its small reads do not wait
+// behind its large ones, and a write that has its turn does not wait behind those that have not.
+enum class Queue : uint8_t { kLargeReads, kSmallReads, kWritesWithTurn, kWritesWithoutTurn };
+
+SchedulingKey KeyOf(const HostedShard& hosted, std::string_view tenant, Queue queue) {
+  return SchedulingKeyOf(hosted.collection->name, tenant) + static_cast<SchedulingKey>(queue);
 }
 
 // Estimates the extra memory needed to apply a write's points, assuming that each distinct sparse
@@ -251,7 +252,7 @@ struct RequestHandler::WriteCall {
   HostedShardPtr hosted;
   Responder<WriteResult> responder;
   std::string tenant = {};  // Empty unless the write is for exactly one.
-  WriteQueue::Turn turn = nullptr;
+  std::optional<WriteQueue::Turn> turn = std::nullopt;
 };
 
 // `ticket` counts the request as in flight, so that shutdown waits for it. It is declared first so
@@ -358,10 +359,9 @@ void RequestHandler::AwaitTurn(const std::shared_ptr<WriteCall>& call) {
 }
 
 void RequestHandler::Offload(const std::shared_ptr<WriteCall>& call, FairExecutor::Task step) {
-  // Reads use the first two keys (see Enqueue). A write that has its turn must not wait behind
-  // those that have not.
-  const SchedulingKey key = SchedulingKeyOf(call->hosted->collection->name, call->tenant) +
-                            (call->turn.use_count() > 0 ? 2 : 3);
+  const SchedulingKey key =
+      KeyOf(*call->hosted, call->tenant,
+            call->turn.has_value() ? Queue::kWritesWithTurn : Queue::kWritesWithoutTurn);
   if (environment_.executor->TrySubmit(key, std::move(step))) return;
   call->responder(environment_.tracker->closed()
                       ? ShuttingDown()
@@ -386,10 +386,8 @@ Status RequestHandler::ResolveFilters(WriteCall* call, uint64_t work_max) const 
     if (step.filter.empty()) continue;
     const ScrollQuery query{.limit = static_cast<uint32_t>(kMatchesMax - match_count + 1),
                             .filter = step.filter};
-    const std::string_view tenant =
-        step.tenants.empty() ? std::string_view() : step.tenants.front();
     StatusOr<ScrollPage> page =
-        RunWithBudget(&budget, [&] { return shard.Scroll(query, {}, {.tenant = tenant}); });
+        RunWithBudget(&budget, [&] { return shard.Scroll(query, {}, {.tenant = step.tenant()}); });
     if (page.ok()) match_count += page->records.size();
     if (match_count > kMatchesMax || budget.work_used() > work_max) {
       return MakeError(Reason::kNotAtomic,
@@ -457,7 +455,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   environment_.host->Propose(call->hosted->group(), std::move(proposal), call->request.deadline,
                              [self = shared_from_this(), call, is_batch,
                               reserved_bytes](StatusOr<consensus::ProposalResult> applied) {
-                               call->turn = nullptr;
+                               call->turn.reset();
                                if (reserved_bytes > 0) {
                                  self->environment_.memory->Unreserve(reserved_bytes);
                                  self->total_reserved_bytes_ -= reserved_bytes;
@@ -531,13 +529,9 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
                              bool is_small) {
-  // The executor has one queue per scheduling key. Each collection or tenant uses two queues, so
-  // that its small reads do not wait behind its large reads.
-  const SchedulingKey scheduling_key =
-      SchedulingKeyOf(call->hosted->collection->name, call->request.read.tenant) +
-      (is_small ? 1 : 0);
   const bool queued = environment_.executor->TrySubmit(
-      scheduling_key,
+      KeyOf(*call->hosted, call->request.read.tenant,
+            is_small ? Queue::kSmallReads : Queue::kLargeReads),
       [self = shared_from_this(), call, run, index, is_small] {
         auto response = run(*call->hosted, call->request, index, is_small);
         if (!response.has_value()) return self->Enqueue(call, run, index, /*is_small=*/false);

@@ -46,12 +46,13 @@ void Call::Run(const MemoryCharge* result_memory, FairExecutor::Task step) {
 }
 
 void Call::RunOnCodecThread(FairExecutor::Task step) {
-  // The queue is unbounded, so this fails only after the server has stopped.
-  (void)codec_executor_->TrySubmit(SchedulingKeyOf(params_.empty() ? "" : params_.front()),
-                                   [step = std::move(step)]() mutable {
-                                     is_codec_thread = true;
-                                     step();
-                                   });
+  // The tenant may be named in the body, so clients take turns instead.
+  const ClientId client = request().session == nullptr ? ClientId() : request().session->client();
+  const SchedulingKey key = SchedulingKeyOf(params_.empty() ? "" : params_.front());
+  codec_executor_->Submit(key + client.value(), [step = std::move(step)]() mutable {
+    is_codec_thread = true;
+    step();
+  });
 }
 
 void Call::SendOk(std::string result, std::string_view extra) {

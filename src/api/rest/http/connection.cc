@@ -437,8 +437,17 @@ void HttpConnection::HandleRequest() {
     context_->options.on_server_generated_response(preflight->status);
     return Write(*std::move(preflight));
   }
+  ++request_number_;
+  // As a task, so that the loop first reads the other requests that have arrived.
+  loop_->Post([self = SharedFromThis(this), request = std::move(request)]() mutable {
+    if (self->state_ == State::kHandling) self->RunHandler(std::move(request));
+  });
+}
+
+void HttpConnection::RunHandler(HttpRequest request) {
+  request.must_offload = loop_->HasWaitingTasks();
   auto exchange = std::make_shared<ConnectionExchange>(std::move(request), loop_,
-                                                       SharedFromThis(this), ++request_number_);
+                                                       SharedFromThis(this), request_number_);
   exchange_ = exchange;
   try {
     context_->handler(exchange);

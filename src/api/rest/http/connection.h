@@ -124,6 +124,7 @@ class HttpConnection final : public net::Connection {
   // call.
   void DeliverChunk();
   void HandleRequest();
+  void RunHandler(HttpRequest request);
   void OnParseError(ErrorCode error);
   // Sends an error response without invoking the handler, and then closes the connection.
   void RejectRequest(const Status& cause);
