@@ -38,6 +38,7 @@ class OutgoingSnapshots {
   // Makes the saved snapshot available to the core if possible. Returns the core's error, if any.
   Status MakeAvailableIfReady();
 
+  bool IsSendingTo(ReplicaId to) const { return sending_.contains(to); }
   // Records a transfer and returns the snapshot's directory, which the caller must hold until the
   // transfer ends. Returns null if no snapshot at `index` is available.
   SnapshotDirectories::DirectoryPtr BeginSend(ReplicaId to, LogIndex index);

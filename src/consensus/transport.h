@@ -85,7 +85,8 @@ class Transport {
   virtual void Send(NodeId to, std::vector<GroupMessage> messages) = 0;
 
   // Sends a snapshot. Never blocks. `transfer.dir` must exist until `done` is called or destroyed.
-  // `done` receives OK if all files arrived and OnSnapshot was called.
+  // `done` receives OK if all files arrived and OnSnapshot was called. Until then, the same
+  // snapshot must not be sent to `to` again.
   virtual void SendSnapshot(NodeId to, SnapshotTransfer transfer,
                             std::function<void(Status)> done) = 0;
 };

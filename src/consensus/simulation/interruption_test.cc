@@ -217,6 +217,27 @@ TEST_F(InterruptionTest, ResentSnapshotDoesNotInterruptRestore) {
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
+TEST_F(InterruptionTest, ReelectedLeaderDoesNotRepeatARunningTransfer) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int leader = cluster.LeaderOf(kGroup), slow = leader % 3 + 1, other = slow % 3 + 1;
+  const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
+  cluster.Crash(slow);
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
+  cluster.network().SetSnapshotDelay(seconds(10));
+  cluster.Restart(slow);
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
+  cluster.network().SetLinkCut(NodeId(other), NodeId(slow), true);  // Or it would send one too.
+  for (const auto& [from, to] : {std::pair(leader, other), std::pair(other, leader)}) {
+    cluster.host(from).TransferLeadership(kGroup, cluster.ReplicaOn(to, kGroup));
+    cluster.Run(seconds(1));
+    ASSERT_EQ(cluster.LeaderOf(kGroup), to);
+  }
+  EXPECT_EQ(cluster.network().snapshot_count(), 1u);
+  cluster.network().SetSnapshotDelay({});
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
+}
+
 // The log exceeds its size limit while the state machine is blocked. Flushing the state machine
 // frees no log space at that point, because it has not applied the new entries.
 TEST_F(InterruptionTest, LogIsTruncatedOnceSlowStateMachineCatchesUp) {

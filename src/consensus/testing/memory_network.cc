@@ -85,7 +85,7 @@ void MemoryNetwork::SendSnapshot(NodeId from, NodeId to, SnapshotTransfer transf
   if (crashed_.contains(from)) return;
   ++snapshot_count_;
   queue_.emplace(
-      std::pair(DueTime(), next_packet_++),
+      std::pair(DueTime() + snapshot_delay_, next_packet_++),
       Packet{
           from, to, {std::move(transfer.message)}, transfer.dir, transfer.name, std::move(done)});
 }
@@ -207,6 +207,11 @@ void MemoryNetwork::Isolate(NodeId node, bool isolated) {
 void MemoryNetwork::SetLoss(int percent) {
   MutexLock lock(mutex_);
   loss_percent_ = percent;
+}
+
+void MemoryNetwork::SetSnapshotDelay(Duration delay) {
+  MutexLock lock(mutex_);
+  snapshot_delay_ = delay;
 }
 
 void MemoryNetwork::DropSnapshotResponses(bool drop) {

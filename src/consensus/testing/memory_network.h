@@ -49,6 +49,8 @@ class MemoryNetwork {
   // loss.
   void Heal();
   void SetLoss(int percent);
+  // Makes the transfers of snapshots that begin from now on take this much longer.
+  void SetSnapshotDelay(Duration delay);
   // Delivers snapshots but reports failure to their senders.
   void DropSnapshotResponses(bool drop);
   // Simulates a crash of `node`. Drops its packets in both directions and breaks its peers'
@@ -102,6 +104,7 @@ class MemoryNetwork {
   std::set<NodeId> crashed_ ABSL_GUARDED_BY(mutex_);
   Random random_ ABSL_GUARDED_BY(mutex_);
   int loss_percent_ ABSL_GUARDED_BY(mutex_);
+  Duration snapshot_delay_ ABSL_GUARDED_BY(mutex_){};
   bool drop_snapshot_responses_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t next_packet_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t message_count_ ABSL_GUARDED_BY(mutex_) = 0;
