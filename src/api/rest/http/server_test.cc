@@ -59,6 +59,8 @@ class HttpServerTest : public ::testing::Test {
       return;
     }
     if (request.target == "/block") SystemRuntime().SleepFor(milliseconds(600));
+    if (request.target == "/offload")
+      return exchange->Respond({.body = request.must_offload ? "yes" : "no"});
     if (request.target == "/large") {
       return exchange->Respond({.body = std::string(32 << 20, 'x')});
     }
@@ -141,6 +143,22 @@ TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
   EXPECT_TRUE(exchange->WriteBodyChunk("half.").ok());
   exchange.reset();
   EXPECT_EQ(client->Read().status, 0);
+}
+
+TEST_F(HttpServerTest, AsksHandlersToOffloadOnlyWhileOtherRequestsWait) {
+  Start({.thread_count = 1});
+  TestClient blocker(server_->port()), first(server_->port()), second(server_->port());
+  for (TestClient* client : {&blocker, &first, &second})
+    EXPECT_EQ(client->Do("GET", "/offload").body, "no");
+  ASSERT_TRUE(blocker.Send(MakeRequest("GET", "/defer", "")));
+  // Both requests arrive while the server's thread is busy.
+  WaitForDeferred()->Run([&] {
+    first.Send(MakeRequest("GET", "/offload", ""));
+    second.Send(MakeRequest("GET", "/offload", ""));
+    SystemRuntime().SleepFor(milliseconds(50));
+  });
+  EXPECT_EQ(first.Read().body, "yes");
+  second.Read();
 }
 
 TEST_F(HttpServerTest, KeepsConnectionsAlive) {
