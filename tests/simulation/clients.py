@@ -144,7 +144,8 @@ class Documents:
             points.append({"id": len(self._versions), "vector": self._vector(), "payload": payload})
             self._versions.append([Version(None, 0)])
         changes = {point["id"]: point for point in points}
-        return self._write(changes, node, "PUT", "points", {"points": points})
+        body = {"points": points, "update_mode": self._rng.choice(["upsert", "insert_only"])}
+        return self._write(changes, node, "PUT", "points", body)
 
     def read_all(self, node):
         body = {"limit": len(self._versions) + 100, "with_vector": True}
@@ -219,6 +220,9 @@ class Documents:
         for point_id, point in changes.items():
             self._versions[point_id].append(Version(point, self._world.now))
         response = self._cluster.request(node, method, f"{self.PATH}/{path}", body)
+        is_insert = response.status == 200 and "update_mode" in body
+        if is_insert and response.body["result"]["changed_count"] != len(changes):
+            raise Failure(f"an insert of {list(changes)} found them there, so it ran twice")
         if response.status == 200 or not may_have_applied(response):
             for point_id in changes:
                 versions = self._versions[point_id]

@@ -1,15 +1,18 @@
 """Faults, and changes that an operator makes. Each public method of Faults is one of them."""
 
 import contextlib
+import functools
 import itertools
 from collections import defaultdict
 
+from simulation.clients import Documents, Registers
 from simulation.cluster import OLD_RELEASE_FLAG, Node
 from simulation.disk import SECTOR_BYTES
 from simulation.world import MS, SECOND
 
 NODE_COUNT_MAX = 6
 NO_WAIT = "--no-wait"
+SWITCH_LOG = "switching to the new shards"
 # Vectron promises to survive these on one node at a time, so they hit only one, the victim.
 DESTRUCTIVE = ["corrupt_file", "failing_reads", "failing_writes", "lost_syncs", "wipe"]
 # Every run has one of these, because most bugs need a change of leader or a restart.
@@ -32,7 +35,7 @@ class Faults:
         # Most other faults keep a resharding from getting as far as its switch.
         self.is_for_switches = not self.is_destructive and self._rng.random() < 0.3
         if self.is_for_switches:
-            self.names = ["partition_during_switch"]
+            self.names = [self._rng.choice(["partition_during_switch", "lost_responses_at_switch"])]
         if self.is_destructive:
             self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
         self._victim = self._rng.choice(cluster.nodes)
@@ -66,6 +69,10 @@ class Faults:
         jump = self._rng.choice([-1, 1]) * 10 ** self._rng.randint(8, 14)
         self._cluster.any_node().wall_offset += jump
 
+    def clock_ahead(self):
+        """The victim's clock gains a day, so that every point seems to have expired."""
+        self._victim.wall_offset += 86_400 * SECOND
+
     # The network --------------------------------------------------------------
 
     def partition(self):
@@ -86,6 +93,10 @@ class Faults:
         self._network.delays[node] += delay
         self._wait()
         self._network.delays[node] -= delay
+
+    def lost_responses(self):
+        with self._losing_responses():
+            self._wait()
 
     def reset_connections(self):
         self._network.reset(self._cluster.any_node())
@@ -169,23 +180,30 @@ class Faults:
         self._cluster.admin("replication", "--collection", name, "--factor", factor, NO_WAIT)
 
     def reshard(self):
-        path = f"/collections/{self._rng.choice(self._collections)}/reshard"
-        body = {"shard_number": self._rng.randint(1, 3)}
-        self._cluster.request(self._cluster.any_node(), "PUT", path, body)
+        name = self._rng.choice(self._collections)
+        self._start_resharding(name, self._rng.randint(1, 3))
         if self._rng.random() < 0.2:
             self._wait()
-            self._cluster.request(self._cluster.any_node(), "DELETE", path)
+            self._cluster.request(
+                self._cluster.any_node(), "DELETE", f"/collections/{name}/reshard"
+            )
 
     def partition_during_switch(self):
         """Splits and merges in turn. A switch is too short to meet a fault by chance."""
-        path = (
-            f"/collections/{self._rng.choice([self._collections[0], *self._collections])}/reshard"
-        )
-        for count in (3, 1, 2, 1):
-            self._cluster.request(self._cluster.any_node(), "PUT", path, {"shard_number": count})
-            if self._world.wait_for_log("switching to the new shards", 3 * SECOND):
+        for start in self._reshardings(Registers.NAME):
+            start()
+            if self._world.wait_for_log(SWITCH_LOG, 3 * SECOND):
                 self._world.wait(self._rng.randrange(5) * self._world.tick)
                 self._isolate([self._cluster.any_node()], self._rng.randint(300, 2_000) * MS)
+
+    def lost_responses_at_switch(self):
+        """Makes a gateway retry on the new shards what the old ones have already applied."""
+        for start in self._reshardings(Documents.NAME):
+            start()
+            if self._world.wait_for_log(SWITCH_LOG, 3 * SECOND):
+                with self._losing_responses():
+                    self._world.wait(self._rng.randint(200, 600) * MS)
+                self._world.wait(SECOND)
 
     def change_read_replicas(self):
         path = f"/collections/{self._rng.choice(self._collections)}"
@@ -195,6 +213,15 @@ class Faults:
     def compact(self):
         """Also writes checkpoints and truncates the logs, so that lagging replicas need snapshots."""
         self._cluster.admin("compact", "--collection", self._rng.choice(self._collections))
+
+    def _reshardings(self, likely):
+        """Returns functions that start splits and merges of one collection, most often `likely`."""
+        name = self._rng.choice([likely, *self._collections])
+        return [functools.partial(self._start_resharding, name, count) for count in (3, 1, 2, 1)]
+
+    def _start_resharding(self, name, count):
+        body = {"shard_number": count}
+        self._cluster.request(self._cluster.any_node(), "PUT", f"/collections/{name}/reshard", body)
 
     def _any_shard(self):
         status = self._cluster.status()
@@ -230,6 +257,16 @@ class Faults:
         self._world.wait(duration or self._duration())
         self._network.cuts.subtract(links)
         self._network.resume()
+
+    @contextlib.contextmanager
+    def _losing_responses(self):
+        """A node's requests arrive, and so do those of others, but no response to its own does."""
+        node = self._cluster.any_node()
+        self._world.log("fault", f"losing the responses to {node.name}")
+        self._network.unanswered[node] += 1
+        yield
+        self._network.unanswered[node] -= 1
+        self._network.reset(node, spares_clients=True)
 
     @contextlib.contextmanager
     def _disk_with(self, node, name, choices):

@@ -11,6 +11,7 @@ class Network:
         self.machines = {}  # by IP address
         self.cuts = collections.Counter()  # (source, destination) -> faults that cut this direction
         self.delays = collections.Counter()  # machine -> largest extra delay of its traffic
+        self.unanswered = collections.Counter()  # machine -> faults that stall responses to it
         self.streams = {}  # an ordered set
         self._latency = world.rng.choice([MS // 10, MS, 5 * MS])
 
@@ -29,7 +30,10 @@ class Network:
         if other is None and self.is_open(end.machine, destination):
             return False
         other = other or End(destination)  # the connection hangs, and is closed once packets pass
-        end.output, other.output = Stream(self, end, other), Stream(self, other, end)
+        end.output, other.output = (
+            Stream(self, end, other),
+            Stream(self, other, end, is_response=True),
+        )
         if type(other) is End:
             other.close()
         return True
@@ -39,10 +43,11 @@ class Network:
         for stream in list(self.streams):
             stream.schedule()
 
-    def reset(self, machine):
+    def reset(self, machine, spares_clients=False):
         """Breaks the machine's connections, and loses the data on its way."""
         for stream in list(self.streams):
-            if machine in (stream.source.machine, stream.destination.machine):
+            ends = (stream.source.machine, stream.destination.machine)
+            if machine in ends and not (spares_clients and None in ends):
                 stream.drop()
                 stream.send(b"")
 
@@ -65,9 +70,10 @@ class End:
 class Stream:
     """One direction of a connection. It delivers data in order."""
 
-    def __init__(self, network, source, destination):
+    def __init__(self, network, source, destination, is_response=False):
         self.source = source
         self.destination = destination
+        self._is_response = is_response  # whether `destination` has opened the connection
         self._network = network
         self._segments = collections.deque()
         self._unscheduled_count = 0
@@ -86,6 +92,8 @@ class Stream:
 
     def schedule(self):
         network, route = self._network, (self.source.machine, self.destination.machine)
+        if self._is_response and network.unanswered[self.destination.machine]:
+            return
         while self._unscheduled_count and network.is_open(*route):
             self._unscheduled_count -= 1
             arrival = network.world.now + network.latency(*route)

@@ -1,7 +1,7 @@
 """One run: start a cluster, inject faults under load, end them, and check the outcome."""
 
 from simulation.clients import Documents, IdSets, Metadata, Registers, Stop
-from simulation.faults import Faults
+from simulation.faults import SWITCH_LOG, Faults
 from simulation.tenants import Chunks, Expiring
 from simulation.world import MS, SECOND, Failure
 
@@ -34,9 +34,16 @@ def run(cluster, check_history):
         while not stop.wait(1):
             faults.reshard()
 
+    def write_at_switches():
+        while not stop.is_set:
+            if world.wait_for_log(SWITCH_LOG, SECOND):
+                clients.extend(world.spawn(documents.insert, node) for node in cluster.nodes)
+
     faults = Faults(cluster, [workload.NAME for workload in workloads])
     metadata = Metadata(cluster, registers.history, stop)
     clients = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
+    if faults.is_for_switches:
+        clients.append(world.spawn(write_at_switches))
     # A split or a merge is short, so only a steady supply of them meets faults at every step.
     if not faults.is_for_switches and world.rng.random() < 0.5:
         clients += [world.spawn(keep_resharding), world.spawn(run_client, id_sets, 0.1)]
@@ -45,16 +52,17 @@ def run(cluster, check_history):
     if has_tenants:
         clients += [world.spawn(run_client, chunks, 0) for _ in range(3)]
         clients.append(world.spawn(run_client, expiring, 0.1))
+        faults.names += ["clock_ahead"] * (world.rng.random() < 0.4)
     elif not faults.is_destructive and world.rng.random() < 0.5:
         clients += map(world.spawn, metadata.clients())
     else:
         clients += [world.spawn(run_client, registers, 0) for _ in range(3)]
         clients.append(world.spawn(run_client, documents, 0.05))
 
-    tasks = clients + _start_faults(cluster, faults)
+    clients += _start_faults(cluster, faults)
     world.wait(2 * SECOND)
     stop.is_set = True
-    world.wait_until("the faults to end", lambda: all(task.dead for task in tasks))
+    world.wait_until("the faults to end", lambda: all(task.dead for task in clients))
     world.log("fault", "all faults have ended")
 
     try:

@@ -8,6 +8,8 @@ from simulation.machine import BOOT_TIME, WALL_OFFSET
 from simulation.world import MS, SECOND, Failure
 
 QUOTA_POINTS = 12
+SEARCH = {"query": [1, 1], "limit": 100}
+FUSION = ("query", {"prefetch": [SEARCH, SEARCH], "query": {"fusion": "rrf"}})  # path and body
 
 
 class Chunks(Workload):
@@ -33,6 +35,7 @@ class Chunks(Workload):
         self._versions = itertools.count(1)
         self._last_seen = {}  # by register
         frequent = [self._replace, self._replace, self._compare_and_set, self._read, self._read]
+        frequent.append(self._fuse_during_batch)
         self.operations = frequent * 3 + [self.read_all, self._exceed_quota, self._delete_tenant]
 
     def read_all(self, node):
@@ -52,8 +55,22 @@ class Chunks(Workload):
             raise Failure("a tenant has exceeded its quota")
         return status == 403
 
-    def _batch(self, node, count, is_conditional=False):
-        tenant, document = self._rng.choice(self.TENANTS), self._rng.choice(self.DOCUMENTS)
+    def _fuse_during_batch(self, node):
+        """A fusion finds its hits and then fetches them. Aims a batch between the two steps."""
+        world, tenant = self._cluster.world, self._rng.choice(self.TENANTS)
+
+        def replace():
+            world.wait(self._rng.randrange(3) * world.tick)
+            self._batch(self._cluster.any_node(), self._rng.randint(1, 4), tenant=tenant)
+
+        batch = world.spawn(replace)
+        has_read = self._read(node, [tenant], FUSION)
+        world.wait_until("a batch to end", lambda: batch.dead)
+        return has_read
+
+    def _batch(self, node, count, is_conditional=False, tenant=None):
+        tenant = tenant or self._rng.choice(self.TENANTS)
+        document = self._rng.choice(self.DOCUMENTS)
         register, version = self._register(tenant, document), next(self._versions)
         payload = {"tenant": tenant, "document": document, "version": version, "count": count}
         # Some ids are those of the old version, and the first always is.
@@ -88,13 +105,11 @@ class Chunks(Workload):
             )
         return response.status == 200
 
-    def _read(self, node, tenants=None):
+    def _read(self, node, tenants=None, kind=None):
         tenants = tenants or [self._rng.choice(self.TENANTS)]
-        search = {"query": [1, 1], "limit": 100}
-        fusion = {"prefetch": [search, search], "query": {"fusion": "rrf"}}
         # A scroll of several tenants reads the ids and the payloads in separate steps.
-        kinds = [("query", search)] + [("query", fusion), ("scroll", {})] * (len(tenants) == 1)
-        path, body = self._rng.choice(kinds)
+        kinds = [("query", SEARCH)] + [FUSION, ("scroll", {})] * (len(tenants) == 1)
+        path, body = kind or self._rng.choice(kinds)
         body = {**body, "limit": 100, "with_payload": True, "shard_key": tenants}
         response = self._cluster.request(node, "POST", f"{self.PATH}/points/{path}", body)
         if response.status != 200:
