@@ -1,5 +1,7 @@
 """Renders the Helm chart with its optional features and checks the resulting resources."""
 
+import json
+
 import pytest
 import yaml
 from release import CHART, Release, run
@@ -14,7 +16,7 @@ def test_optional_resources_are_accepted_by_the_api_server(tmp_path):
     flags = (
         "--set=topology=separate,gateway.autoscaling.enabled=true,worker.nodeSelector.disk=ssd,"
         "worker.storage.className=fast,image.pullSecrets[0].name=secret,"
-        "networkPolicy.clients[0].podSelector.matchLabels.app=shop"
+        "networkPolicy.clients[0].podSelector.matchLabels.app=shop,ingress.rest.host=db.example"
     )
     run("helm", "lint", "--strict", CHART, flags)
     resources = render(flags)
@@ -70,6 +72,53 @@ def test_backups_are_scheduled_and_only_servers_get_the_credentials():
     assert server["envFrom"] == [{"secretRef": {"name": "s3"}}]
     [job] = resources["CronJob"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
     assert "--keep=7" in job["args"] and "envFrom" not in job
+
+
+@pytest.mark.parametrize(
+    "protocol, terminated_by_proxy, port, backend",
+    [("rest", False, 6333, "HTTPS"), ("rest", True, 6333, "HTTP"), ("grpc", False, 6334, "GRPCS")],
+)
+def test_an_ingress_reaches_the_port_of_its_protocol(protocol, terminated_by_proxy, port, backend):
+    text = run(
+        *("helm", "template", "db", CHART),
+        f"--set=ingress.{protocol}.host=db.example,ingress.{protocol}.tlsSecret=public",
+        f"--set=security.tls.terminatedByProxy={str(terminated_by_proxy).lower()}",
+    )
+    items = {(i["kind"], i["metadata"]["name"]): i for i in yaml.safe_load_all(text) if i}
+    [ingress] = [item for (kind, _), item in items.items() if kind == "Ingress"]
+    assert ingress["spec"]["tls"] == [{"hosts": ["db.example"], "secretName": "public"}]
+    annotations = ingress["metadata"]["annotations"]
+    assert annotations["nginx.ingress.kubernetes.io/backend-protocol"] == backend
+    service = ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]
+    ports = {p["name"]: p["port"] for p in items["Service", service["name"]]["spec"]["ports"]}
+    assert ports[service["port"]["name"]] == port
+
+
+@pytest.mark.parametrize(
+    "value, name, is_created",
+    [
+        ("create=true", "db-vectron", True),
+        ("name=mine", "mine", True),
+        ("create=false", "default", False),
+    ],
+)
+def test_servers_use_the_service_account(value, name, is_created):
+    resources = render(f"--set=serviceAccount.{value}")
+    assert resources["StatefulSet"]["spec"]["template"]["spec"]["serviceAccountName"] == name
+    assert ("ServiceAccount" in resources) == is_created
+
+
+def test_extra_variables_and_volumes_reach_every_server():
+    variable, source = {"name": "KEY", "value": "1"}, {"secretRef": {"name": "provider"}}
+    volume, mount = {"name": "nfs", "emptyDir": {}}, {"name": "nfs", "mountPath": "/backups"}
+    extras = {"Env": variable, "EnvFrom": source, "Volumes": volume, "VolumeMounts": mount}
+    flags = [f"--set-json=extra{name}={json.dumps([value])}" for name, value in extras.items()]
+    resources = render("--set=topology=separate,security.enabled=false", *flags)
+    for kind in ("StatefulSet", "Deployment"):
+        pod = resources[kind]["spec"]["template"]["spec"]
+        [server] = pod["containers"]
+        assert (pod["volumes"], server["envFrom"]) == ([volume], [source])
+        assert variable in server["env"] and mount in server["volumeMounts"]
 
 
 def test_alerts_are_scoped_to_the_release():

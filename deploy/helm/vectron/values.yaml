@@ -14,6 +14,19 @@ image:
 # Flags of `vectron serve` for all pods, e.g. {log-level: debug, cors-origin: [https://app.example]}.
 settings: {}
 
+# Added to the container and the pod of every server, e.g. for the key of an embedding provider or a
+# volume for backups. The entries have the format of the Kubernetes fields.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# The account of the server pods. It has no permissions, and its token is not mounted.
+serviceAccount:
+  create: true
+  name: ""  # defaults to the name of the Service, or to `default` without `create`
+  annotations: {}
+
 # The components `combined`, `placement`, `worker` and `gateway` also accept settings,
 # podAnnotations, nodeSelector, tolerations, affinity, priorityClassName and
 # topologySpreadConstraints. By default, pods are spread across zones and hosts. Components with
@@ -66,6 +79,13 @@ security:
 service:
   type: ClusterIP
   annotations: {}
+
+# An Ingress for each protocol that has a `host`. They are separate because controllers choose the
+# protocol by annotation. The chart sets it for ingress-nginx.
+ingress:
+  className: ""
+  rest: {host: "", tlsSecret: "", annotations: {}}  # also serves the console
+  grpc: {host: "", tlsSecret: "", annotations: {}}
 
 # How long a terminating pod keeps serving, so that load balancers have time to remove it.
 shutdownDelaySeconds: 5

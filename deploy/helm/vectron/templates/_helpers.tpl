@@ -43,6 +43,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end -}}
 {{- end }}
 
+{{- define "vectron.serviceAccount" -}}
+{{- $account := .Values.serviceAccount -}}
+{{ $account.name | default (ternary (include "vectron.fullname" .) "default" $account.create) }}
+{{- end }}
+
 {{/* The fields that server pods and hook pods share. */}}
 {{- define "vectron.podBase" -}}
 automountServiceAccountToken: false

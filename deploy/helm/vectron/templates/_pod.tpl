@@ -12,6 +12,7 @@ metadata:
   {{- end }}
 spec:
   {{- include "vectron.podBase" . | nindent 2 }}
+  serviceAccountName: {{ include "vectron.serviceAccount" .root | quote }}
   terminationGracePeriodSeconds: {{ .root.Values.terminationGracePeriodSeconds }}
   {{- with $values.affinity }}
   affinity: {{- toYaml . | nindent 4 }}
@@ -86,11 +87,17 @@ spec:
         - name: VECTRON_READ_ONLY_API_KEY
           valueFrom: {secretKeyRef: {name: {{ quote . }}, key: read-only-api-key, optional: true}}
         {{- end }}
-      {{- if .root.Values.backup.url }}
+        {{- with .root.Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       envFrom:
+        {{- if .root.Values.backup.url }}
         - secretRef:
             name: {{ required "backup.url needs backup.existingSecret" .root.Values.backup.existingSecret | quote }}
-      {{- end }}
+        {{- end }}
+        {{- with .root.Values.extraEnvFrom }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       ports:
         - {name: http, containerPort: 6333}
         - {name: grpc, containerPort: 6334}
@@ -115,11 +122,17 @@ spec:
         {{- if $nodeTls }}
         - {name: node-tls, mountPath: /etc/vectron/node-tls, readOnly: true}
         {{- end }}
+        {{- with .root.Values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumes:
     {{- range $name, $secret := dict "tls" $tls "node-tls" $nodeTls }}
     {{- if $secret }}
     # 288 is the file mode 0440 in decimal.
     - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}
     {{- end }}
+    {{- end }}
+    {{- with .root.Values.extraVolumes }}
+    {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end }}
