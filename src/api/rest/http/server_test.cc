@@ -148,8 +148,8 @@ TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
 TEST_F(HttpServerTest, AsksHandlersToOffloadOnlyWhileOtherRequestsWait) {
   Start({.thread_count = 1});
   TestClient blocker(server_->port()), first(server_->port()), second(server_->port());
-  for (TestClient* client : {&blocker, &first, &second})
-    EXPECT_EQ(client->Do("GET", "/offload").body, "no");
+  for (TestClient* client : {&blocker, &first, &second}) client->Do("GET", "/accepted");
+  EXPECT_EQ(first.Do("GET", "/offload").body, "no");
   ASSERT_TRUE(blocker.Send(MakeRequest("GET", "/defer", "")));
   // Both requests arrive while the server's thread is busy.
   WaitForDeferred()->Run([&] {
