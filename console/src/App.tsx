@@ -10,15 +10,29 @@ import {
 import { ErrorBoundary } from "react-error-boundary";
 import { Link, Redirect, Route, Switch, useLocation } from "wouter";
 
+import { useCollectionNames } from "./api/queries";
+import { BackupsPage } from "./backups/BackupsPage";
 import { ClusterPage } from "./cluster/ClusterPage";
 import { CollectionPage } from "./collections/CollectionPage";
 import { CollectionsPage } from "./collections/CollectionsPage";
 import { ApiKeyButton } from "./components/ApiKeyButton";
-import { ErrorAlert } from "./components/states";
+import { ErrorAlert, Loading } from "./components/states";
 import logo from "./logo.svg";
 import { QueryPage } from "./query/QueryPage";
 
-const PAGES = { "/cluster": "Cluster", "/collections": "Collections", "/query": "Query" };
+const PAGES = {
+  "/cluster": "Cluster",
+  "/collections": "Collections",
+  "/query": "Query",
+  "/backups": "Backups",
+};
+
+/** A server without collections starts where it can get some. */
+function StartPage() {
+  const { data, isPending } = useCollectionNames();
+  if (isPending) return <Loading />;
+  return <Redirect to={data?.length === 0 ? "/collections" : "/cluster"} replace />;
+}
 
 export function App() {
   const [location] = useLocation();
@@ -66,15 +80,25 @@ export function App() {
           <Switch>
             <Route path="/cluster" component={ClusterPage} />
             <Route path="/collections" component={CollectionsPage} />
-            <Route path="/collections/:name/:tab?">
-              {({ name, tab }) => (
-                <CollectionPage key={name} name={decodeURIComponent(name)} tab={tab} />
+            <Route<{
+              name: string;
+              tab?: string;
+              question?: string;
+            }> path="/collections/:name/:tab?/:question?">
+              {({ name, tab, question = "" }) => (
+                <CollectionPage
+                  key={name}
+                  name={decodeURIComponent(name)}
+                  tab={tab}
+                  question={decodeURIComponent(question)}
+                />
               )}
             </Route>
             <Route path="/query/:name?">
               {({ name }) => <QueryPage name={name && decodeURIComponent(name)} />}
             </Route>
-            <Redirect to="/cluster" replace />
+            <Route path="/backups" component={BackupsPage} />
+            <StartPage />
           </Switch>
         </ErrorBoundary>
       </Container>

@@ -17,6 +17,9 @@ export function formatBytes(bytes: number) {
   return `${formatNumber(bytes / 1024 ** power)} ${units[power]}`;
 }
 
+/** Shortens a time in RFC 3339 format to whole seconds. */
+export const formatTime = (time?: string) => time?.slice(0, 19).replace("T", " ");
+
 export const truncate = (text: string, length: number) =>
   text.length > length ? `${text.slice(0, length)}…` : text;
 

@@ -19,6 +19,7 @@ const theme = createTheme({
   respectReducedMotion: true,
   components: {
     Badge: { defaultProps: { variant: "light", tt: "none" } },
+    Checkbox: { defaultProps: { radius: "sm" } },
     Modal: { defaultProps: { closeButtonProps: { "aria-label": "Close" } } },
     Paper: { defaultProps: { withBorder: true } },
   },

@@ -4,19 +4,8 @@ import re
 import urllib.parse
 import urllib.request
 
+from locators import button, first_column, panel
 from playwright.sync_api import expect
-
-
-def button(scope, name):
-    return scope.get_by_role("button", name=name, exact=True)
-
-
-def panel(page, title):
-    return page.get_by_role("region", name=title, exact=True)
-
-
-def first_column(scope):
-    return scope.locator("tbody td:first-child")
 
 
 def shard_row(page, shard):
@@ -228,7 +217,7 @@ def test_recall_measurement_suggests_an_ef(page, noise):
 
 
 def test_request_rate_and_latency_follow_the_load(page, cluster, shirts):
-    page.goto("/dashboard")
+    page.goto("/dashboard#/cluster")
     expect(page.get_by_role("group", name="Memory of node")).to_contain_text("MiB")
     with page.expect_response("**/metrics"):
         cluster.nodes[0].http("POST", "/collections/shirts/points/query", {"query": [0, 0]})
@@ -244,7 +233,7 @@ def test_move_and_drain_need_confirmation(page, cluster, create_collection):
 
     (source,) = nodes_of_shard()
     target = source % 3 + 1
-    page.goto("/dashboard")
+    page.goto("/dashboard#/cluster")
     dialog = page.get_by_role("dialog")
     row = shard_row(page, shards_of(cluster, "movable")[0])
     row.get_by_role("button", name="Leader").click()
@@ -271,7 +260,7 @@ def test_move_and_drain_need_confirmation(page, cluster, create_collection):
 def test_the_shard_map_shows_read_replicas_and_splits(page, cluster, create_collection):
     points = [{"id": 1, "vector": [0, 0]}]
     create_collection("growing", points, replication_factor=1, read_replicas="all")
-    page.goto("/dashboard")
+    page.goto("/dashboard#/cluster")
     row = shard_row(page, shards_of(cluster, "growing")[0])
     expect(row.get_by_text("Read replica")).to_have_count(2)
     cluster.nodes[0].call("PUT", "/collections/growing/reshard", {"shard_number": 2})

@@ -58,6 +58,10 @@ export const get = async <T>(path: string) =>
 /** The path of a collection, both in the REST API and in the console. */
 export const collectionPath = (name: string) => `/collections/${encodeURIComponent(name)}`;
 
+/** The console's page that searches a collection for `question`. */
+export const searchPath = (name: string, question: string) =>
+  `${collectionPath(name)}/points/${encodeURIComponent(question)}`;
+
 /** Saves the response to a GET request as a file. */
 export async function download(path: string, filename: string) {
   // A link streams the file to disk, but cannot send the API key header. If there is a key, the

@@ -41,11 +41,13 @@ export interface Collection {
   config: {
     params: {
       vectors?: VectorParams | Record<string, VectorParams>;
-      sparse_vectors?: Record<string, object>;
+      sparse_vectors?: Record<string, { modifier?: string }>;
       shard_number: number;
       replication_factor: number;
       sharding_method?: "custom";
     };
+    /** By vector field. */
+    embedding_models?: Record<string, string>;
     expiry?: { ttl_seconds?: number; field?: string; paused?: boolean };
     tenant_limits?: { max_points?: number; max_bytes?: number };
   };
@@ -62,6 +64,31 @@ export interface Snapshot {
   name: string;
   size: number;
   creation_time?: string;
+}
+
+export interface Backup {
+  name: string;
+  created_at?: string;
+  label?: string;
+  size_bytes?: number;
+  collections?: { name: string; points_count: number }[];
+  /** Why the backup cannot be read. */
+  error?: string;
+}
+
+export interface BackupJob {
+  kind: string;
+  backup: string;
+  state: "queued" | "running" | "succeeded" | "failed";
+  phase: string;
+  total_bytes: number;
+  done_bytes: number;
+  warnings?: string[];
+}
+
+export interface Alias {
+  alias_name: string;
+  collection_name: string;
 }
 
 export interface ClusterNode {

@@ -3,10 +3,11 @@ import { useMutation, useQuery } from "@tanstack/react-query";
 
 import { collectionPath, download, get, isUnsupported, send } from "../api/client";
 import type { CollectionProps, Snapshot } from "../api/types";
+import { RestoreButton } from "../backups/Restore";
 import { confirm } from "../components/ActionForm";
 import { Panel } from "../components/Panel";
 import { Empty, ErrorAlert, QueryResult } from "../components/states";
-import { formatBytes } from "../format";
+import { formatBytes, formatTime } from "../format";
 
 export function Backups({ name }: CollectionProps) {
   const path = `${collectionPath(name)}/snapshots`;
@@ -35,9 +36,10 @@ export function Backups({ name }: CollectionProps) {
   }
   const row = (backup: Snapshot) => [
     backup.name,
-    backup.creation_time?.slice(0, 19).replace("T", " "),
+    formatTime(backup.creation_time),
     formatBytes(backup.size),
     <Group gap="xs" justify="flex-end">
+      <RestoreButton backup={backup.name} collections={[name]} />
       <Button
         variant="subtle"
         size="compact-xs"

@@ -1,8 +1,9 @@
-import { Button, Group, Stack, Tabs, Title } from "@mantine/core";
+import { Button, Group, Stack, Tabs, TextInput, Title } from "@mantine/core";
 import { Link, useLocation } from "wouter";
 
-import { collectionPath } from "../api/client";
+import { collectionPath, searchPath } from "../api/client";
 import { useCollection } from "../api/queries";
+import type { CollectionProps } from "../api/types";
 import { QueryResult } from "../components/states";
 import { Backups } from "./Backups";
 import { Overview } from "./Overview";
@@ -10,6 +11,7 @@ import { Points } from "./Points";
 import { Projection } from "./Projection";
 import { StatusBadge } from "./summary";
 import { Tenants } from "./Tenants";
+import { textSearches } from "./textSearch";
 
 const TABS = [
   { id: "overview", label: "Overview", Content: Overview },
@@ -19,7 +21,38 @@ const TABS = [
   { id: "backups", label: "Backups", Content: Backups },
 ];
 
-export function CollectionPage({ name, tab }: { name: string; tab?: string }) {
+function SearchBox({ name, collection, question }: CollectionProps & { question: string }) {
+  const [, navigate] = useLocation();
+  const canSearch = textSearches(collection).length > 0;
+  return (
+    <form
+      role="search"
+      style={{ flex: "1 1 240px" }}
+      onSubmit={(event) => {
+        event.preventDefault();
+        const text = String(new FormData(event.currentTarget).get("question")).trim();
+        navigate(searchPath(name, text));
+      }}
+    >
+      <TextInput
+        key={question}
+        type="search"
+        name="question"
+        aria-label="Search"
+        defaultValue={question}
+        disabled={!canSearch}
+        placeholder={
+          canSearch
+            ? "Ask a question, or type keywords"
+            : "A search by text needs a vector field with a model, or BM25"
+        }
+      />
+    </form>
+  );
+}
+
+export function CollectionPage(props: { name: string; tab?: string; question: string }) {
+  const { name, tab, question } = props;
   const [, navigate] = useLocation();
   const query = useCollection(name);
   const tabs = TABS.filter(
@@ -31,6 +64,7 @@ export function CollectionPage({ name, tab }: { name: string; tab?: string }) {
       <Group>
         <Title size="h2">{name}</Title>
         {query.isSuccess && <StatusBadge collection={query.data} />}
+        {query.data && <SearchBox name={name} collection={query.data} question={question} />}
         <Button component={Link} href={`/query/${encodeURIComponent(name)}`} ml="auto">
           Run a query
         </Button>
@@ -45,7 +79,7 @@ export function CollectionPage({ name, tab }: { name: string; tab?: string }) {
         </Tabs.List>
         <Tabs.Panel value={current.id}>
           <QueryResult query={query}>
-            {(collection) => <current.Content name={name} collection={collection} />}
+            {(collection) => <current.Content {...{ name, collection, question }} />}
           </QueryResult>
         </Tabs.Panel>
       </Tabs>

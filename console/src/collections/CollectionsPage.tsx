@@ -9,6 +9,7 @@ import { vectorFields } from "../api/vectors";
 import { Empty, QueryResult } from "../components/states";
 import { formatCount } from "../format";
 import { CreateCollection } from "./CreateCollection";
+import { SampleData } from "./SampleData";
 import { describeVectorField, StatusBadge } from "./summary";
 
 // Pages are small because each visible row polls its collection.
@@ -47,10 +48,13 @@ function CollectionTable({ names }: { names: string[] }) {
   const [chosenPage, setPage] = useState(1);
   if (names.length === 0) {
     return (
-      <Empty title="No collections yet">
-        A collection holds points, each with vectors and a JSON payload. Create one here or with any
-        Qdrant client.
-      </Empty>
+      <>
+        <Empty title="No collections yet">
+          A collection holds points, each with vectors and a JSON payload. Create one here or with
+          any Qdrant client.
+        </Empty>
+        <SampleData />
+      </>
     );
   }
   const pageCount = Math.ceil(names.length / PAGE_SIZE);

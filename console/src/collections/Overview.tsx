@@ -1,10 +1,25 @@
-import { Alert, Code, Progress, SimpleGrid, Stack, Table, Text } from "@mantine/core";
+import {
+  Alert,
+  Button,
+  Code,
+  Progress,
+  SimpleGrid,
+  Stack,
+  Table,
+  Text,
+  TextInput,
+} from "@mantine/core";
+import { useLocation } from "wouter";
 
+import { collectionPath, send } from "../api/client";
 import { toJson } from "../api/json";
 import type { Collection, CollectionProps } from "../api/types";
 import { vectorFields } from "../api/vectors";
+import { openForm } from "../components/ActionForm";
 import { Panel, Stat } from "../components/Panel";
 import { formatCount, plural } from "../format";
+import { Aliases } from "./Aliases";
+import { PayloadIndexes } from "./PayloadIndexes";
 
 function IndexingProgress({ collection }: { collection: Collection }) {
   const { status, points_count, indexed_vectors_count, unindexed_payloads_count } = collection;
@@ -33,7 +48,35 @@ function describeExpiry({ ttl_seconds, field, paused }: Collection["config"]["ex
   return `Points expire ${delay} ${start}.${paused ? " Expiry is paused." : ""}`;
 }
 
-export function Overview({ collection }: CollectionProps) {
+function DropButton({ name, collection }: CollectionProps) {
+  const [, navigate] = useLocation();
+  async function action({ typed }: Record<string, string>) {
+    if (typed !== name) throw new Error("That is not the name of this collection.");
+    await send("DELETE", collectionPath(name));
+    navigate("/collections");
+  }
+  const fields = (
+    <>
+      <Text size="sm">
+        This permanently deletes {plural(collection.points_count, "point")} and the collection's
+        aliases. Its backups remain.
+      </Text>
+      <TextInput name="typed" label="Type its name to confirm" autoComplete="off" data-autofocus />
+    </>
+  );
+  return (
+    <Button
+      variant="light"
+      color="red"
+      size="xs"
+      onClick={() => openForm(`Drop ${name}?`, fields, { label: "Drop", danger: true, action })}
+    >
+      Drop collection
+    </Button>
+  );
+}
+
+export function Overview({ name, collection }: CollectionProps) {
   const { config, optimizer_status } = collection;
   const expiry = describeExpiry(config.expiry);
   const vectors = vectorFields(collection).map(({ name, kind, size, distance }) => [
@@ -41,11 +84,6 @@ export function Overview({ collection }: CollectionProps) {
     kind,
     size,
     distance,
-  ]);
-  const indexes = Object.entries(collection.payload_schema).map(([field, index]) => [
-    field,
-    index.data_type,
-    formatCount(index.points),
   ]);
   return (
     <>
@@ -62,17 +100,10 @@ export function Overview({ collection }: CollectionProps) {
           <Panel title="Vector fields">
             <Table data={{ head: ["Name", "Kind", "Dimension", "Distance"], body: vectors }} />
           </Panel>
-          <Panel title="Payload indexes">
-            {indexes.length > 0 ? (
-              <Table data={{ head: ["Field", "Type", "Points"], body: indexes }} />
-            ) : (
-              <Text size="sm" c="dimmed">
-                None. Filters work without an index, but an index makes them faster.
-              </Text>
-            )}
-          </Panel>
+          <PayloadIndexes name={name} collection={collection} />
+          <Aliases name={name} />
         </Stack>
-        <Panel title="Settings">
+        <Panel title="Settings" actions={<DropButton name={name} collection={collection} />}>
           <Code block mah={420} tabIndex={0}>
             {toJson(config, 2)}
           </Code>

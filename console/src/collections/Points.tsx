@@ -1,27 +1,20 @@
 import { Button, Group, NativeSelect, TextInput } from "@mantine/core";
 import { useQuery } from "@tanstack/react-query";
-import { type FormEvent, useState } from "react";
+import { type FormEvent, useEffect, useState } from "react";
+import { Link } from "wouter";
 
 import { collectionPath, request } from "../api/client";
-import { parseObject, toJson } from "../api/json";
+import { toJson } from "../api/json";
 import { queryPoints } from "../api/queries";
 import type { CollectionProps, Point, PointId } from "../api/types";
 import { using, vectorFields, vectorFieldOptions } from "../api/vectors";
 import { Panel } from "../components/Panel";
 import { PointTable } from "../components/PointTable";
 import { Empty, QueryResult } from "../components/states";
+import { parseFilter } from "./filter";
+import { type TextSearch, textSearches } from "./textSearch";
 
 const PAGE_SIZE = 20;
-
-/** Accepts a filter in JSON, or the shorthand `field = value`. */
-function parseFilter(text: string) {
-  if (!text) return undefined;
-  const shorthand = /^([^{=]+?)\s*=\s*(.+)$/.exec(text);
-  if (!shorthand) return parseObject(text, "The filter");
-  const [, key, value] = shorthand;
-  const literal = /^(-?\d+|true|false|".*")$/.test(value) ? value : toJson(value);
-  return { must: [{ key, match: parseObject(`{"value": ${literal}}`, "The value") }] };
-}
 
 interface ListProps extends CollectionProps {
   filter: string;
@@ -72,7 +65,7 @@ function AllPoints({ name, filter, tenant, onFindSimilar }: ListProps) {
       <QueryResult query={query}>
         {({ result: { points } }) =>
           points.length > 0 ? (
-            <PointTable points={points} onFindSimilar={onFindSimilar} />
+            <PointTable collection={name} points={points} onFindSimilar={onFindSimilar} />
           ) : filter || tenant ? (
             <Empty title="No point matches the filter" />
           ) : (
@@ -116,7 +109,7 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
         />
       )}
       <Button variant="default" size="xs" onClick={props.onClose} autoFocus>
-        Back to all points
+        Back
       </Button>
     </>
   );
@@ -125,7 +118,7 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
       <QueryResult query={query}>
         {(points) =>
           points.length > 0 ? (
-            <PointTable points={points} onFindSimilar={props.onFindSimilar} />
+            <PointTable collection={name} points={points} onFindSimilar={props.onFindSimilar} />
           ) : (
             <Empty title="No similar points" />
           )
@@ -135,9 +128,56 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
   );
 }
 
-export function Points(props: CollectionProps) {
+function SearchResults(props: ListProps & { question: string; searches: TextSearch[] }) {
+  const { name, filter, tenant, question, searches } = props;
+  const [label, setLabel] = useState<string>();
+  const search = searches.find((each) => each.label === label) ?? searches[0];
+  const query = useQuery({
+    queryKey: ["search", name, filter, tenant, question, search.label],
+    queryFn: async ({ signal }) => {
+      const body = {
+        ...search.query(question, parseFilter(filter)),
+        shard_key: tenant,
+        limit: PAGE_SIZE,
+        with_payload: true,
+      };
+      return (await queryPoints(name, body, signal)).result.points;
+    },
+  });
+  const actions = (
+    <>
+      <NativeSelect
+        size="xs"
+        aria-label="Kind of search"
+        data={searches.map((each) => each.label)}
+        value={search.label}
+        onChange={(event) => setLabel(event.target.value)}
+      />
+      <Button variant="default" size="xs" component={Link} href={`${collectionPath(name)}/points`}>
+        Back to all points
+      </Button>
+    </>
+  );
+  return (
+    <Panel title="Search results" actions={actions}>
+      <QueryResult query={query}>
+        {(points) =>
+          points.length > 0 ? (
+            <PointTable collection={name} points={points} onFindSimilar={props.onFindSimilar} />
+          ) : (
+            <Empty title={filter || tenant ? "No results that match the filter" : "No results"} />
+          )
+        }
+      </QueryResult>
+    </Panel>
+  );
+}
+
+export function Points({ question, ...props }: CollectionProps & { question: string }) {
   const [filter, setFilter] = useState("");
   const [source, setSource] = useState<Point>();
+  useEffect(() => setSource(undefined), [question]);
+  const searches = textSearches(props.collection);
   const [tenant, setTenant] = useState<string>();
   const hasVectors = vectorFields(props.collection).length > 0;
   const list = { ...props, filter, tenant, onFindSimilar: hasVectors ? setSource : undefined };
@@ -157,7 +197,7 @@ export function Points(props: CollectionProps) {
           <TextInput
             name="filter"
             aria-label="Filter"
-            placeholder='color = red, or a filter such as {"must": [{"key": "price", "range": {"lt": 10}}]}'
+            placeholder="color = red and price < 10, or a filter in JSON"
             flex={1}
             spellCheck={false}
           />
@@ -174,9 +214,13 @@ export function Points(props: CollectionProps) {
           onClose={() => setSource(undefined)}
         />
       )}
-      {/* AllPoints is hidden instead of unmounted, so that it remembers the current page. */}
+      {/* Hidden instead of unmounted, so that it remembers the current page. */}
       <div hidden={source !== undefined}>
-        <AllPoints key={toJson([filter, tenant])} {...list} />
+        {question && searches.length > 0 ? (
+          <SearchResults {...list} question={question} searches={searches} />
+        ) : (
+          <AllPoints key={toJson([filter, tenant])} {...list} />
+        )}
       </div>
     </>
   );

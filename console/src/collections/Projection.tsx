@@ -11,7 +11,7 @@ import {
 } from "../api/vectors";
 import { Scatter } from "../components/charts";
 import { Panel } from "../components/Panel";
-import { showPoint } from "../components/PointTable";
+import { showPoint } from "../components/PointDialog";
 import { Empty, QueryResult } from "../components/states";
 import { plural } from "../format";
 import { colorGroups, defaultField, payloadColumns } from "./coloring";
@@ -32,15 +32,16 @@ async function project(name: string, field: VectorField, limit: number, signal: 
     signal.onabort = () => reject(signal.reason);
     worker.postMessage({ vectors: points.map(({ vector }) => vector), distance: field.distance });
   }).finally(() => worker.terminate());
-  return points.map(({ id, payload }, i): ProjectedPoint => ({
+  return points.map(({ id, shard_key, payload }, i): ProjectedPoint => ({
     id,
+    shard_key,
     payload,
     x: positions[i][0],
     y: positions[i][1],
   }));
 }
 
-function Plot({ points }: { points: ProjectedPoint[] }) {
+function Plot({ name, points }: { name: string; points: ProjectedPoint[] }) {
   const columns = useMemo(() => payloadColumns(points), [points]);
   const [field, setField] = useState(() => defaultField(columns) ?? "");
   const groups = useMemo(
@@ -65,7 +66,7 @@ function Plot({ points }: { points: ProjectedPoint[] }) {
           data={{ datasets }}
           options={{
             scales: { x: { display: false }, y: { display: false } },
-            onClick: (_, [hit]) => hit && showPoint(pointAt(hit, hit.index)),
+            onClick: (_, [hit]) => hit && showPoint(name, pointAt(hit, hit.index)),
             plugins: {
               tooltip: {
                 callbacks: {
@@ -145,7 +146,7 @@ export function Projection({ name, collection }: CollectionProps) {
       <QueryResult query={query}>
         {(points) =>
           points.length > 0 ? (
-            <Plot points={points} />
+            <Plot name={name} points={points} />
           ) : (
             <Empty title="Too few points">
               A projection needs at least {POINTS_MIN} points with a vector in this field.

@@ -10,7 +10,8 @@ interface Props {
   /** The text of the submit button. */
   label: string;
   danger?: boolean;
-  action: (fields: Record<string, string>) => Promise<unknown>;
+  /** May return `warnings`, which are shown after its success. */
+  action: (fields: Record<string, string>) => Promise<Response | { warnings?: string[] } | void>;
   children: ReactNode;
 }
 
@@ -18,8 +19,16 @@ interface Props {
 export function ActionForm({ label, danger, action, children }: Props) {
   const submit = useMutation({
     mutationFn: (form: FormData) => action(Object.fromEntries(form) as Record<string, string>),
-    onSuccess: () => {
+    onSuccess: (result) => {
       modals.closeAll();
+      if (result && "warnings" in result && result.warnings?.length) {
+        const children = result.warnings.map((text) => (
+          <Text key={text} size="sm" mb="xs">
+            {text}
+          </Text>
+        ));
+        modals.open({ title: "Done, with warnings", children });
+      }
       void queryClient.invalidateQueries();
     },
   });
@@ -46,14 +55,12 @@ export function ActionForm({ label, danger, action, children }: Props) {
   );
 }
 
+/** Opens a dialog with a form of `fields`. */
+export function openForm(title: string, fields: ReactNode, form: Omit<Props, "children">) {
+  modals.open({ title, children: <ActionForm {...form}>{fields}</ActionForm> });
+}
+
 /** Asks for confirmation before it runs `action`. */
 export function confirm(title: string, text: string, form: Omit<Props, "children">) {
-  modals.open({
-    title,
-    children: (
-      <ActionForm {...form}>
-        <Text size="sm">{text}</Text>
-      </ActionForm>
-    ),
-  });
+  openForm(title, <Text size="sm">{text}</Text>, form);
 }

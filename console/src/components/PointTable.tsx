@@ -1,61 +1,66 @@
 // Payloads are untrusted. They are only ever rendered as React text, never as HTML or links.
 
-import { Anchor, Button, Code, Table, Text } from "@mantine/core";
-import { modals } from "@mantine/modals";
+import { Anchor, Button, Table, Text } from "@mantine/core";
 
 import { toJson } from "../api/json";
 import type { Point } from "../api/types";
-import { truncate } from "../format";
+import { plural, truncate } from "../format";
+import { showPoint } from "./PointDialog";
 
-export function showPoint({ id, payload }: Point) {
-  modals.open({
-    title: `Point ${id}`,
-    size: "lg",
-    children: (
-      <Code block style={{ whiteSpace: "pre-wrap", overflowWrap: "anywhere" }}>
-        {truncate(toJson(payload ?? {}, 2), 200_000)}
-      </Code>
-    ),
-  });
+const FIELD_COLUMNS_MAX = 8;
+
+/** Returns the names of the payload fields, the most common first. */
+function fieldsOf(points: Point[]) {
+  const counts = new Map<string, number>();
+  for (const field of points.flatMap(({ payload }) => Object.keys(payload ?? {}))) {
+    counts.set(field, (counts.get(field) ?? 0) + 1);
+  }
+  return [...counts].sort((a, b) => b[1] - a[1]).map(([field]) => field);
 }
 
-function PayloadPreview({ payload }: Pick<Point, "payload">) {
+function FieldCell({ point: { payload }, field }: { point: Point; field: string }) {
+  if (!payload || !Object.hasOwn(payload, field)) return <Table.Td />;
+  const value = payload[field];
+  const text = truncate(typeof value === "string" ? value : toJson(value), 200);
+  // Short values stay on one line, and long ones get room for two.
   return (
-    <Text size="sm" lineClamp={2} style={{ overflowWrap: "anywhere" }}>
-      {Object.entries(payload ?? {})
-        .slice(0, 20)
-        .map(([key, value]) => (
-          <Text span inherit key={key} mr="md">
-            <Text span inherit c="dimmed">
-              {truncate(key, 50)}:
-            </Text>
-            &nbsp;
-            <bdi>{truncate(typeof value === "string" ? value : toJson(value), 200)}</bdi>
-          </Text>
-        ))}
-    </Text>
+    <Table.Td miw={`${Math.min(text.length + 3, 30)}ch`}>
+      <Text size="sm" lineClamp={2} style={{ overflowWrap: "anywhere" }}>
+        <bdi>{text}</bdi>
+      </Text>
+    </Table.Td>
   );
 }
 
 export function PointTable(props: {
+  collection: string;
   points: Point[];
   maxHeight?: number;
   onFindSimilar?: (point: Point) => void;
 }) {
-  const { points, maxHeight, onFindSimilar } = props;
+  const { collection, points, maxHeight, onFindSimilar } = props;
+  const fields = fieldsOf(points);
+  const hiddenCount = fields.splice(FIELD_COLUMNS_MAX).length;
   const hasScores = points.some(({ score }) => score !== undefined);
   const hasTenants = points.some(({ shard_key }) => shard_key !== undefined);
   return (
     <Table.ScrollContainer minWidth={0} maxHeight={maxHeight} type="native">
       <Table highlightOnHover>
+        {hiddenCount > 0 && (
+          <Table.Caption ta="left">
+            Select an id to see {plural(hiddenCount, "more field")}.
+          </Table.Caption>
+        )}
         <Table.Thead>
           <Table.Tr>
             <Table.Th miw={80}>ID</Table.Th>
             {hasTenants && <Table.Th miw={90}>Tenant</Table.Th>}
             {hasScores && <Table.Th miw={90}>Score</Table.Th>}
-            <Table.Th w="100%" miw={200}>
-              Payload
-            </Table.Th>
+            {fields.map((field) => (
+              <Table.Th key={field}>
+                <bdi>{truncate(field, 40)}</bdi>
+              </Table.Th>
+            ))}
             {onFindSimilar && <Table.Td />}
           </Table.Tr>
         </Table.Thead>
@@ -63,17 +68,17 @@ export function PointTable(props: {
           {points.map((point) => (
             <Table.Tr key={toJson([point.id, point.shard_key])}>
               <Table.Td style={{ whiteSpace: "nowrap" }}>
-                <Anchor component="button" size="sm" onClick={() => showPoint(point)}>
+                <Anchor component="button" size="sm" onClick={() => showPoint(collection, point)}>
                   {truncate(String(point.id), 40)}
                 </Anchor>
               </Table.Td>
               {hasTenants && <Table.Td>{truncate(String(point.shard_key), 40)}</Table.Td>}
               {hasScores && <Table.Td>{Number(point.score).toPrecision(6)}</Table.Td>}
-              <Table.Td>
-                <PayloadPreview payload={point.payload} />
-              </Table.Td>
+              {fields.map((field) => (
+                <FieldCell key={field} point={point} field={field} />
+              ))}
               {onFindSimilar && (
-                <Table.Td>
+                <Table.Td ta="right">
                   <Button variant="subtle" size="compact-xs" onClick={() => onFindSimilar(point)}>
                     Find similar
                   </Button>

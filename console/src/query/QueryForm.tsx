@@ -72,7 +72,9 @@ export function QueryForm(props: CollectionProps & { examples: Record<string, st
           {run.isPending && <Loading />}
           <ErrorAlert error={run.error} />
           {run.isSuccess && points.length === 0 && <Empty title="No point matches the query" />}
-          {points.length > 0 && <PointTable points={points.slice(0, ROWS_MAX)} maxHeight={440} />}
+          {points.length > 0 && (
+            <PointTable collection={name} points={points.slice(0, ROWS_MAX)} maxHeight={440} />
+          )}
         </Panel>
         {run.data?.explanations && <Explanations steps={run.data.explanations} />}
       </Stack>
