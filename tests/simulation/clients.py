@@ -367,6 +367,9 @@ class Metadata(MetadataWorkload):
         seed = cluster.world.rng.getrandbits(32)
         super().__init__(cluster.nodes, seed, history.append, self.incorrect, stop)
 
+    def has_switched_alias(self):
+        return self.changes[ALIAS] >= 2  # the first change only creates it
+
     def _point_alias_at(self, node, name, value):
         """Switches the alias behind a paused node, which then gets a query with its old map."""
         world = self._cluster.world

@@ -1,7 +1,6 @@
 """Faults, and changes that an operator makes. Each public method of Faults is one of them."""
 
 import contextlib
-import functools
 import itertools
 from collections import defaultdict
 
@@ -190,20 +189,16 @@ class Faults:
 
     def partition_during_switch(self):
         """Splits and merges in turn. A switch is too short to meet a fault by chance."""
-        for start in self._reshardings(Registers.NAME):
-            start()
-            if self._world.wait_for_log(SWITCH_LOG, 3 * SECOND):
-                self._world.wait(self._rng.randrange(5) * self._world.tick)
-                self._isolate([self._cluster.any_node()], self._rng.randint(300, 2_000) * MS)
+        for _ in self._switches(Registers.NAME):
+            self._world.wait(self._rng.randrange(5) * self._world.tick)
+            self._isolate([self._cluster.any_node()], self._rng.randint(300, 2_000) * MS)
 
     def lost_responses_at_switch(self):
         """Makes a gateway retry on the new shards what the old ones have already applied."""
-        for start in self._reshardings(Documents.NAME):
-            start()
-            if self._world.wait_for_log(SWITCH_LOG, 3 * SECOND):
-                with self._losing_responses():
-                    self._world.wait(self._rng.randint(200, 600) * MS)
-                self._world.wait(SECOND)
+        for _ in self._switches(Documents.NAME):
+            with self._losing_responses():
+                self._world.wait(self._rng.randint(200, 600) * MS)
+            self._world.wait(SECOND)
 
     def change_read_replicas(self):
         path = f"/collections/{self._rng.choice(self._collections)}"
@@ -214,10 +209,13 @@ class Faults:
         """Also writes checkpoints and truncates the logs, so that lagging replicas need snapshots."""
         self._cluster.admin("compact", "--collection", self._rng.choice(self._collections))
 
-    def _reshardings(self, likely):
-        """Returns functions that start splits and merges of one collection, most often `likely`."""
+    def _switches(self, likely):
+        """Splits and merges one collection, most often `likely`, and yields as each switch begins."""
         name = self._rng.choice([likely, *self._collections])
-        return [functools.partial(self._start_resharding, name, count) for count in (3, 1, 2, 1)]
+        for count in (3, 1, 2, 1):
+            self._start_resharding(name, count)
+            if self._world.wait_for_log(SWITCH_LOG, 3 * SECOND):
+                yield
 
     def _start_resharding(self, name, count):
         body = {"shard_number": count}

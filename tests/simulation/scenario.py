@@ -37,32 +37,34 @@ def run(cluster, check_history):
     def write_at_switches():
         while not stop.is_set:
             if world.wait_for_log(SWITCH_LOG, SECOND):
-                clients.extend(world.spawn(documents.insert, node) for node in cluster.nodes)
+                tasks.extend(world.spawn(documents.insert, node) for node in cluster.nodes)
 
     faults = Faults(cluster, [workload.NAME for workload in workloads])
     metadata = Metadata(cluster, registers.history, stop)
-    clients = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
+    tasks = [world.spawn(run_client, registers, 0), world.spawn(run_client, documents, 0.05)]
     if faults.is_for_switches:
-        clients.append(world.spawn(write_at_switches))
+        tasks.append(world.spawn(write_at_switches))
     # A split or a merge is short, so only a steady supply of them meets faults at every step.
     if not faults.is_for_switches and world.rng.random() < 0.5:
-        clients += [world.spawn(keep_resharding), world.spawn(run_client, id_sets, 0.1)]
+        tasks += [world.spawn(keep_resharding), world.spawn(run_client, id_sets, 0.1)]
+    if has_tenants:
+        tasks += [world.spawn(run_client, chunks, 0) for _ in range(3)]
+        tasks.append(world.spawn(run_client, expiring, 0.1))
+        faults.names += ["clock_ahead"] * (world.rng.random() < 0.4)
     # A shard that is created while nodes are down or drained starts with too few replicas to
     # survive the loss of a disk.
-    if has_tenants:
-        clients += [world.spawn(run_client, chunks, 0) for _ in range(3)]
-        clients.append(world.spawn(run_client, expiring, 0.1))
-        faults.names += ["clock_ahead"] * (world.rng.random() < 0.4)
     elif not faults.is_destructive and world.rng.random() < 0.5:
-        clients += map(world.spawn, metadata.clients())
+        tasks += map(world.spawn, metadata.clients())
+        # Few metadata changes complete under faults, so the first ones get a head start.
+        world.wait_until("an alias to be switched", metadata.has_switched_alias)
     else:
-        clients += [world.spawn(run_client, registers, 0) for _ in range(3)]
-        clients.append(world.spawn(run_client, documents, 0.05))
+        tasks += [world.spawn(run_client, registers, 0) for _ in range(3)]
+        tasks.append(world.spawn(run_client, documents, 0.05))
 
-    clients += _start_faults(cluster, faults)
+    tasks += _start_faults(cluster, faults)
     world.wait(2 * SECOND)
     stop.is_set = True
-    world.wait_until("the faults to end", lambda: all(task.dead for task in clients))
+    world.wait_until("the faults to end", lambda: all(task.dead for task in tasks))
     world.log("fault", "all faults have ended")
 
     try:
