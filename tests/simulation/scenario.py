@@ -55,8 +55,10 @@ def run(cluster, check_history):
     # survive the loss of a disk.
     elif not faults.is_destructive and world.rng.random() < 0.5:
         tasks += map(world.spawn, metadata.clients())
-        # Few metadata changes complete under faults, so the first ones get a head start.
-        world.wait_until("an alias to be switched", metadata.has_switched_alias)
+        # Few metadata changes complete under faults, so the first ones get a head start. On the
+        # slowest disks, collections are created faster than their shards open, and none completes.
+        end = world.now + 30 * SECOND
+        world.wait_until("a head start", lambda: metadata.has_switched_alias() or world.now > end)
     else:
         tasks += [world.spawn(run_client, registers, 0) for _ in range(3)]
         tasks.append(world.spawn(run_client, documents, 0.05))
