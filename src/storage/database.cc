@@ -5,6 +5,7 @@
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
 #include <rocksdb/listener.h>
+#include <rocksdb/table_properties.h>
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
@@ -111,16 +112,38 @@ struct Iterator::Bounds {
 Iterator::Iterator(std::string dir, std::unique_ptr<Bounds> bounds)
     : dir_(std::move(dir)), bounds_(std::move(bounds)) {}
 Iterator::~Iterator() = default;
-void Iterator::SeekToFirst() { iterator_->SeekToFirst(); }
-void Iterator::SeekToLast() { iterator_->SeekToLast(); }
-void Iterator::Seek(std::string_view key) { iterator_->Seek(ToSlice(key)); }
-void Iterator::SeekForPrev(std::string_view key) { iterator_->SeekForPrev(ToSlice(key)); }
-void Iterator::Next() { iterator_->Next(); }
-void Iterator::Prev() { iterator_->Prev(); }
-bool Iterator::Valid() const { return iterator_->Valid(); }
+
+void Iterator::SeekToFirst() { Seek(bounds_->lower); }
+
+void Iterator::Seek(std::string_view key) {
+  iterator_->Seek(ToSlice(key));
+  if (checker_ != nullptr) checker_->Seek(ToSlice(key));
+  AdvanceChecker();
+}
+
+void Iterator::Next() {
+  iterator_->Next();
+  AdvanceChecker();
+}
+
+void Iterator::AdvanceChecker() {
+  if (checker_ == nullptr || !iterator_->status().ok()) return;
+  while (checker_->Valid() &&
+         (!iterator_->Valid() || checker_->key().compare(iterator_->key()) < 0))
+    checker_->Next();
+}
+
+bool Iterator::Valid() const {
+  return iterator_->Valid() && (checker_ == nullptr || checker_->status().ok());
+}
+
 std::string_view Iterator::key() const { return ToView(iterator_->key()); }
 std::string_view Iterator::value() const { return ToView(iterator_->value()); }
-Status Iterator::status() const { return FromRocksStatus(iterator_->status(), dir_); }
+
+Status Iterator::status() const {
+  const bool has_lost_error = checker_ != nullptr && iterator_->status().ok();
+  return FromRocksStatus((has_lost_error ? checker_ : iterator_)->status(), dir_);
+}
 
 WriteBatch::WriteBatch(const Database& database, size_t reserved_bytes)
     : database_(database), batch_(std::make_unique<rocksdb::WriteBatch>(reserved_bytes)) {}
@@ -165,6 +188,7 @@ void WriteBatch::Delete(Family family, std::string_view key) {
 }
 
 void WriteBatch::DeleteRange(Family family, std::string_view begin, std::string_view end) {
+  database_.may_have_range_deletions_[family] = true;
   VECTRON_CHECK_OK(batch_->DeleteRange(database_.Handle(family), ToSlice(begin), ToSlice(end)));
 }
 
@@ -176,7 +200,8 @@ Database::Database(DatabaseOptions options, std::shared_ptr<SharedResources> res
     : options_(std::move(options)),
       resources_(std::move(resources)),
       listener_(std::make_shared<Listener>(options_.dir)),
-      handles_(options_.families.size()) {}
+      handles_(options_.families.size()),
+      may_have_range_deletions_(options_.families.size()) {}
 
 StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& options,
                                                    std::shared_ptr<SharedResources> resources) {
@@ -208,6 +233,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   if (opened.ok()) {
     shared.open_files_->Add(database->db_.get(), rocks.max_open_files);
     VECTRON_RETURN_IF_ERROR(database->CheckFiles());
+    database->FindRangeDeletions();
     return database;
   }
   shared.open_files_->Remove(nullptr);  // Undoes Reserve.
@@ -274,6 +300,19 @@ rocksdb::Status Database::OpenFamilies(const rocksdb::DBOptions& rocks) {
   db_.reset(db);
   SetHandles(families, handles);
   return opened;
+}
+
+// Opening a database flushes what it recovers from its write-ahead log, so tables are all there is.
+void Database::FindRangeDeletions() {
+  for (Family family = 0; family < handles_.size(); ++family) {
+    rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
+    if (handle == nullptr) continue;
+    rocksdb::TablePropertiesCollection tables;
+    may_have_range_deletions_[family] =
+        !db_->GetPropertiesOfAllTables(handle, &tables).ok() ||
+        std::any_of(tables.begin(), tables.end(),
+                    [](const auto& table) { return table.second->num_range_deletions > 0; });
+  }
 }
 
 void Database::SetHandles(std::span<const Family> families,
@@ -404,8 +443,18 @@ std::unique_ptr<Iterator> Database::NewIterator(Family family, IterateOptions op
   if (!bounds->upper.empty()) rocks.iterate_upper_bound = &bounds->upper_slice;
   std::unique_ptr<Iterator> iterator(new Iterator(options_.dir, std::move(bounds)));
   rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
+  // An iterator of Debian 12's RocksDB that honors range deletions loses the error if it cannot
+  // read the start of a table, and skips the rest of that level (facebook/rocksdb#11782). One that
+  // ignores them reports the error. Where they matter, it follows the other one as a checker.
+  rocks.ignore_range_deletions = true;
   iterator->iterator_.reset(handle == nullptr ? rocksdb::NewEmptyIterator()
                                               : db_->NewIterator(rocks, handle));
+  // Tested only now, so that the iterator cannot have seen a range deletion if this is false.
+  if (handle != nullptr && may_have_range_deletions_[family]) {
+    rocks.ignore_range_deletions = false;
+    iterator->checker_ = std::move(iterator->iterator_);
+    iterator->iterator_.reset(db_->NewIterator(rocks, handle));
+  }
   return iterator;
 }
 

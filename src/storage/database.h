@@ -130,13 +130,9 @@ class Iterator {
   Iterator& operator=(const Iterator&) = delete;
 
   void SeekToFirst();
-  void SeekToLast();
   // Moves to the first key at or after `key`.
   void Seek(std::string_view key);
-  // Moves to the last key at or before `key`.
-  void SeekForPrev(std::string_view key);
   void Next();
-  void Prev();
   bool Valid() const;
   // key() and value() require Valid(). The views are valid until the iterator moves.
   std::string_view key() const;
@@ -147,10 +143,13 @@ class Iterator {
   friend class Database;
   struct Bounds;
   Iterator(std::string dir, std::unique_ptr<Bounds> bounds);
+  void AdvanceChecker();
 
   const std::string dir_;  // For error messages.
   std::unique_ptr<Bounds> bounds_;
-  std::unique_ptr<rocksdb::Iterator> iterator_;  // Must be destroyed before bounds_.
+  // Both must be destroyed before bounds_.
+  std::unique_ptr<rocksdb::Iterator> iterator_;
+  std::unique_ptr<rocksdb::Iterator> checker_;  // May be null. See Database::NewIterator.
 };
 
 // An immutable table (SST) or blob file. RocksDB deletes it when it becomes obsolete.
@@ -328,6 +327,7 @@ class Database {
   Status FlushFamilies() ABSL_EXCLUSIVE_LOCKS_REQUIRED(families_mutex_);
   DatabaseStats ComputeStats() const;
   Status CheckFiles() const;
+  void FindRangeDeletions();
   bool HasImmutableMemtables() const;
   Status FromRocks(const rocksdb::Status& status) const;
 
@@ -342,6 +342,8 @@ class Database {
   std::atomic<bool> has_all_families_{false};
   // Indexed by Family. Each handle is set once, and is destroyed before db_.
   std::vector<std::atomic<rocksdb::ColumnFamilyHandle*>> handles_;
+  // Indexed by Family. Set before a range deletion is written, and never cleared.
+  mutable std::vector<std::atomic<bool>> may_have_range_deletions_;
 
   mutable Mutex stats_mutex_;
   // The number of changes to the database's files, and LatestSequence(), at the time when `stats_`

@@ -166,12 +166,47 @@ TEST_F(DatabaseTest, IteratorsRespectBoundsAndSnapshots) {
   EXPECT_EQ(keys({.lower_bound = "b"}), "bf");
   EXPECT_EQ(keys({.lower_bound = "b", .upper_bound = "f"}), "b");
   EXPECT_EQ(keys({.read = {.snapshot = snapshot.get()}, .upper_bound = "e"}), "abcd");
+}
 
+TEST_F(DatabaseTest, IteratorsHonorRangeDeletionsAfterReopening) {
+  auto db = Open(Durability::kFlush);
+  ASSERT_TRUE(Put(*db, kRecords, "a", "").ok());
+  ASSERT_TRUE(db->Flush().ok());
+  WriteBatch batch(*db);
+  batch.DeleteRange(kRecords, "a", "b");
+  ASSERT_TRUE(db->Write(batch).ok());
+  ASSERT_TRUE(db->Flush().ok());
+  db.reset();
+  db = Open(Durability::kFlush);
   const auto it = db->NewIterator(kRecords);
-  it->SeekForPrev("e");
-  ASSERT_TRUE(it->Valid());
-  EXPECT_EQ(it->key(), "b");
-  EXPECT_EQ(it->value(), "bb");
+  it->SeekToFirst();
+  EXPECT_FALSE(it->Valid());
+}
+
+TEST_F(DatabaseTest, IteratorReportsDamageAtTheStartOfALaterTable) {
+  auto db = Open(Durability::kFlush);
+  for (const char* key : {"a", "b"}) {
+    ASSERT_TRUE(Put(*db, kRecords, key, "value").ok());
+    ASSERT_TRUE(db->Flush().ok());
+    ASSERT_TRUE(db->CompactRange(kRecords, "", "").ok());
+  }
+  std::vector<StoredFile> files = db->ListFiles().value();
+  ASSERT_EQ(files.size(), 2u);
+  const StoredFile& second = files[files[0].number < files[1].number];
+  std::fstream(second.path, std::ios::in | std::ios::out | std::ios::binary) << "!!!!";
+  ASSERT_TRUE(Put(*db, kRecords, "c", "value").ok());
+  const auto expect_error_after_first_key = [&] {
+    std::string found;
+    const auto it = db->NewIterator(kRecords);
+    for (it->SeekToFirst(); it->Valid(); it->Next()) found += it->key();
+    EXPECT_EQ(found, "a");
+    EXPECT_EQ(ReasonOf(it->status()), Reason::kCorruption);
+  };
+  expect_error_after_first_key();
+  WriteBatch batch(*db);
+  batch.DeleteRange(kRecords, "x", "y");
+  ASSERT_TRUE(db->Write(batch).ok());
+  expect_error_after_first_key();
 }
 
 TEST_F(DatabaseTest, MultiGetReportsFoundKeys) {
