@@ -6,7 +6,7 @@ vectron_library(vectron_auth
     jwt.cc
     rate_limiter.cc
     session.cc
-  DEPS vectron_gateway
+  DEPS vectron_gateway vectron_telemetry
   PRIVATE_DEPS vectron_jwt OpenSSL::Crypto)
 
 vectron_test(auth_test

@@ -74,7 +74,8 @@ StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestAuth
                                               : ClientIdOf(principal.name);
   }
   if (IsDenial(status))
-    RecordDenial({principal.name, auth_info.peer, auth_info.operation, ""}, status);
+    RecordDenial({principal.name, auth_info.peer, auth_info.operation, "", auth_info.request_id},
+                 status);
   VECTRON_RETURN_IF_ERROR(status);
   gateway::Gateway* const gateway = gateway_.load();
   if (gateway == nullptr && (auth_info.needs_gateway || principal.required_point.has_value())) {

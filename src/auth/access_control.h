@@ -14,6 +14,10 @@
 #include "base/mutex.h"
 #include "gateway/gateway.h"
 
+namespace vectron::telemetry {
+class RequestObserver;
+}
+
 namespace vectron::auth {
 
 class Session;
@@ -22,8 +26,9 @@ struct AccessControlOptions {
   // Not owned. Must outlive the AccessControl.
   gateway::Gateway* gateway = nullptr;  // Null if the node is still starting. See Open.
   const Clock* clock = nullptr;
-  MetricsRegistry* metrics = nullptr;  // May be null.
-  AuditLog* audit = nullptr;           // May be null.
+  MetricsRegistry* metrics = nullptr;              // May be null.
+  AuditLog* audit = nullptr;                       // May be null.
+  telemetry::RequestObserver* observer = nullptr;  // May be null.
   // The API keys from the node's configuration. Clients may also use named API keys, which are
   // stored in the cluster metadata. If both keys below are empty, a request without a named key is
   // anonymous and has full access (Access::kManage) until RequireCredentials is called.
@@ -41,6 +46,8 @@ struct RequestAuthInfo {
   // False if the node handles the request without the gateway, and so can serve it while starting.
   // The request must then not call its session's Gateway methods.
   bool needs_gateway = true;
+  std::string_view request_id = {};   // See ChooseRequestId.
+  std::string_view traceparent = {};  // The header of W3C Trace Context.
 };
 
 // Whether `status` is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
-#include <simdjson.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,6 +10,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/json_log.h"
 #include "base/logging.h"
 #include "model/api_key.h"
 #include "model/payload/json_writer.h"
@@ -40,11 +40,7 @@ void WriteAuditField(std::string_view name, std::string_view value, JsonWriter* 
   if (value.empty()) return;
   std::string text(value.substr(0, kAuditFieldBytesMax));
   MaskSecrets(&text);
-  if (!simdjson::validate_utf8(text.data(), text.size())) {
-    std::replace_if(
-        text.begin(), text.end(), [](char c) { return (c & 0x80) != 0; }, '?');
-  }
-  json->Key(name).Value(text);
+  json->Key(name).Value(ToValidUtf8(text));
 }
 
 }  // namespace
@@ -102,6 +98,7 @@ void AuditLog::Write(std::string_view kind, const Event& event, const Status& st
       fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z",
                   fmt::gmtime(static_cast<std::time_t>(now_ms / 1000)), now_ms % 1000));
   json.Key("event").Value(kind);
+  WriteAuditField("request_id", event.request_id, &json);
   WriteAuditField("principal", event.principal, &json);
   WriteAuditField("peer", event.peer, &json);
   WriteAuditField("operation", event.operation, &json);
@@ -110,7 +107,7 @@ void AuditLog::Write(std::string_view kind, const Event& event, const Status& st
   WriteAuditField("error", {status.message().data(), status.message().size()}, &json);
   if (dropped_count_ > 0) json.Key("dropped_denials").Value(std::exchange(dropped_count_, 0));
   json.End('}');
-  if (file_ == nullptr) return VECTRON_LOG_INFO("audit {}", line);
+  if (file_ == nullptr) return LogRecord("audit", line);
   if (std::fprintf(file_, "%s\n", line.c_str()) < 0 || std::fflush(file_) != 0) {
     VECTRON_LOG_ERROR("cannot write to the audit log: {}", line);
   }

@@ -24,6 +24,7 @@ class AuditLog {
     std::string_view peer;
     std::string_view operation;
     std::string_view subject;  // What the operation applies to. May be empty.
+    std::string_view request_id = {};
   };
 
   // Appends to the file at `path`, or to the server's log if `path` is empty. Returns

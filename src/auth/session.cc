@@ -12,9 +12,11 @@
 #include "base/sha256.h"
 #include "gateway/tenancy.h"
 #include "model/validation.h"
+#include "telemetry/request_observer.h"
 
 namespace vectron::auth {
 
+using gateway::Operation;
 using gateway::RequestOptions;
 
 namespace {
@@ -47,6 +49,7 @@ Session::Session(AccessControl* control, gateway::Gateway* gateway, Principal pr
     : control_(*control),
       gateway_(gateway),
       principal_(std::move(principal)),
+      trace_(control->options_.clock, auth_info.request_id, auth_info.traceparent),
       is_authenticated_(!principal_.required_point.has_value()) {
   if (control_.options_.audit == nullptr) return;
   operation_ = auth_info.operation;
@@ -81,6 +84,21 @@ void Session::FindRequiredPoint(Tenants tenants, Deadline deadline,
         self->RecordDenial("", status);
         done(std::move(status));
       });
+}
+
+// Telemetry -----------------------------------------------------------------
+
+void Session::Finish(std::string_view route, const Status& outcome) {
+  telemetry::RequestObserver* const observer = control_.options_.observer;
+  if (observer == nullptr) return;
+  if (auto record = trace_.Finish(route, outcome)) observer->Observe(*std::move(record));
+}
+
+StatusOr<std::string> Session::SlowRequestsJson() {
+  VECTRON_RETURN_IF_ERROR(RequireGlobalAccess(Access::kRead));
+  const telemetry::RequestObserver* const observer = control_.options_.observer;
+  if (observer == nullptr) return MakeError(Reason::kUnsupported, "requests are not observed");
+  return observer->SlowRequestsJson();
 }
 
 // Authorization -------------------------------------------------------------
@@ -132,6 +150,7 @@ Status Session::Guard::Admit(const std::string& name, const cluster::CollectionI
       session_.CheckCollection(access_, info != nullptr ? info->config.name : name, name));
   if (info == nullptr) return OkStatus();
   VECTRON_RETURN_IF_ERROR(session_.CheckTenants(name, *info, tenants));
+  session_.trace_.SetCollection(info->config.name, tenants);
   return session_.CheckRateLimits(access_, *info, tenants);
 }
 
@@ -183,11 +202,13 @@ Status Session::RequireGlobalAccess(Access access) {
 }
 
 template <typename T>
-void Session::AttachGuard(Access access, const std::string& collection, RequestOptions* options,
-                          Callback<T>* done) {
+void Session::AttachGuard(Operation operation, const std::string& collection,
+                          RequestOptions* options, Callback<T>* done) {
   // A write by filter first reads the matching points. Authorize those reads as writes.
   const bool is_write =
-      access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
+      operation == Operation::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
+  trace_.OnCall(is_write ? Operation::kWrite : operation);
+  options->trace = {shared_from_this(), &trace_};
   options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
   options->client = principal_.client;
   options->tenant_limits = &principal_.tenant_limits;
@@ -197,28 +218,33 @@ void Session::AttachGuard(Access access, const std::string& collection, RequestO
 
 // Auditing ------------------------------------------------------------------
 
+AuditLog::Event Session::AuditEvent(std::string_view subject) const {
+  return {principal_.name, peer_, operation_, subject, trace_.id()};
+}
+
 bool Session::RecordDenial(std::string_view subject, const Status& status) {
   if (!IsDenial(status)) return false;
   if (!was_denied_.exchange(true)) {
-    control_.RecordDenial({principal_.name, peer_, operation_, subject}, status);
+    control_.RecordDenial(AuditEvent(subject), status);
   }
   return true;
 }
 
 void Session::RecordChange(std::string_view subject, const Status& outcome) {
   if (RecordDenial(subject, outcome) || control_.options_.audit == nullptr) return;
-  control_.options_.audit->RecordChange({principal_.name, peer_, operation_, subject}, outcome);
+  control_.options_.audit->RecordChange(AuditEvent(subject), outcome);
 }
 
 void Session::RecordQueued(std::string_view subject) {
   if (control_.options_.audit == nullptr) return;
-  control_.options_.audit->RecordQueued({principal_.name, peer_, operation_, subject});
+  control_.options_.audit->RecordQueued(AuditEvent(subject));
 }
 
 template <typename T>
 Callback<T> Session::WithDenialAudit(std::string subject, Callback<T> done) {
   return [self = shared_from_this(), subject = std::move(subject),
           done = std::move(done)](StatusOr<T> result) mutable {
+    if constexpr (requires { result->explanations; }) self->trace_.EndStage("merge");
     self->RecordDenial(subject, result.status());
     if constexpr (requires { result->status; }) {
       if (result.ok()) self->RecordDenial(subject, result->status);
@@ -240,6 +266,7 @@ Callback<T> Session::WithChangeAudit(std::string subject, Callback<T> done) {
 
 void Session::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                                Callback<cluster::CollectionInfo> done) {
+  trace_.OnCall(Operation::kCreateCollection);
   const std::string name = settings.config.name;
   done = WithChangeAudit("create collection " + name, std::move(done));
   if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
@@ -248,6 +275,7 @@ void Session::CreateCollection(cluster::CollectionSettings settings, Deadline de
 }
 
 void Session::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
+  trace_.OnCall(Operation::kDropCollection);
   done = WithChangeAudit("drop collection " + name, std::move(done));
   if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
     return done(status);
@@ -256,6 +284,7 @@ void Session::DropCollection(std::string name, Deadline deadline, Callback<bool>
 
 void Session::ListCollections(Deadline deadline,
                               Callback<std::vector<cluster::CollectionInfo>> done) {
+  trace_.OnCall(Operation::kListCollections);
   if (Status status = CheckIdentity(); !status.ok()) return done(status);
   gateway_->ListCollections(
       deadline, [self = shared_from_this(), done = std::move(done)](
@@ -272,6 +301,7 @@ void Session::ListCollections(Deadline deadline,
 
 void Session::GetCollection(std::string name, Deadline deadline,
                             Callback<gateway::CollectionInfoWithStats> done) {
+  trace_.OnCall(Operation::kGetCollection);
   if (CheckCollection(Access::kRead, name, name).ok()) {
     return GetCollectionReport(std::move(name), deadline, std::move(done));
   }
@@ -320,7 +350,7 @@ void Session::CountTenantPoints(gateway::CollectionInfoWithStats report, Deadlin
 
 void Session::FindCollection(std::string name, RequestOptions options,
                              Callback<cluster::CollectionInfo> done) {
-  AttachGuard(Access::kRead, name, &options, &done);
+  AttachGuard(Operation::kFindCollection, name, &options, &done);
   gateway_->FindCollection(std::move(name), std::move(options), std::move(done));
 }
 
@@ -328,7 +358,7 @@ void Session::FindCollection(std::string name, RequestOptions options,
 
 void Session::Write(std::string collection, WriteOp op, RequestOptions options,
                     Callback<gateway::MergedWriteResult> done) {
-  AttachGuard(Access::kWrite, collection, &options, &done);
+  AttachGuard(Operation::kWrite, collection, &options, &done);
   // Deny a caller that cannot write to any collection right away. Guard::Admit would deny it too,
   // but only after the collection lookup, which may need a request to the placement driver.
   if (principal_.HighestAccess() < Access::kWrite) {
@@ -383,7 +413,8 @@ Callback<gateway::MergedWriteResult> Session::WithRemovalAudit(
 void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots, TextRole role,
                     RequestOptions options, Callback<gateway::EmbedResult> done) {
   const Access access = role == TextRole::kDocument ? Access::kWrite : Access::kRead;
-  AttachGuard(access, collection, &options, &done);
+  AttachGuard(access == Access::kWrite ? Operation::kWrite : Operation::kQuery, collection,
+              &options, &done);
   // See Write.
   if (principal_.HighestAccess() < access)
     return done(CheckCollection(access, collection, collection));
@@ -395,54 +426,54 @@ void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots
 
 void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                      RequestOptions options, Callback<gateway::SearchResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kSearch, collection, &options, &done);
   gateway_->Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
                    std::move(done));
 }
 
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
                   RequestOptions options, Callback<gateway::RecordsResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kGet, collection, &options, &done);
   gateway_->Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
                 std::move(done));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,
                      RequestOptions options, Callback<gateway::RecordsResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kScroll, collection, &options, &done);
   gateway_->Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
                    std::move(done));
 }
 
 void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
                     Callback<gateway::CountResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kCount, collection, &options, &done);
   gateway_->Count(std::move(collection), std::move(filter), std::move(options), std::move(done));
 }
 
 void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                         Callback<gateway::MergedAggregationResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kAggregate, collection, &options, &done);
   gateway_->Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
 }
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kQuery, collection, &options, &done);
   gateway_->Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
                   std::move(done));
 }
 
 void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                           RequestOptions options, Callback<gateway::GroupsResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kQuery, collection, &options, &done);
   gateway_->QueryGroups(std::move(collection), std::move(query), std::move(select),
                         std::move(options), std::move(done));
 }
 
 void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                           RequestOptions options, Callback<gateway::DistanceMatrixResult> done) {
-  AttachGuard(Access::kRead, collection, &options, &done);
+  AttachGuard(Operation::kQuery, collection, &options, &done);
   gateway_->QueryMatrix(std::move(collection), std::move(query), std::move(options),
                         std::move(done));
 }
@@ -450,6 +481,7 @@ void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
 // Cluster administration ----------------------------------------------------
 
 void Session::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
+  trace_.OnCall(Operation::kClusterStatus);
   if (Status status = RequireGlobalAccess(Access::kRead); !status.ok()) return done(status);
   gateway_->ClusterStatus(deadline, std::move(done));
 }
@@ -457,6 +489,7 @@ void Session::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> 
 void Session::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                             Callback<uint64_t> done) {
   const auto* index = std::get_if<cluster::SetPayloadIndex>(&change);
+  trace_.OnCall(index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster);
   if (index == nullptr || CheckGlobal(Access::kManage).ok()) {
     return SubmitChange(std::move(change), deadline, std::move(done));
   }
@@ -479,12 +512,14 @@ void Session::SubmitChange(cluster::ClusterChange change, Deadline deadline,
 
 void Session::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                           Callback<gateway::VerifyReport> done) {
+  trace_.OnCall(Operation::kVerifyShard);
   if (Status status = RequireGlobalAccess(Access::kManage); !status.ok()) return done(status);
   gateway_->VerifyShard(std::move(collection), shard, std::move(options), std::move(done));
 }
 
 void Session::CompactShard(std::string collection, ShardId shard, RequestOptions options,
                            Callback<gateway::CompactReport> done) {
+  trace_.OnCall(Operation::kCompactShard);
   done = WithChangeAudit(fmt::format("compact shard {} of {}", shard.value(), collection),
                          std::move(done));
   if (Status status = CheckGlobal(Access::kManage); !status.ok()) return done(status);
@@ -492,6 +527,7 @@ void Session::CompactShard(std::string collection, ShardId shard, RequestOptions
 }
 
 void Session::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
+  trace_.OnCall(Operation::kListApiKeys);
   if (Status status = RequireGlobalAccess(Access::kManage); !status.ok()) return done(status);
   gateway_->ListApiKeys(deadline, std::move(done));
 }

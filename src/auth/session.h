@@ -25,6 +25,8 @@ namespace vectron::auth {
 // A principal that is bound to a tenant may use only multi-tenant collections, and only that tenant
 // in them. Its calls are for that tenant unless they name another.
 //
+// A session also holds the trace of its request.
+//
 // Thread-safe. Pending calls keep the session alive.
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
  public:
@@ -42,6 +44,13 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   // Marks the request as one that inspects, exports or deletes a tenant. The tenant's rate limits
   // then apply only to its own credentials, so that it cannot lock out an administrator.
   void MarkTenantAdministration() { is_tenant_administration_ = true; }
+
+  const gateway::RequestTrace& trace() const { return trace_; }
+  // Passes the request's record to the observer. Call it just before the response is sent. Only
+  // the first call has an effect. See RequestRecord::route.
+  void Finish(std::string_view route, const Status& outcome);
+  // See RequestObserver::SlowRequestsJson. Needs global read access.
+  StatusOr<std::string> SlowRequestsJson();
 
   // Authorizes a cluster-wide operation that bypasses the gateway. Always fails for a tenant
   // credential. A denial is recorded in the audit log.
@@ -125,17 +134,18 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Status CheckRateLimits(Access access, const cluster::CollectionInfo& info,
                          const Tenants& tenants);
 
-  // Sets the Guard through which the gateway authorizes the call, supplies the principal's tenant,
-  // and wraps `done` to audit a denial.
+  // Sets the Guard through which the gateway authorizes the call, supplies the principal's tenant
+  // and the trace, and wraps `done` to audit a denial.
   template <typename T>
-  void AttachGuard(Access access, const std::string& collection, gateway::RequestOptions* options,
-                   Callback<T>* done);
+  void AttachGuard(gateway::Operation operation, const std::string& collection,
+                   gateway::RequestOptions* options, Callback<T>* done);
   // These wrap `done` so that it writes to the audit log. WithDenialAudit records only denials.
   // WithChangeAudit records every outcome.
   template <typename T>
   Callback<T> WithDenialAudit(std::string subject, Callback<T> done);
   template <typename T>
   Callback<T> WithChangeAudit(std::string subject, Callback<T> done);
+  AuditLog::Event AuditEvent(std::string_view subject) const;
   // Returns whether `status` is a denial. If it is the session's first denial, also writes it to
   // the audit log. Later denials are skipped, because nested calls each report the same error.
   bool RecordDenial(std::string_view subject, const Status& status);
@@ -157,6 +167,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   const Principal principal_;
   std::string operation_;  // operation_ and peer_ are set only if there is an audit log.
   std::string peer_;
+  gateway::RequestTrace trace_;
   Guard read_guard_{this, Access::kRead};
   Guard write_guard_{this, Access::kWrite};
 

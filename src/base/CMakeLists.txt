@@ -8,6 +8,7 @@ vectron_library(vectron_base
     error.cc
     fair_executor.cc
     fair_share.cc
+    json_log.cc
     json_object.cc
     json_scanner.cc
     logging.cc
@@ -30,6 +31,7 @@ vectron_test(base_test
     atomic_file_test.cc
     budget_test.cc
     cgroup_test.cc
+    collection_metrics_test.cc
     interruptible_sort_test.cc
     disk_space_test.cc
     error_test.cc

@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "base/json_log.h"
 #include "base/logging.h"
 #include "base/runtime.h"
 #include "base/thread.h"
@@ -57,6 +58,7 @@ StatusOr<server::ServeConfig> LoadConfig(const ServeFlags& flags) {
   VECTRON_ASSIGN_OR_RETURN(server::ServeConfig config,
                            server::ResolveConfig(flags.values, environment.values, file, path));
   VECTRON_RETURN_IF_ERROR(SetUpLogging(config.log_level));
+  if (config.logs_json) UseJsonLogFormat();
   for (const std::string& name : environment.unknown) {
     VECTRON_LOG_WARN("ignoring environment variable {}: no such setting", name);
   }

@@ -88,6 +88,7 @@ struct SearchRequest {
 // - `seen_index`: the result reflects no entry after this index. Entries between the two indexes
 //   were applied during the read and may be visible.
 // - `work_used`: the work units that the read consumed, which the gateway deducts from `work_max`.
+// - `times`: for the record of the client's request.
 struct SearchResponse {
   LogIndex read_index;
   LogIndex seen_index;
@@ -95,6 +96,7 @@ struct SearchResponse {
   // One per query, if any query requested an explanation.
   std::vector<SearchExplanation> explanations = {};
   uint64_t work_used = 0;
+  WorkerTimes times = {};
 };
 
 struct GetRequest {
@@ -109,6 +111,7 @@ struct GetResponse {
   LogIndex seen_index;
   std::vector<Record> records;  // The points that exist, in the order of `ids`.
   uint64_t work_used = 0;
+  WorkerTimes times = {};
 };
 
 struct ScrollRequest {
@@ -125,6 +128,7 @@ struct ScrollResponse {
   LogIndex seen_index;
   ScrollPage page;
   uint64_t work_used = 0;
+  WorkerTimes times = {};
 };
 
 struct CountRequest {
@@ -139,6 +143,7 @@ struct CountResponse {
   LogIndex seen_index;
   ShardStats stats;
   uint64_t work_used = 0;
+  WorkerTimes times = {};
 };
 
 struct AggregationRequest {
@@ -152,6 +157,7 @@ struct AggregationResponse {
   LogIndex seen_index;
   AggregationResult aggregation;
   uint64_t work_used = 0;
+  WorkerTimes times = {};
 };
 
 // Appends a marker entry to the shard's log. Verify and Compact take the marker's log index, so

@@ -10,6 +10,7 @@ vectron_library(vectron_gateway
     decode_budget.cc
     filtered_write.cc
     gateway.cc
+    gateway_metrics.cc
     verify_or_compact_request.cc
     merge.cc
     partial_write.cc
@@ -27,7 +28,7 @@ vectron_library(vectron_gateway
     query/vector_lookup.cc
     read_requests.cc
     replica_selector.cc
-    request_metrics.cc
+    request_trace.cc
     retry.cc
     routing.cc
     settings_change.cc

@@ -38,7 +38,7 @@ std::vector<TenantUsage> MergeTenants(const std::vector<Part<AggregationOperatio
 
 AggregationOperation::AggregationOperation(std::string collection, AggregationQuery query,
                                            RequestOptions options,
-                                           InstrumentedCallback<MergedAggregationResult> reply)
+                                           Callback<MergedAggregationResult> reply)
     : BroadcastRead{{std::move(collection), std::move(options)}},
       query_(std::move(query)),
       reply_(std::move(reply)) {}

@@ -12,9 +12,10 @@ namespace vectron::gateway {
 class AggregationOperation : public BroadcastRead {
  public:
   using Response = cluster::AggregationResponse;
+  static std::string_view StageName() { return "aggregate"; }
 
   AggregationOperation(std::string collection, AggregationQuery query, RequestOptions options,
-                       InstrumentedCallback<MergedAggregationResult> reply);
+                       Callback<MergedAggregationResult> reply);
 
   Status CheckStrictMode(const StrictModeChecker& strict) const {
     return strict.CheckAggregation(query_);
@@ -30,7 +31,7 @@ class AggregationOperation : public BroadcastRead {
  private:
   AggregationQuery query_;
   AggregationQuery sent_query_;  // `query_` as sent to the shards in the current attempt.
-  InstrumentedCallback<MergedAggregationResult> reply_;
+  Callback<MergedAggregationResult> reply_;
   // How many of the most frequent values to keep after merging the shards' counts. 0 means all.
   uint32_t limit_ = 0;
 };

@@ -9,7 +9,7 @@ namespace vectron::gateway {
 
 Core::Core(GatewayOptions options)
     : options_(std::move(options)),
-      metrics_(options_.metrics, options_.runtime),
+      metrics_(options_.metrics),
       sessions_(options_.runtime->NewSeed()),
       replica_selector_(options_.node, options_.runtime->NewSeed()),
       random_(options_.runtime->NewSeed()),

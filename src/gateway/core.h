@@ -11,8 +11,8 @@
 #include "base/random.h"
 #include "base/timer_queue.h"
 #include "gateway/gateway.h"
+#include "gateway/gateway_metrics.h"
 #include "gateway/replica_selector.h"
-#include "gateway/request_metrics.h"
 #include "gateway/routing.h"
 #include "gateway/write_sessions.h"
 
@@ -51,7 +51,7 @@ class Core {
   const Limits& limits() const { return options_.limits; }
   const Clock& clock() const { return *options_.runtime; }
   cluster::PlacementApi& placement() { return *options_.placement; }
-  RequestMetrics& metrics() { return metrics_; }
+  GatewayMetrics& metrics() { return metrics_; }
   RoutingTable& routing() { return *routing_; }
   const RoutingTable& routing() const { return *routing_; }
   WriteSessionManager& sessions() { return sessions_; }
@@ -72,7 +72,7 @@ class Core {
 
  private:
   const GatewayOptions options_;
-  RequestMetrics metrics_;
+  GatewayMetrics metrics_;
   WriteSessionManager sessions_;
   LeaderHints leaders_;
   ReplicaSelector replica_selector_;

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "cluster/placement_api.h"
 #include "gateway/query/query_tree.h"
+#include "gateway/request_trace.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
 
@@ -84,6 +85,8 @@ struct RequestOptions {
   // does. If false, they return the vectors as they were written.
   bool normalize_cosine = false;
   ClientId client = {};  // Whose share of the node's request memory `budget` uses.
+  // Receives the stages of a client's request. Null for the server's own requests.
+  std::shared_ptr<RequestTrace> trace = nullptr;
 };
 
 // The result of a write. If every shard applied it, `status` is OK and the lists are empty.

@@ -67,6 +67,7 @@ struct OperationBase {
 //   using Input = ...;     // The data sent to one shard.
 //   using Response = ...;  // A worker's response.
 //   static constexpr bool kIsWrite;
+//   std::string_view StageName();              // See Stage::name.
 //   Status CheckStrictMode(const StrictModeChecker&);  // Has no default, so none can omit it.
 //   Status Validate(const cluster::CollectionInfo&, const Limits&);
 //   void Begin(Core&, const CollectionView&);  // Called before anything is sent.
@@ -207,10 +208,22 @@ class FanOut final : public ShardCall::Owner {
     auto on_response =
         [part = std::shared_ptr<PartType>(shared_from_this(), static_cast<PartType*>(call))](
             StatusOr<Response> response) {
-          part->outcome = static_cast<FanOut*>(part->owner())->ChargeResponse(std::move(response));
+          auto* const self = static_cast<FanOut*>(part->owner());
+          self->RecordStage(*part, response);
+          part->outcome = self->ChargeResponse(std::move(response));
           part->OnResponse(part->outcome.status());
         };
     op_.Send(worker, *static_cast<PartType*>(call), context_.deadline, std::move(on_response));
+  }
+
+  void RecordStage(const PartType& part, const StatusOr<Response>& response) {
+    if (op_.options.trace == nullptr) return;
+    Stage stage{op_.StageName(), part.sent_at(), core_.clock().Now(),
+                part.shard().id, part.target(),  OutcomeOf(response.status())};
+    if constexpr (requires { response->times; }) {
+      if (response.ok()) stage.times = response->times;
+    }
+    op_.options.trace->AddStage(std::move(stage));
   }
 
   // Counts a read's response against the request's work and memory budget. A response that exceeds

@@ -46,17 +46,16 @@ class GatewayImpl final : public Gateway {
 
   void FindCollection(std::string name, RequestOptions options,
                       Callback<cluster::CollectionInfo> done) override {
-    auto reply = WithMetrics(Operation::kFindCollection, std::move(done));
     auto find = [this, name = std::move(name)](const RequestOptions& attempt_options,
                                                Callback<cluster::CollectionInfo> finish) {
       const StatusOr<CollectionView> view = Resolve(name, attempt_options);
       view.ok() ? finish(*view->info) : finish(view.status());
     };
-    if (options.catalog != nullptr) return find(options, std::move(reply));
+    if (options.catalog != nullptr) return find(options, std::move(done));
     options.deadline = ReadDeadline(options.deadline);
     EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
     std::make_shared<CatalogCheckedRead<cluster::CollectionInfo>>(&core_, std::move(options),
-                                                                  std::move(find), std::move(reply))
+                                                                  std::move(find), std::move(done))
         ->Run();
   }
 
@@ -67,9 +66,10 @@ class GatewayImpl final : public Gateway {
     // The guard must see every tenant that the write names, wherever it does so.
     if (Tenants tenants = TenantsOf(op); !tenants.empty()) options.tenants = std::move(tenants);
     const bool needs_count = CountPointsWithVectors(op) > 0 && HasSizeLimit(collection);
-    const Deadline deadline = options.deadline;
-    WriteOperation write(std::move(collection), std::move(op), std::move(options),
-                         WithMetrics(Operation::kWrite, std::move(done)));
+    RequestOptions count_options{.deadline = options.deadline,
+                                 .origin = RequestOptions::Origin::kInternalRead,
+                                 .trace = options.trace};
+    WriteOperation write(std::move(collection), std::move(op), std::move(options), std::move(done));
     if (!needs_count) return RunOperation(&core_, std::move(write));
     // Measure the collection first. WriteOperation compares its size with the size limit after it
     // has authorized the request. An error from counting is ignored, because its cause, such as a
@@ -80,15 +80,17 @@ class GatewayImpl final : public Gateway {
       if (report.ok()) write.set_stored(report->stats);
       RunOperation(&core_, std::move(write));
     };
-    RunOperation(&core_, StatsOperation(std::move(name), FilterRef(),
-                                        {.deadline = deadline,
-                                         .origin = RequestOptions::Origin::kInternalRead},
+    RunOperation(&core_, StatsOperation(std::move(name), FilterRef(), std::move(count_options),
                                         std::move(run)));
   }
 
   void Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
              RequestOptions options, Callback<EmbedResult> done) override {
     options.deadline = WriteDeadline(options.deadline);
+    done = [trace = options.trace, done = std::move(done)](StatusOr<EmbedResult> result) mutable {
+      if (trace != nullptr) trace->EndStage("embed");
+      done(std::move(result));
+    };
     EmbedTexts(&core_, std::move(collection), std::move(slots), role, std::move(options),
                std::move(done));
   }
@@ -101,8 +103,7 @@ class GatewayImpl final : public Gateway {
     }
     done = WithBudget(collection, &options, std::move(done));
     RunOperation(&core_, SearchOperation(std::move(collection), std::move(queries),
-                                         std::move(select), std::move(options),
-                                         WithMetrics(Operation::kSearch, std::move(done))));
+                                         std::move(select), std::move(options), std::move(done)));
   }
 
   void Get(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
@@ -110,11 +111,8 @@ class GatewayImpl final : public Gateway {
     options.deadline = ReadDeadline(options.deadline);
     if (Status status = QualifyIds(options.tenants, &ids); !status.ok()) return done(status);
     done = WithBudget(collection, &options, std::move(done));
-    RunOperation(
-        &core_,
-        GetOperation(std::move(collection), std::move(ids), std::move(select), std::move(options),
-                     [reply = WithMetrics(Operation::kGet, std::move(done))](
-                         StatusOr<RecordsResult> result) mutable { reply(std::move(result)); }));
+    RunOperation(&core_, GetOperation(std::move(collection), std::move(ids), std::move(select),
+                                      std::move(options), std::move(done)));
   }
 
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
@@ -129,8 +127,7 @@ class GatewayImpl final : public Gateway {
     }
     done = WithBudget(collection, &options, std::move(done));
     RunOperation(&core_, ScrollOperation(std::move(collection), std::move(query), std::move(select),
-                                         std::move(options),
-                                         WithMetrics(Operation::kScroll, std::move(done))));
+                                         std::move(options), std::move(done)));
   }
 
   void Count(std::string collection, FilterRef filter, RequestOptions options,
@@ -139,13 +136,12 @@ class GatewayImpl final : public Gateway {
     RunOperation(
         &core_,
         StatsOperation(std::move(collection), std::move(filter), std::move(options),
-                       [reply = WithMetrics(Operation::kCount, std::move(done))](
-                           StatusOr<CollectionInfoWithStats> report) mutable {
-                         if (!report.ok()) return reply(report.status());
+                       [done = std::move(done)](StatusOr<CollectionInfoWithStats> report) mutable {
+                         if (!report.ok()) return done(report.status());
                          if (!report->failed_shards.empty()) {
-                           return reply(report->failed_shards.front().second);
+                           return done(report->failed_shards.front().second);
                          }
-                         reply(CountResult{report->stats.point_count, std::move(report->token)});
+                         done(CountResult{report->stats.point_count, std::move(report->token)});
                        }));
   }
 
@@ -153,9 +149,8 @@ class GatewayImpl final : public Gateway {
                  Callback<MergedAggregationResult> done) override {
     options.deadline = ReadDeadline(options.deadline);
     done = WithBudget(collection, &options, std::move(done));
-    RunOperation(&core_,
-                 AggregationOperation(std::move(collection), std::move(query), std::move(options),
-                                      WithMetrics(Operation::kAggregate, std::move(done))));
+    RunOperation(&core_, AggregationOperation(std::move(collection), std::move(query),
+                                              std::move(options), std::move(done)));
   }
 
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
@@ -166,10 +161,9 @@ class GatewayImpl final : public Gateway {
     if (MoveTenantsToOptions(&queries, &options) && !isolates_errors &&
         std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
       return RunQueries(this, core_.options().runtime, core_.limits(), std::move(collection),
-                        std::move(queries), std::move(select), std::move(options),
-                        WithMetrics(Operation::kQuery, std::move(done)));
+                        std::move(queries), std::move(select), std::move(options), std::move(done));
     }
-    auto reply = WithMetrics(Operation::kQuery, WithBudget(collection, &options, std::move(done)));
+    done = WithBudget(collection, &options, std::move(done));
     const auto run = [this, collection, select, isolates_errors](std::vector<QueryTree> trees,
                                                                  const RequestOptions& stage,
                                                                  Callback<SearchResult> finish) {
@@ -186,17 +180,16 @@ class GatewayImpl final : public Gateway {
           });
     };
     if (options.origin == RequestOptions::Origin::kInternalRead) {
-      return run(std::move(queries), options, std::move(reply));
+      return run(std::move(queries), options, std::move(done));
     }
     RunStages<SearchResult>(collection, std::move(queries), std::move(options),
-                            std::mem_fn(&StrictModeChecker::CheckQueries), run, std::move(reply));
+                            std::mem_fn(&StrictModeChecker::CheckQueries), run, std::move(done));
   }
 
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
                    Callback<GroupsResult> done) override {
     options.deadline = ReadDeadline(options.deadline);
     done = WithBudget(collection, &options, std::move(done));
-    auto reply = WithMetrics(Operation::kQuery, std::move(done));
     const auto run = [this, collection, select](const GroupQuery& groups,
                                                 const RequestOptions& stage,
                                                 Callback<GroupsResult> finish) {
@@ -210,7 +203,7 @@ class GatewayImpl final : public Gateway {
       ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
     };
     RunStages<GroupsResult>(collection, std::move(query), std::move(options),
-                            std::mem_fn(&StrictModeChecker::CheckGroups), run, std::move(reply));
+                            std::mem_fn(&StrictModeChecker::CheckGroups), run, std::move(done));
   }
 
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
@@ -230,113 +223,103 @@ class GatewayImpl final : public Gateway {
 
   void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                         Callback<cluster::CollectionInfo> done) override {
-    auto reply = WithMetrics(Operation::kCreateCollection, std::move(done));
     deadline = WriteDeadline(deadline);
     const auto owned = std::make_shared<cluster::CollectionSettings>(std::move(settings));
     ProbeModels(&core_, /*before=*/nullptr, &owned->config, deadline,
-                [this, owned, deadline, reply = std::move(reply)](Status status) mutable {
-                  if (!status.ok()) return reply(std::move(status));
-                  CheckAndCreateCollection(std::move(*owned), deadline, std::move(reply));
+                [this, owned, deadline, done = std::move(done)](Status status) mutable {
+                  if (!status.ok()) return done(std::move(status));
+                  CheckAndCreateCollection(std::move(*owned), deadline, std::move(done));
                 });
   }
 
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override {
-    auto reply = WithMetrics(Operation::kDropCollection, std::move(done));
     Status status = ValidateCollectionName(name);
-    if (!status.ok()) return reply(std::move(status));
+    if (!status.ok()) return done(std::move(status));
     deadline = WriteDeadline(deadline);
     core_.placement().DropCollection(
         std::move(name), deadline,
-        [this, deadline, reply = std::move(reply)](StatusOr<bool> existed) mutable {
-          if (!existed.ok()) return reply(std::move(existed));
-          RefreshMapAndReply(deadline, *existed, std::move(reply));
+        [this, deadline, done = std::move(done)](StatusOr<bool> existed) mutable {
+          if (!existed.ok()) return done(std::move(existed));
+          RefreshMapAndReply(deadline, *existed, std::move(done));
         });
   }
 
   void ListCollections(Deadline deadline,
                        Callback<std::vector<cluster::CollectionInfo>> done) override {
-    auto list = [reply = WithMetrics(Operation::kListCollections, std::move(done))](
-                    StatusOr<cluster::ClusterMapPtr> map) mutable {
-      if (!map.ok()) return reply(map.status());
+    auto list = [done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return done(map.status());
       std::vector<cluster::CollectionInfo> infos;
       for (const auto& [name, info] : (*map)->collections) {
         if (!IsStagingName(name)) infos.push_back(info);
       }
       std::sort(infos.begin(), infos.end(),
                 [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
-      reply(std::move(infos));
+      done(std::move(infos));
     };
     ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
   }
 
   void GetCollection(std::string name, Deadline deadline,
                      Callback<CollectionInfoWithStats> done) override {
-    auto reply = WithMetrics(Operation::kGetCollection, std::move(done));
     Status status = ValidateCollectionName(name);
-    if (!status.ok()) return reply(std::move(status));
+    if (!status.ok()) return done(std::move(status));
     RequestOptions options{.deadline = ReadDeadline(deadline),
                            .origin = RequestOptions::Origin::kInternalRead};
     EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
-    ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
+    ConfirmMetadataAndGetStats(name, std::move(options), std::move(done));
   }
 
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override {
-    Callback<cluster::ClusterStatus> with_cluster_id =
-        [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
-          const std::string& id = core_.options().cluster_id;
-          if (status.ok() && !id.empty()) status->set_cluster_id(id);
-          done(std::move(status));
-        };
-    auto reply = WithMetrics(Operation::kClusterStatus, std::move(with_cluster_id));
+    done = [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
+      const std::string& id = core_.options().cluster_id;
+      if (status.ok() && !id.empty()) status->set_cluster_id(id);
+      done(std::move(status));
+    };
     const auto& local_status = core_.options().local_status;
     deadline = ReadDeadline(deadline);
     if (local_status) {
       cluster::ClusterStatus local = local_status();
-      if (!local.placement_error().empty()) return reply(std::move(local));
+      if (!local.placement_error().empty()) return done(std::move(local));
       // Leave time to return the local view before the caller's deadline.
       const TimePoint now = core_.clock().Now();
       deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
     }
-    core_.placement().GetStatus(deadline, [&local_status, reply = std::move(reply)](
+    core_.placement().GetStatus(deadline, [&local_status, done = std::move(done)](
                                               StatusOr<cluster::ClusterStatus> status) mutable {
-      if (status.ok() || !local_status) return reply(std::move(status));
+      if (status.ok() || !local_status) return done(std::move(status));
       cluster::ClusterStatus local = local_status();
       if (local.placement_error().empty()) {
         local.set_placement_error(
             fmt::format("the placement driver (cluster metadata) is not responding: {}",
                         std::string(status.status().message())));
       }
-      reply(std::move(local));
+      done(std::move(local));
     });
   }
 
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override {
-    const bool is_index = std::holds_alternative<cluster::SetPayloadIndex>(change);
-    auto reply = WithMetrics(is_index ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
-                             std::move(done));
     deadline = WriteDeadline(deadline);
     if (!std::holds_alternative<cluster::ChangeSettings>(change)) {
-      return CheckAndChangeCluster(std::move(change), deadline, std::move(reply));
+      return CheckAndChangeCluster(std::move(change), deadline, std::move(done));
     }
     const auto owned = std::make_shared<cluster::ClusterChange>(std::move(change));
     auto& settings = std::get<cluster::ChangeSettings>(*owned);
     ProbeModels(&core_, &settings.from.config, &settings.to.config, deadline,
-                [this, owned, deadline, reply = std::move(reply)](Status status) mutable {
-                  if (!status.ok()) return reply(std::move(status));
-                  CheckAndChangeCluster(std::move(*owned), deadline, std::move(reply));
+                [this, owned, deadline, done = std::move(done)](Status status) mutable {
+                  if (!status.ok()) return done(std::move(status));
+                  CheckAndChangeCluster(std::move(*owned), deadline, std::move(done));
                 });
   }
 
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override {
-    auto list = [reply = WithMetrics(Operation::kListApiKeys, std::move(done))](
-                    StatusOr<cluster::ClusterMapPtr> map) mutable {
-      if (!map.ok()) return reply(map.status());
+    auto list = [done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return done(map.status());
       std::vector<ApiKey> keys;
       for (const auto& [hash, key] : (*map)->api_keys) keys.push_back(key);
       std::sort(keys.begin(), keys.end(),
                 [](const ApiKey& a, const ApiKey& b) { return a.name < b.name; });
-      reply(std::move(keys));
+      done(std::move(keys));
     };
     ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
   }
@@ -351,28 +334,21 @@ class GatewayImpl final : public Gateway {
     // Verification first commits a Raft log entry, and then every replica hashes its data as of
     // that entry. The commit has the normal write timeout. Hashing is slow and may run until `end`.
     options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-    RunOperation(&core_,
-                 VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
-                                          WithMetrics(Operation::kVerifyShard, std::move(done))));
+    RunOperation(&core_, VerifyOrCompactOperation(std::move(collection), shard, end,
+                                                  std::move(options), std::move(done)));
   }
 
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override {
     const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
     options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-    RunOperation(&core_,
-                 VerifyOrCompactOperation(std::move(collection), shard, end, std::move(options),
-                                          WithMetrics(Operation::kCompactShard, std::move(done))));
+    RunOperation(&core_, VerifyOrCompactOperation(std::move(collection), shard, end,
+                                                  std::move(options), std::move(done)));
   }
 
   NodeId node() const override { return core_.options().node; }
 
  private:
-  template <typename T>
-  InstrumentedCallback<T> WithMetrics(Operation operation, Callback<T> done) {
-    return InstrumentedCallback<T>(&core_.metrics(), operation, std::move(done));
-  }
-
   // Gives a read a budget (its limits on CPU work and memory), and wraps `done` so that the memory
   // of the read's result counts toward that budget.
   //
@@ -412,83 +388,83 @@ class GatewayImpl final : public Gateway {
   // metadata), so that later requests see the change, and then replies with `result`. Replies even
   // if the refresh fails, because the gateway also watches the map and will get the change later.
   template <typename T>
-  void RefreshMapAndReply(Deadline deadline, T result, InstrumentedCallback<T> reply) {
+  void RefreshMapAndReply(Deadline deadline, T result, Callback<T> done) {
     // The change has succeeded, so end the refresh early enough that the client does not time out.
     const TimePoint now = core_.clock().Now();
     deadline = now + std::min<Duration>((deadline - now) / 2, kRefreshAfterChangeTimeout);
-    core_.routing().Refresh(deadline, [result = std::move(result), reply = std::move(reply)](
+    core_.routing().Refresh(deadline, [result = std::move(result), done = std::move(done)](
                                           const StatusOr<cluster::ClusterMapPtr>&) mutable {
-      reply(std::move(result));
+      done(std::move(result));
     });
   }
 
   // Confirms that the cached metadata of the collection is current, then collects its statistics.
   void ConfirmMetadataAndGetStats(const std::string& name, RequestOptions options,
-                                  InstrumentedCallback<CollectionInfoWithStats> reply) {
+                                  Callback<CollectionInfoWithStats> done) {
     ConfirmOrRefreshMetadata(
         &core_, name, options,
-        [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
-          if (!confirmed.ok()) return reply(confirmed.status());
+        [this, name, options, done = std::move(done)](const StatusOr<bool>& confirmed) mutable {
+          if (!confirmed.ok()) return done(confirmed.status());
           if (options.catalog->FindUnconfirmed().has_value()) {
-            return ConfirmMetadataAndGetStats(name, std::move(options), std::move(reply));
+            return ConfirmMetadataAndGetStats(name, std::move(options), std::move(done));
           }
           // Use eventual consistency, so that a shard without a quorum still reports its
           // statistics.
           options.consistency = Consistency::kEventual;
           RunOperation(&core_,
-                       StatsOperation(name, FilterRef(), std::move(options), std::move(reply)));
+                       StatsOperation(name, FilterRef(), std::move(options), std::move(done)));
         });
   }
 
   void CheckAndCreateCollection(cluster::CollectionSettings settings, Deadline deadline,
-                                InstrumentedCallback<cluster::CollectionInfo> reply) {
+                                Callback<cluster::CollectionInfo> done) {
     Status status = ValidateCollectionConfig(settings.config);
     if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
-    if (!status.ok()) return reply(std::move(status));
+    if (!status.ok()) return done(std::move(status));
     core_.placement().CreateCollection(
         std::move(settings), deadline,
-        [this, deadline, reply = std::move(reply)](StatusOr<cluster::CollectionInfo> info) mutable {
-          if (!info.ok()) return reply(std::move(info));
-          RefreshMapAndReply(deadline, *std::move(info), std::move(reply));
+        [this, deadline, done = std::move(done)](StatusOr<cluster::CollectionInfo> info) mutable {
+          if (!info.ok()) return done(std::move(info));
+          RefreshMapAndReply(deadline, *std::move(info), std::move(done));
         });
   }
 
   void CheckAndChangeCluster(cluster::ClusterChange change, Deadline deadline,
-                             InstrumentedCallback<uint64_t> reply) {
+                             Callback<uint64_t> done) {
     auto* const index = std::get_if<cluster::SetPayloadIndex>(&change);
     Status status = NormalizeClusterChange(&change);
-    if (!status.ok()) return reply(std::move(status));
-    if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(reply));
-    SendClusterChange(std::move(change), deadline, std::move(reply));
+    if (!status.ok()) return done(std::move(status));
+    if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(done));
+    SendClusterChange(std::move(change), deadline, std::move(done));
   }
 
   // Resolves aliases and enforces strict mode here, because the placement driver does neither.
   void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
-                       InstrumentedCallback<uint64_t> reply) {
+                       Callback<uint64_t> done) {
     auto send = [this, change = std::move(change), deadline,
-                 reply = std::move(reply)](StatusOr<cluster::ClusterMapPtr> map) mutable {
-      if (!map.ok()) return reply(map.status());
+                 done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return done(map.status());
       const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
-      if (!view) return reply(CollectionNotFound(change.collection));
+      if (!view) return done(CollectionNotFound(change.collection));
       const Status allowed =
           EnforceStrictMode(*view.info, {}, [&](const StrictModeChecker& strict) {
             return change.index.has_value() ? strict.CheckNewPayloadIndex(change.field)
                                             : OkStatus();
           });
-      if (!allowed.ok()) return reply(allowed);
+      if (!allowed.ok()) return done(allowed);
       change.collection = view->config.name;
-      SendClusterChange(std::move(change), deadline, std::move(reply));
+      SendClusterChange(std::move(change), deadline, std::move(done));
     };
     ReadCurrentMap(&core_, deadline, std::move(send));
   }
 
   void SendClusterChange(cluster::ClusterChange change, Deadline deadline,
-                         InstrumentedCallback<uint64_t> reply) {
+                         Callback<uint64_t> done) {
     core_.placement().ChangeCluster(
         std::move(change), deadline,
-        [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
-          if (!version.ok()) return reply(std::move(version));
-          RefreshMapAndReply(deadline, *version, std::move(reply));
+        [this, deadline, done = std::move(done)](StatusOr<uint64_t> version) mutable {
+          if (!version.ok()) return done(std::move(version));
+          RefreshMapAndReply(deadline, *version, std::move(done));
         });
   }
 

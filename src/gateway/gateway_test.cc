@@ -473,19 +473,5 @@ TEST_F(GatewayTest, ReadsPreferTheLocalReplicaAndFailOver) {
   EXPECT_NE(reads[4].first, gateway_->node());
 }
 
-TEST_F(GatewayTest, ReportsMetrics) {
-  Create(Config(1));
-  ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
-  ASSERT_FALSE(Search({}).ok());
-  const std::string text = RenderMetrics(cluster_.metrics);
-  EXPECT_THAT(text,
-              HasSubstr(R"(vectron_gateway_requests_total{operation="write",reason="OK"} 1)"));
-  EXPECT_THAT(
-      text,
-      HasSubstr(
-          R"(vectron_gateway_requests_total{operation="search",reason="INVALID_ARGUMENT"} 1)"));
-  EXPECT_THAT(text, HasSubstr(R"(vectron_gateway_request_seconds_count{operation="write"} 1)"));
-}
-
 }  // namespace
 }  // namespace vectron::gateway

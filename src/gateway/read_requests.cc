@@ -137,7 +137,7 @@ struct PageFetch {
   RequestOptions options;  // The scroll's options.
   int attempt = 1;         // The scroll's attempt number.
   RecordsResult result;
-  InstrumentedCallback<RecordsResult> reply;
+  Callback<RecordsResult> reply;
 };
 
 // Returns true if the scroll has an order other than the default order by id.
@@ -263,7 +263,7 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
 
 SearchOperation::SearchOperation(std::string collection, std::vector<SearchQuery> queries,
                                  Select select, RequestOptions options,
-                                 InstrumentedCallback<SearchResult> reply)
+                                 Callback<SearchResult> reply)
     : BroadcastRead{{std::move(collection), std::move(options)}},
       queries_(std::move(queries)),
       select_(std::move(select)),
@@ -398,6 +398,7 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id,
   if (ids.empty()) return reply_(std::move(result));
   if (Status charge_status = ChargeResult(options.budget, &result); !charge_status.ok())
     return reply_(charge_status);
+  if (options.trace != nullptr) options.trace->EndStage("merge");
   RequestOptions second = FetchPhaseOptions(result.token, options);
   if (options.allow_partial) {
     // If a shard does not respond, leave enough time to restart the search without that shard.
@@ -525,8 +526,7 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
 }
 
 ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Select select,
-                                 RequestOptions options, InstrumentedCallback<RecordsResult> reply,
-                                 int attempt)
+                                 RequestOptions options, Callback<RecordsResult> reply, int attempt)
     : BroadcastRead{{std::move(collection), std::move(options)}},
       query_(std::move(query)),
       select_(std::move(select)),

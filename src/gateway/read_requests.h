@@ -75,9 +75,10 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
 class SearchOperation : public BroadcastRead {
  public:
   using Response = cluster::SearchResponse;
+  static std::string_view StageName() { return "search"; }
 
   SearchOperation(std::string collection, std::vector<SearchQuery> queries, Select select,
-                  RequestOptions options, InstrumentedCallback<SearchResult> reply);
+                  RequestOptions options, Callback<SearchResult> reply);
 
   Status CheckStrictMode(const StrictModeChecker& strict) const {
     return strict.CheckSearches(queries_.all());
@@ -104,7 +105,7 @@ class SearchOperation : public BroadcastRead {
   cluster::SharedQueries sent_queries_ = queries_;
   std::vector<uint32_t> ef_search_;  // One value per vector field of the collection.
   Select select_;
-  InstrumentedCallback<SearchResult> reply_;
+  Callback<SearchResult> reply_;
   int attempt_ = 1;
   bool fetch_top_hits_ = false;
 };
@@ -115,6 +116,7 @@ class GetOperation : public OperationBase {
  public:
   using Input = std::vector<PointId>;
   using Response = cluster::GetResponse;
+  std::string_view StageName() const { return source_collection_.has_value() ? "fetch" : "get"; }
   static constexpr bool kIsWrite = false;
 
   GetOperation(std::string collection, std::vector<PointId> ids, Select select,
@@ -154,9 +156,10 @@ class GetOperation : public OperationBase {
 class ScrollOperation : public BroadcastRead {
  public:
   using Response = cluster::ScrollResponse;
+  static std::string_view StageName() { return "scroll"; }
 
   ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-                  InstrumentedCallback<RecordsResult> reply, int attempt = 1);
+                  Callback<RecordsResult> reply, int attempt = 1);
 
   Status CheckStrictMode(const StrictModeChecker& strict) const {
     return strict.CheckScroll(query_);
@@ -177,7 +180,7 @@ class ScrollOperation : public BroadcastRead {
   ScrollQuery query_;
   ScrollQuery sent_query_;  // `query_` with the payload index options added to its filter.
   Select select_;
-  InstrumentedCallback<RecordsResult> reply_;
+  Callback<RecordsResult> reply_;
   int attempt_ = 1;
   bool fetch_records_ = false;
   std::optional<uint64_t> page_memory_bytes_max_;  // Per shard.
@@ -187,6 +190,7 @@ class ScrollOperation : public BroadcastRead {
 class StatsOperation : public BroadcastRead {
  public:
   using Response = cluster::CountResponse;
+  static std::string_view StageName() { return "count"; }
 
   // `filter` affects only the point count.
   StatsOperation(std::string collection, FilterRef filter, RequestOptions options,

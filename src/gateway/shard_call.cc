@@ -63,7 +63,7 @@ void ShardCall::Send() {
     return OnError(
         MakeError(Reason::kUnavailable, fmt::format("unknown node {}", target_.value())));
   }
-  if (ShouldRecordLatency()) sent_at_ = core().clock().Now();
+  sent_at_ = core().clock().Now();
   owner()->SendAttempt(this, *worker);
 }
 

@@ -101,7 +101,9 @@ class ShardCall {
   // The hashes that the call is for. After a merge, the shard has others too.
   const HashRange& range() const { return range_; }
   cluster::ShardRoute Route() const { return {shard_->id, shard_->epoch.version, lookup_}; }
-  NodeId target() const { return target_; }  // The node of the latest attempt.
+  // The node and the time of the latest attempt.
+  NodeId target() const { return target_; }
+  TimePoint sent_at() const { return sent_at_; }
   // Writes only: an attempt ended without a response, so the write may have been applied or may
   // still be applied.
   bool maybe_applied() const { return maybe_applied_; }
@@ -139,7 +141,7 @@ class ShardCall {
   uint32_t attempt_count_ = 0;
   uint32_t corruption_count_ = 0;  // Consecutive attempts that failed with corruption.
   NodeId target_;
-  TimePoint sent_at_;             // Set only if ShouldRecordLatency.
+  TimePoint sent_at_;
   std::optional<NodeId> leader_;  // The leader hint from the last error.
   RetryWindow retry_window_;
   Status error_;  // Of the latest attempt that failed.

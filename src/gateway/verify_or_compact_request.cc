@@ -134,25 +134,25 @@ void VerifyOrCompactOperation::Finish(Core& core,
   read.deadline = replica_deadline_;
   read.cancelled = options.cancelled;
   const LogIndex marker_index = part.outcome->index;
-  if (auto* verify_reply = std::get_if<InstrumentedCallback<VerifyReport>>(&reply_)) {
+  if (auto* verify_reply = std::get_if<Callback<VerifyReport>>(&reply_)) {
     return CallAllReplicas<VerifyReport>(core, part.shard().Copies(), &cluster::WorkerApi::Verify,
                                          {part.Route(), read, marker_index},
                                          std::move(*verify_reply));
   }
-  auto on_compacted = [&core, shard = shard_, replica_deadline = replica_deadline_,
-                       reply = std::get<InstrumentedCallback<CompactReport>>(std::move(reply_))](
-                          CompactReport report) mutable {
-    constexpr std::chrono::seconds kMapTimeout{10};
-    core.routing().Refresh(
-        std::min(replica_deadline, core.clock().Now() + kMapTimeout),
-        [shard, report = std::move(report),
-         reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
-          if (!map.ok())
-            return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
-          AddMissedReplicas(**map, shard, &report);
-          reply(std::move(report));
-        });
-  };
+  auto on_compacted =
+      [&core, shard = shard_, replica_deadline = replica_deadline_,
+       reply = std::get<Callback<CompactReport>>(std::move(reply_))](CompactReport report) mutable {
+        constexpr std::chrono::seconds kMapTimeout{10};
+        core.routing().Refresh(
+            std::min(replica_deadline, core.clock().Now() + kMapTimeout),
+            [shard, report = std::move(report),
+             reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
+              if (!map.ok())
+                return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
+              AddMissedReplicas(**map, shard, &report);
+              reply(std::move(report));
+            });
+      };
   CallAllReplicas<CompactReport>(core, part.shard().Copies(), &cluster::WorkerApi::Compact,
                                  {part.Route(), read, marker_index}, std::move(on_compacted));
 }

@@ -17,12 +17,12 @@ class VerifyOrCompactOperation : public OperationBase {
  public:
   using Input = ShardId;
   using Response = cluster::AppendMarkerResult;
+  static std::string_view StageName() { return "mark"; }
   // Treated as a write so that it is routed to the leader. A duplicate marker is harmless.
   static constexpr bool kIsWrite = true;
 
   // The type of the reply selects verification or compaction.
-  using AnyReply =
-      std::variant<InstrumentedCallback<VerifyReport>, InstrumentedCallback<CompactReport>>;
+  using AnyReply = std::variant<Callback<VerifyReport>, Callback<CompactReport>>;
 
   // `options.deadline` applies to appending the marker, and `replica_deadline` applies to the
   // replicas' work.

@@ -68,7 +68,7 @@ Status FailedWriteStatus(const MergedWriteResult& result, const Status& worst) {
 }  // namespace
 
 WriteOperation::WriteOperation(std::string collection, WriteOp op, RequestOptions options,
-                               InstrumentedCallback<MergedWriteResult> reply)
+                               Callback<MergedWriteResult> reply)
     : OperationBase{std::move(collection), std::move(options)},
       op_(std::move(op)),
       reply_(std::move(reply)) {}
@@ -173,8 +173,7 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
     }
     result.status = FailedWriteStatus(result, *worst);
   }
-  const Status outcome = result.status;
-  reply_.Respond(std::move(result), outcome);
+  reply_(std::move(result));
 }
 
 void WriteOperation::Fail(Core& core, Status status) {

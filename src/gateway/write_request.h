@@ -15,10 +15,11 @@ class WriteOperation : public OperationBase {
  public:
   using Input = WriteOp;
   using Response = WriteResult;
+  static std::string_view StageName() { return "write"; }
   static constexpr bool kIsWrite = true;
 
   WriteOperation(std::string collection, WriteOp op, RequestOptions options,
-                 InstrumentedCallback<MergedWriteResult> reply);
+                 Callback<MergedWriteResult> reply);
 
   Status CheckStrictMode(const StrictModeChecker& strict) const;
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
@@ -39,7 +40,7 @@ class WriteOperation : public OperationBase {
   WriteOp op_;
   std::optional<ShardStats> stored_;
   std::vector<FilterRef> original_filters_;  // FiltersOf the write, as the client sent them.
-  InstrumentedCallback<MergedWriteResult> reply_;
+  Callback<MergedWriteResult> reply_;
   WriteSession session_;
   WriteSessionManager::Ticket ticket_;  // Empty if the client supplied its own session.
 };

@@ -142,12 +142,21 @@ auto& ItemsOf(Op& op) {
 inline const PointId& IdOf(const Point& point) { return point.id; }
 inline const PointId& IdOf(const PointId& id) { return id; }
 
+// How a worker spent its time on a request. The phases that it had ran in this order.
+struct WorkerTimes {
+  uint64_t read_index_us = 0;  // Obtaining a read index, and applying the log up to it.
+  uint64_t queue_us = 0;       // Waiting for a thread or, for a write, for admission and its turn.
+  uint64_t execute_us = 0;     // Reading the shard.
+  uint64_t commit_us = 0;      // Replicating, syncing and applying the log entry.
+};
+
 struct WriteResult {
   LogIndex index;  // Index of the write's Raft log entry.
   // Number of points inserted, replaced, deleted or modified. For an id set, the number of ids
   // added or removed. For the deletion of an id set, 1 if it existed.
   uint64_t changed_count = 0;
   std::vector<uint64_t> step_counts = {};  // For an AtomicBatch, the count of each step.
+  WorkerTimes times = {};
 };
 
 // The parts of a point that a response includes in addition to its id.

@@ -309,6 +309,36 @@ std::vector<Setting> GeneralSettings() {
            [](const ServeConfig& config) {
              return fmt::format("{}", fmt::join(config.cors_origins, ","));
            }},
+      IntegerSetting("drain-seconds",
+                     "maximum number of seconds to wait for in-flight requests during shutdown",
+                     &ServeConfig::drain_seconds, 0, 3600),
+      IntegerSetting(
+          "shutdown-delay-seconds",
+          "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
+          "load balancers can remove the node",
+          &ServeConfig::shutdown_delay_seconds, 0, 3600),
+  };
+}
+
+Status ParseOtlpEndpoint(std::string_view value, ServeConfig* config) {
+  while (value.ends_with('/')) value.remove_suffix(1);
+  if (!value.starts_with("http://") && !value.starts_with("https://"))
+    return InvalidArgument("must be a URL that starts with http:// or https://");
+  if (value.ends_with("/v1/traces")) return InvalidArgument("must not include /v1/traces");
+  config->otlp_endpoint = value;
+  return OkStatus();
+}
+
+Status ParseTraceSampleRatio(std::string_view value, ServeConfig* config) {
+  double& ratio = config->trace_sample_ratio;
+  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), ratio);
+  if (error == std::errc() && end == value.data() + value.size() && ratio >= 0 && ratio <= 1)
+    return OkStatus();
+  return InvalidArgument(fmt::format("'{}' is not a number from 0 to 1", value));
+}
+
+std::vector<Setting> ObservabilitySettings() {
+  return {
       {.name = "log-level",
        .value_name = "LEVEL",
        .help = "minimum severity to log: trace, debug, info, warn, error or off",
@@ -322,14 +352,36 @@ std::vector<Setting> GeneralSettings() {
              fmt::format("'{}' is not one of trace, debug, info, warn, error, off", value));
        },
        .show = [](const ServeConfig& config) { return config.log_level; }},
-      IntegerSetting("drain-seconds",
-                     "maximum number of seconds to wait for in-flight requests during shutdown",
-                     &ServeConfig::drain_seconds, 0, 3600),
-      IntegerSetting(
-          "shutdown-delay-seconds",
-          "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
-          "load balancers can remove the node",
-          &ServeConfig::shutdown_delay_seconds, 0, 3600),
+      {.name = "log-format",
+       .value_name = "FORMAT",
+       .help = "text, or json for one JSON object per line",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         if (value != "text" && value != "json")
+           return InvalidArgument(fmt::format("'{}' is not text or json", value));
+         config->logs_json = value == "json";
+         return OkStatus();
+       },
+       .show = [](const ServeConfig& config) { return config.logs_json ? "json" : "text"; }},
+      IntegerSetting("slow-request-ms",
+                     "a request on points that takes at least this many milliseconds is logged "
+                     "with its stages",
+                     &ServeConfig::slow_request_ms, 0, 3'600'000),
+      {.name = "otlp-endpoint",
+       .value_name = "URL",
+       .help = "OpenTelemetry collector that receives traces over OTLP/HTTP, e.g. "
+               "http://localhost:4318",
+       .parse = ParseOtlpEndpoint,
+       .show = [](const ServeConfig& config) { return config.otlp_endpoint; }},
+      {.name = "trace-sample-ratio",
+       .value_name = "RATIO",
+       .help = "share of the requests without a traceparent header that are traced, from 0 to 1; "
+               "slow ones always are",
+       .parse = ParseTraceSampleRatio,
+       .show = [](const ServeConfig& config) { return fmt::to_string(config.trace_sample_ratio); }},
+      IntegerSetting("recall-cpu-percent",
+                     "percentage of one core that may be used to measure recall, by repeating a "
+                     "sample of searches exactly; 0 turns this off",
+                     &ServeConfig::recall_cpu_percent, 0, 100),
   };
 }
 
@@ -686,6 +738,7 @@ std::span<const Setting> ServeSettings() {
       for (Setting& setting : group) all.emplace_back(std::move(setting)).topic = topic;
     };
     add("General", GeneralSettings());
+    add("Observability", ObservabilitySettings());
     add("Text embedding", EmbeddingSettings());
     add("Access control", AccessSettings());
     add("TLS", TlsSettings());

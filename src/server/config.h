@@ -84,6 +84,11 @@ struct ServeConfig {
   std::map<std::string, std::string> backup_targets;  // URLs by name
   std::vector<embedding::ModelConfig> embedding_models;
   std::string log_level = "info";
+  bool logs_json = false;
+  int slow_request_ms = 500;
+  std::string otlp_endpoint;  // without a trailing slash; if empty, no traces are exported
+  double trace_sample_ratio = 0.01;
+  int recall_cpu_percent = 1;
   int drain_seconds = 10;              // how long shutdown waits for in-flight requests
   int shutdown_delay_seconds = 0;      // how long the node keeps serving, unready, after SIGTERM
   int default_replication_factor = 0;  // 0: derived from the number of workers

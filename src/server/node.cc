@@ -30,8 +30,10 @@
 #include "server/membership/placement_member.h"
 #include "server/membership/placement_recovery.h"
 #include "server/tls_reloader.h"
+#include "server/version.h"
 #include "server/web_origin.h"
 #include "storage/quarantine.h"
+#include "telemetry/request_observer.h"
 #include "worker/worker.h"
 
 namespace vectron::server {
@@ -114,9 +116,17 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.store_open_files_max = files.store_open_files_max;
   options.search_concurrency = config.search_threads;
   options.index_thread_count = config.index_threads;
+  options.recall_cpu_percent = config.recall_cpu_percent;
   memory.ClampToFraction(&options.block_cache_bytes, kCacheDivisor);
   memory.ClampToFraction(&options.write_buffer_bytes, kCacheDivisor);
   memory.ClampToFraction(&options.delayed_write_bytes_max, kQueueDivisor);
+  return options;
+}
+
+telemetry::RequestObserver::Options ObserverOptionsOf(const ServeConfig& config) {
+  telemetry::RequestObserver::Options options{std::chrono::milliseconds(config.slow_request_ms)};
+  if (!config.otlp_endpoint.empty())
+    options.traces = {config.otlp_endpoint, config.trace_sample_ratio, std::string(Version())};
   return options;
 }
 
@@ -641,10 +651,13 @@ Status Node::ListenAll() {
   if (config_.has_api_key() || !config_.audit_log.empty()) {
     VECTRON_ASSIGN_OR_RETURN(audit_log_, auth::AuditLog::Open(config_.audit_log, runtime_));
   }
+  observer_ = std::make_unique<telemetry::RequestObserver>(ObserverOptionsOf(config_), runtime_,
+                                                           metrics_.get());
   access_ = std::make_unique<auth::AccessControl>(
       auth::AccessControlOptions{.clock = runtime_,
                                  .metrics = metrics_.get(),
                                  .audit = audit_log_.get(),
+                                 .observer = observer_.get(),
                                  .api_key = config_.api_key,
                                  .read_only_api_key = config_.read_only_api_key,
                                  .jwt_audience = config_.jwt_audience});

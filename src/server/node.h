@@ -38,6 +38,9 @@ namespace vectron::net {
 class GrpcServer;
 class Service;
 }  // namespace vectron::net
+namespace vectron::telemetry {
+class RequestObserver;
+}
 namespace vectron::worker {
 class Worker;
 }
@@ -194,8 +197,9 @@ class Node {
   // one outlives the components that call it and wait for its responses.
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
-  // These two must outlive all components below, which may still run auth::Session callbacks that
+  // These three must outlive all components below, which may still run auth::Session callbacks that
   // use them.
+  std::unique_ptr<telemetry::RequestObserver> observer_;
   std::unique_ptr<auth::AuditLog> audit_log_;
   std::unique_ptr<auth::AccessControl> access_;
   std::unique_ptr<TlsReloader> client_tls_;

@@ -790,7 +790,7 @@ StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, cons
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation,
                                                   const PinnedState* pinned) const {
-  if (pinned == nullptr) searches_.Add(1);
+  if (pinned == nullptr && !limits.is_background) searches_.Add(1);
   return reader_.Search(query, select, limits, explanation, pinned);
 }
 

@@ -70,6 +70,7 @@ struct ReadLimits {
   // If not empty, the read sees only this tenant's points and id sets. The ids of a Get and the
   // cursors must be qualified anyway.
   std::string_view tenant = {};
+  bool is_background = false;  // No client has asked for it, so ShardStats does not count it.
 };
 
 // Dependencies of a shard. The objects behind the raw pointers must outlive the shard.

@@ -8,6 +8,7 @@ vectron_library(vectron_worker
     file_transfers.cc
     index_threads.cc
     membership_reconciler.cc
+    recall_monitor.cc
     replica_directories.cc
     request_handler.cc
     resharder.cc

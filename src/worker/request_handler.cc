@@ -235,6 +235,8 @@ uint64_t QueueCostOf(const WriteOp& op, std::string_view tenant) {
   return is_blind ? BytesOf(op) + CountIds(op) * kMemoryBytesPerWrittenPoint : WriteQueue::kCostMax;
 }
 
+uint64_t Microseconds(Duration duration) { return duration / std::chrono::microseconds(1); }
+
 }  // namespace
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the worker is shutting down"); }
@@ -251,6 +253,7 @@ struct RequestHandler::WriteCall {
   cluster::WriteRequest request;
   HostedShardPtr hosted;
   Responder<WriteResult> responder;
+  TimePoint arrived_at;
   std::string tenant = {};  // Empty unless the write is for exactly one.
   std::optional<WriteQueue::Turn> turn = std::nullopt;
 };
@@ -263,6 +266,8 @@ struct RequestHandler::ReadCall {
   Request request;
   HostedShardPtr hosted;
   Responder<Response> responder;
+  TimePoint arrived_at;
+  Duration read_index_wait = {};
 };
 
 struct RequestHandler::VerifyCall {
@@ -288,6 +293,7 @@ Status RequestHandler::TranslateGroupError(const Status& status, ShardId shard) 
 }
 
 void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> done) {
+  const TimePoint begin = environment_.clock->Now();
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kWrite, std::move(ticket), std::move(done));
@@ -307,7 +313,7 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   if (!delay.ok()) return finish(delay.status());
 
   auto call = std::make_shared<WriteCall>(
-      WriteCall{std::move(request), *std::move(hosted), Responder(std::move(finish))});
+      WriteCall{std::move(request), *std::move(hosted), Responder(std::move(finish)), begin});
   const TimePoint wait_end = environment_.admission->ComputeWaitEnd(
       CountPointsWithVectors(call->request.op), call->request.deadline);
   if (*delay <= Duration::zero()) return WaitForIndexing(call, wait_end);
@@ -452,26 +458,29 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   // write. Include the memory reserved for the other writes in flight, because the memory usage
   // that the followers last reported does not include those writes yet.
   if (reserved_bytes > 0) proposal.apply_memory_bytes = total_reserved_bytes_ += reserved_bytes;
-  environment_.host->Propose(call->hosted->group(), std::move(proposal), call->request.deadline,
-                             [self = shared_from_this(), call, is_batch,
-                              reserved_bytes](StatusOr<consensus::ProposalResult> applied) {
-                               call->turn.reset();
-                               if (reserved_bytes > 0) {
-                                 self->environment_.memory->Unreserve(reserved_bytes);
-                                 self->total_reserved_bytes_ -= reserved_bytes;
-                               }
-                               if (!applied.ok()) {
-                                 return call->responder(self->TranslateGroupError(
-                                     applied.status(), call->hosted->info.id));
-                               }
-                               self->environment_.index_threads->Notify();
-                               WriteResult result{applied->index};
-                               const StatusOr<uint64_t> changed = shard::DecodeWriteResult(
-                                   applied->result, is_batch ? &result.step_counts : nullptr);
-                               if (!changed.ok()) return call->responder(changed.status());
-                               result.changed_count = *changed;
-                               call->responder(std::move(result));
-                             });
+  environment_.host->Propose(
+      call->hosted->group(), std::move(proposal), call->request.deadline,
+      [self = shared_from_this(), call, is_batch, reserved_bytes,
+       proposed_at = environment_.clock->Now()](StatusOr<consensus::ProposalResult> applied) {
+        call->turn.reset();
+        if (reserved_bytes > 0) {
+          self->environment_.memory->Unreserve(reserved_bytes);
+          self->total_reserved_bytes_ -= reserved_bytes;
+        }
+        if (!applied.ok()) {
+          return call->responder(
+              self->TranslateGroupError(applied.status(), call->hosted->info.id));
+        }
+        self->environment_.index_threads->Notify();
+        WriteResult result{applied->index};
+        const StatusOr<uint64_t> changed =
+            shard::DecodeWriteResult(applied->result, is_batch ? &result.step_counts : nullptr);
+        if (!changed.ok()) return call->responder(changed.status());
+        result.changed_count = *changed;
+        result.times = {.queue_us = Microseconds(proposed_at - call->arrived_at),
+                        .commit_us = Microseconds(self->environment_.clock->Now() - proposed_at)};
+        call->responder(std::move(result));
+      });
 }
 
 template <typename Request>
@@ -520,9 +529,13 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
                  .clock = environment_.clock,
                  .deadline = read.deadline,
                  .cancelled = read.cancelled});
+  const TimePoint begin = environment_.clock->Now();
   StatusOr<Response> response = RunWithBudget(&budget, body);
   if (is_small && budget.work_used() > kSmallReadWorkMax) return std::nullopt;
-  if (response.ok()) response->work_used = budget.work_used();
+  if (response.ok()) {
+    response->work_used = budget.work_used();
+    response->times.execute_us = Microseconds(environment_.clock->Now() - begin);
+  }
   return response;
 }
 
@@ -533,8 +546,13 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
       KeyOf(*call->hosted, call->request.read.tenant,
             is_small ? Queue::kSmallReads : Queue::kLargeReads),
       [self = shared_from_this(), call, run, index, is_small] {
+        const Duration wait = self->environment_.clock->Now() - call->arrived_at;
         auto response = run(*call->hosted, call->request, index, is_small);
         if (!response.has_value()) return self->Enqueue(call, run, index, /*is_small=*/false);
+        if (response->ok()) {
+          (*response)->times.read_index_us = Microseconds(call->read_index_wait);
+          (*response)->times.queue_us = Microseconds(wait - call->read_index_wait);
+        }
         call->responder(*std::move(response));
       },
       [&read = call->request.read, clock = environment_.clock] {
@@ -607,7 +625,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   };
   using Call = ReadCall<Request, Response>;
   auto call = std::make_shared<Call>(
-      Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish))});
+      Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish)), begin});
   const auto run_at = [self = shared_from_this(), call, run, is_small](LogIndex index) {
     self->Enqueue(call, run, index, is_small);
   };
@@ -618,6 +636,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
         if (!index.ok()) {
           return call->responder(self->TranslateGroupError(index.status(), call->hosted->info.id));
         }
+        call->read_index_wait = self->environment_.clock->Now() - call->arrived_at;
         run_at(*index);
       });
 }
@@ -628,7 +647,7 @@ void RequestHandler::Search(cluster::SearchRequest request,
     const Status status = ValidateSearches(*hosted.collection, r, limits_);
     return status.ok() ? ValidateSelect(*hosted.collection, r.select) : status;
   };
-  const auto execute = [bytes_max = limits_.response_bytes_max](
+  const auto execute = [bytes_max = limits_.response_bytes_max, recall = environment_.recall](
                            const HostedShard& hosted, const cluster::SearchRequest& r,
                            LogIndex index) -> StatusOr<cluster::SearchResponse> {
     const shard::Shard& shard = *hosted.shard;
@@ -660,6 +679,7 @@ void RequestHandler::Search(cluster::SearchRequest request,
         }
         VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
         VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
+        recall->Offer(hosted.info.id, query, limits, index, hits);
         response.results.push_back(std::move(hits));
       }
       return OkStatus();

@@ -16,6 +16,7 @@
 #include "worker/cluster_time.h"
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
+#include "worker/recall_monitor.h"
 #include "worker/request_tracker.h"
 #include "worker/resharder.h"
 #include "worker/shard_lifecycle.h"
@@ -59,6 +60,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     AdmissionControl* admission = nullptr;
     IndexThreads* index_threads = nullptr;
     WorkerMetrics* metrics = nullptr;
+    RecallMonitor* recall = nullptr;
     std::shared_ptr<RequestTracker> tracker;
   };
 

@@ -19,6 +19,7 @@
 #include "worker/file_transfers.h"
 #include "worker/index_threads.h"
 #include "worker/membership_reconciler.h"
+#include "worker/recall_monitor.h"
 #include "worker/request_handler.h"
 #include "worker/request_tracker.h"
 #include "worker/resharder.h"
@@ -123,6 +124,8 @@ class WorkerImpl final : public Worker {
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
   ThreadPool foreground_;  // Builds payload indexes, at normal priority.
   WorkerMetrics metrics_;
+  RecallMonitor recall_{environment_.runtime, &table_, environment_.metrics,
+                        options_.recall_cpu_percent};
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
   FairExecutor executor_;
   IndexThreads index_threads_;
@@ -225,6 +228,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.admission = admission_.get();
   handler.index_threads = &index_threads_;
   handler.metrics = &metrics_;
+  handler.recall = &recall_;
   handler.tracker = tracker_;
   handler_ = std::make_shared<RequestHandler>(options.limits, handler);
   transfers_ = std::make_unique<FileTransfers>(
@@ -355,6 +359,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   compactor_.Stop();
   transfers_->Stop();
   resharder_.Stop();
+  recall_.Stop();
   const bool drained = tracker_->CloseAndWait(*environment_.runtime, deadline);
   if (!drained && mode == ShardLifecycle::StopMode::kMakeDurable) {
     VECTRON_LOG_WARN("worker: stopping with requests still in flight");

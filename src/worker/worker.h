@@ -67,6 +67,9 @@ struct WorkerOptions {
   // Maximum time between deleting data and scheduling a compaction of its replica.
   std::chrono::seconds compaction_delay_max{300};
 
+  // The share of one core that RecallMonitor may use, from 0 (off) to 100.
+  int recall_cpu_percent = 1;
+
   // Background verification of the shards' files. See Scrubber.
   uint64_t scrub_bytes_per_second_max = 32 << 20;
   std::chrono::milliseconds scrub_first_delay{10'000};

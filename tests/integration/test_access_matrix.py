@@ -50,6 +50,7 @@ REST_RULES = {
     "GET /collections": AUTHENTICATED,
     "GET /aliases": AUTHENTICATED,
     "GET /metrics": READ_CLUSTER,
+    "GET /slow-requests": READ_CLUSTER,
     "GET /telemetry": READ_CLUSTER,
     "GET /cluster": READ_CLUSTER,
     "GET ~/cluster": READ_CLUSTER,

@@ -77,7 +77,15 @@ def shared(manager):
 def without_observables(value):
     """Removes what SECURITY.md lists as observable: times, and the ids and log indexes of shards."""
     if isinstance(value, dict):
-        observable = ("version", "time", "phases_us", "shard")
+        observable = (
+            "version",
+            "time",
+            "request_id",
+            "shard",
+            "phases_us",
+            "start_us",
+            "duration_us",
+        )
         return {k: without_observables(item) for k, item in value.items() if k not in observable}
     return list(map(without_observables, value)) if isinstance(value, list | tuple) else value
 

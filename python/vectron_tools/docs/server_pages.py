@@ -65,6 +65,7 @@ def _scrape(binary):
         directory = pathlib.Path(name)
         flags = ["--internal-listen", "127.0.0.1:0", "--embedding-model", "m=http://localhost"]
         flags.append(f"--backup-target=default={directory}")
+        flags.append("--otlp-endpoint=http://localhost")
         env = credentials.Credentials(binary, directory / "credentials").environment()
         server = vectron_process.Server(binary, directory / "data", directory / "log", flags, env)
         with contextlib.closing(server):

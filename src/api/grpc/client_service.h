@@ -10,6 +10,7 @@
 #include "api/grpc/request_auth_info.h"
 #include "api/grpc/request_parser.h"
 #include "auth/session.h"
+#include "base/request_id.h"
 #include "gateway/decode_budget.h"
 #include "net/grpc/service.h"
 #include "net/grpc/status.h"
@@ -36,9 +37,15 @@ class ClientService : public net::Service {
   void AddClientMethod(std::string_view name,
                        std::function<void(net::UnaryCall<Request, Response>*)> method) {
     using Call = net::UnaryCall<Request, Response>;
-    const auto admit = [this](Call* call, const net::CallMetadata& metadata) -> Status {
+    const auto admit = [this, route = net::Service::name() + "/" + std::string(name)](
+                           Call* call, const net::CallMetadata& metadata) -> Status {
+      const std::string id = ChooseRequestId(metadata.offered_request_id, options_.runtime);
+      call->SetRequestId(id);
       VECTRON_ASSIGN_OR_RETURN(call->context(),
-                               options_.access->Authenticate(ToRequestAuthInfo(metadata)));
+                               options_.access->Authenticate(ToRequestAuthInfo(metadata, id)));
+      call->ObserveFinish([call, &route](const net::GrpcStatus& status) {
+        SessionOf(call)->Finish(route, net::FromGrpcStatus(status));
+      });
       return call->Identify(SessionOf(call)->client());
     };
     const auto parse = [this](Call* call, std::string_view bytes, Request* request) {

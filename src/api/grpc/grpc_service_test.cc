@@ -14,6 +14,7 @@
 #include "net/grpc/service.h"
 #include "net/grpc/status.h"
 #include "net/testing/grpcpp_client.h"
+#include "telemetry/request_observer.h"
 #include "vectron/v1/vectron.grpc.pb.h"
 
 // Tests the service over loopback with a real client, server and gateway.
@@ -36,8 +37,8 @@ class GrpcServiceTest : public ::testing::Test {
     gateway::GatewayOptions options = cluster_.OptionsFor(SystemRuntime());
     options.limits = limits;
     gateway_ = gateway::MakeGateway(std::move(options));
-    access_ = std::make_unique<auth::AccessControl>(
-        auth::AccessControlOptions{.gateway = gateway_.get(), .clock = &SystemRuntime()});
+    access_ = std::make_unique<auth::AccessControl>(auth::AccessControlOptions{
+        .gateway = gateway_.get(), .clock = &SystemRuntime(), .observer = &observer_});
     service_ = MakeGrpcService({.access = access_.get(),
                                 .runtime = &SystemRuntime(),
                                 .limits = limits,
@@ -117,6 +118,7 @@ class GrpcServiceTest : public ::testing::Test {
   Budget::Options decode_budget_;  // Read by SetUp.
   gateway::FakeCluster cluster_{3};
   std::unique_ptr<gateway::Gateway> gateway_;
+  telemetry::RequestObserver observer_{{}, &SystemRuntime(), &cluster_.metrics};
   std::unique_ptr<auth::AccessControl> access_;
   std::unique_ptr<net::Service> service_;
   std::unique_ptr<net::GrpcServer> server_;

@@ -11,6 +11,7 @@
 #include "api/grpc/request_parser.h"
 #include "auth/session.h"
 #include "base/mutex.h"
+#include "base/request_id.h"
 #include "gateway/decode_budget.h"
 #include "net/grpc/service.h"
 #include "net/grpc/status.h"
@@ -46,7 +47,9 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void OnBegin() override {
     deadline_ = DeadlineFromNow();
-    const auto session = options_.access->Authenticate(ToRequestAuthInfo(metadata()));
+    request_id_ = ChooseRequestId(metadata().offered_request_id, options_.runtime);
+    SetRequestId(request_id_);
+    const auto session = options_.access->Authenticate(ToRequestAuthInfo(metadata(), request_id_));
     if (session.ok()) client_ = (*session)->client();
     const Status auth_status = session.ok() ? Identify(client_) : session.status();
     if (!auth_status.ok()) {
@@ -147,18 +150,18 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   // also apply to streams that are already open.
   void Authenticate(std::unique_ptr<Batch> batch) {
     const StatusOr<std::shared_ptr<auth::Session>> session =
-        options_.access->Authenticate(ToRequestAuthInfo(metadata()));
+        options_.access->Authenticate(ToRequestAuthInfo(metadata(), request_id_));
     if (!session.ok()) return OnStored(std::move(batch), session.status());
     (*session)->FinishAuthentication(deadline_,
                                      [self = shared_from_this(), session = *session,
                                       batch = std::move(batch)](const Status& status) mutable {
                                        if (!status.ok())
                                          return self->OnStored(std::move(batch), status);
-                                       self->Write(session.get(), std::move(batch));
+                                       self->Write(session, std::move(batch));
                                      });
   }
 
-  void Write(auth::Session* session, std::unique_ptr<Batch> batch) {
+  void Write(const std::shared_ptr<auth::Session>& session, std::unique_ptr<Batch> batch) {
     StatusOr<UpsertPoints> op = DecodeMessage(*batch);
     if (!op.ok()) return OnStored(std::move(batch), op.status());
     gateway::RequestOptions request{.deadline = deadline_,
@@ -166,8 +169,10 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     // Copy the name before `batch` is moved into the callback.
     std::string collection = batch->request.collection();
     session->Write(std::move(collection), *std::move(op), std::move(request),
-                   [self = shared_from_this(),
+                   [self = shared_from_this(), session,
                     batch = std::move(batch)](StatusOr<gateway::MergedWriteResult> result) mutable {
+                     session->Finish("vectron.v1.Vectron/StoreVectors",
+                                     result.ok() ? result->status : result.status());
                      self->OnStored(std::move(batch), std::move(result));
                    });
   }
@@ -252,6 +257,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   const GrpcServiceOptions options_;
   Deadline deadline_ = kNoDeadline;
   ClientId client_;
+  std::string request_id_;  // Shared by all messages.
   std::atomic<bool> cancelled_{false};
 
   Mutex mutex_;

@@ -6,9 +6,15 @@
 namespace vectron::api {
 
 // Returns the parts of a gRPC call's metadata that authentication needs. The result points into
-// `metadata`.
-inline auth::RequestAuthInfo ToRequestAuthInfo(const net::CallMetadata& metadata) {
-  return {metadata.api_key, metadata.authorization, metadata.method, metadata.peer_address};
+// the arguments.
+inline auth::RequestAuthInfo ToRequestAuthInfo(const net::CallMetadata& metadata,
+                                               std::string_view request_id) {
+  return {.api_key = metadata.api_key,
+          .authorization = metadata.authorization,
+          .operation = metadata.method,
+          .peer = metadata.peer_address,
+          .request_id = request_id,
+          .traceparent = metadata.traceparent};
 }
 
 }  // namespace vectron::api

@@ -60,10 +60,16 @@ void Call::SendOk(std::string result, std::string_view extra) {
 }
 
 void Call::SendError(const Status& status, std::string_view result) {
-  Send(MakeErrorResponse(status, SecondsSinceReceived(), result));
+  FinishTrace(status);
+  Send(MakeErrorResponse(status, request().id, SecondsSinceReceived(), result));
+}
+
+void Call::FinishTrace(const Status& outcome) {
+  if (request().session != nullptr) request().session->Finish(metrics_->route(), outcome);
 }
 
 void Call::Send(HttpResponse response) {
+  FinishTrace(OkStatus());  // Unless SendError has.
   for (auto& header : headers_) response.headers.push_back(std::move(header));
   headers_.clear();
   metrics_->Observe(response.status, SecondsSinceReceived());

@@ -68,6 +68,7 @@ class Call {
 
  private:
   double SecondsSinceReceived() const;
+  void FinishTrace(const Status& outcome);
   void RunOnCodecThread(FairExecutor::Task step);
 
   const HttpExchangePtr exchange_;

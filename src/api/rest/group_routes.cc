@@ -47,7 +47,7 @@ void SendGroups(const CallPtr& call, const ParsedGroupQuery& request,
   json.End(']').End('}');
   std::string extra;
   JsonWriter extra_json(&extra);
-  WriteExplanations(response.groups_result.explanations, &extra_json);
+  WriteExplanations(*call, response.groups_result.explanations, &extra_json);
   call->SendOk(std::move(out), extra);
 }
 

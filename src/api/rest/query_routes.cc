@@ -58,7 +58,8 @@ Status WriteHits(const ParsedQuery& query, const gateway::SearchResult& result, 
 }
 
 // Returns the JSON fields that the response object has in addition to "result".
-std::string ExtraMembersJson(const gateway::SearchResult& result, bool allow_partial) {
+std::string ExtraMembersJson(const Call& call, const gateway::SearchResult& result,
+                             bool allow_partial) {
   std::string extra;
   JsonWriter json(&extra);
   if (allow_partial) {
@@ -66,7 +67,7 @@ std::string ExtraMembersJson(const gateway::SearchResult& result, bool allow_par
     for (const ShardId shard : result.missing_shards) json.Value(shard.value());
     json.End(']');
   }
-  WriteExplanations(result.explanations, &json);
+  WriteExplanations(call, result.explanations, &json);
   return extra;
 }
 
@@ -96,7 +97,7 @@ void RunQueries(const RestContext& context, const CallPtr& call,
           if (!status.ok()) return call->SendError(status);
         }
         if (is_batch) json.End(']');
-        call->SendOk(std::move(out), ExtraMembersJson(result, allow_partial));
+        call->SendOk(std::move(out), ExtraMembersJson(*call, result, allow_partial));
       }));
 }
 

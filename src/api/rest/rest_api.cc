@@ -29,7 +29,8 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessContro
     VECTRON_ASSIGN_OR_RETURN(
         std::shared_ptr<auth::Session> session,
         access->Authenticate({head.api_key, head.authorization, operation, head.peer,
-                              /*needs_gateway=*/needs == RouteNeeds::kGateway}));
+                              /*needs_gateway=*/needs == RouteNeeds::kGateway, head.request_id,
+                              head.traceparent}));
     const ClientId client = session->client();
     return HttpCaller{std::move(session), client};
   };

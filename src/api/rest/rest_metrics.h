@@ -18,6 +18,7 @@ class RouteMetrics {
   RouteMetrics(MetricsRegistry* registry, std::string route);
 
   // Counts a request of unknown duration, such as one rejected before it was read.
+  const std::string& route() const { return route_; }
   void Count(int code);
   void Observe(int code, double seconds);
 

@@ -158,7 +158,7 @@ void Router::Reject(const HttpExchangePtr& exchange, HttpResponse response) {
 void Router::Route(const HttpExchangePtr& exchange) {
   const HttpRequest& request = exchange->request();
   auto target = ParseTarget(request.target);
-  if (!target.ok()) return Reject(exchange, MakeErrorResponse(target.status(), 0));
+  if (!target.ok()) return Reject(exchange, MakeErrorResponse(target.status(), request.id));
 
   const std::string method = request.method == "HEAD" ? "GET" : request.method;
   std::vector<std::string> allowed_methods;
@@ -167,7 +167,7 @@ void Router::Route(const HttpExchangePtr& exchange) {
     const Status status = MakeError(
         Reason::kUnknownRoute, fmt::format("there is no route {} {}", request.method,
                                            request.target.substr(0, request.target.find('?'))));
-    return Reject(exchange, MakeErrorResponse(status, 0));
+    return Reject(exchange, MakeErrorResponse(status, request.id));
   }
   if (entry == nullptr) {
     if (std::count(allowed_methods.begin(), allowed_methods.end(), "GET") > 0)
@@ -181,7 +181,7 @@ void Router::Route(const HttpExchangePtr& exchange) {
       response = MakeErrorResponse(
           MakeError(Reason::kMethodNotAllowed,
                     fmt::format("this path supports {}, not {}", list, request.method)),
-          0);
+          request.id);
     }
     response.headers.emplace_back("Allow", list);
     return Reject(exchange, std::move(response));

@@ -55,6 +55,10 @@ void AddServiceRoutes(const RestContext& context, Router* router) {
     SendText(call, 200, RenderMetrics(*context.registry),
              "text/plain; version=0.0.4; charset=utf-8");
   });
+  router->AddGet("/slow-requests", RouteNeeds::kCredential, [](const CallPtr& call) {
+    VECTRON_ASSIGN_OR_SEND(call, std::string json, call->session()->SlowRequestsJson());
+    call->SendOk(std::move(json));
+  });
   router->AddGet("/models", RouteNeeds::kCredential,
                  [&context](const CallPtr& call) { SendModels(context, call); });
   router->AddGet("/openapi.json", RouteNeeds::kCredential, [](const CallPtr& call) {

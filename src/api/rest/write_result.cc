@@ -70,7 +70,8 @@ void SendWriteResult(const CallPtr& call, const gateway::MergedWriteResult& resu
   call->SendOk(std::move(out));
 }
 
-void WriteExplanations(const std::vector<gateway::SearchResult::Explanation>& explanations,
+void WriteExplanations(const Call& call,
+                       const std::vector<gateway::SearchResult::Explanation>& explanations,
                        JsonWriter* json) {
   if (explanations.empty()) return;
   json->Key("explanations").Begin('[');
@@ -85,6 +86,7 @@ void WriteExplanations(const std::vector<gateway::SearchResult::Explanation>& ex
     json->End('}').End('}');
   }
   json->End(']');
+  WriteStages(call.session()->trace().Read(), json);
 }
 
 }  // namespace vectron::api::rest

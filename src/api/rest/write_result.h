@@ -27,7 +27,8 @@ void SendWriteResult(const CallPtr& call, const gateway::MergedWriteResult& resu
 void AddSessionHeader(const CallPtr& call, const SessionToken& token);
 
 // Appends the JSON member "explanations" (each shard's query plan and timings), if there are any.
-void WriteExplanations(const std::vector<gateway::SearchResult::Explanation>& explanations,
+void WriteExplanations(const Call& call,
+                       const std::vector<gateway::SearchResult::Explanation>& explanations,
                        JsonWriter* json);
 
 }  // namespace vectron::api::rest

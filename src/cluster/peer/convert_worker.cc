@@ -245,11 +245,23 @@ Status UnpackRead(const Message& message, Request* out) {
   return OkStatus();
 }
 
+void PackTimes(const WorkerTimes& times, peer::WorkerTimes* out) {
+  out->set_read_index_us(times.read_index_us);
+  out->set_queue_us(times.queue_us);
+  out->set_execute_us(times.execute_us);
+  out->set_commit_us(times.commit_us);
+}
+
+WorkerTimes UnpackTimes(const peer::WorkerTimes& message) {
+  return {message.read_index_us(), message.queue_us(), message.execute_us(), message.commit_us()};
+}
+
 template <typename Response>
 void PackReadHeader(const Response& response, peer::ReadHeader* out) {
   out->set_read_index(response.read_index.value());
   out->set_seen_index(response.seen_index.value());
   out->set_work_used(response.work_used);
+  PackTimes(response.times, out->mutable_times());
 }
 
 template <typename Response>
@@ -257,6 +269,7 @@ void UnpackReadHeader(const peer::ReadHeader& message, Response* out) {
   out->read_index = LogIndex(message.read_index());
   out->seen_index = LogIndex(message.seen_index());
   out->work_used = message.work_used();
+  out->times = UnpackTimes(message.times());
 }
 
 // ParseBounded (convert.h) limits the memory of the parsed protobuf message, but not of the structs
@@ -382,11 +395,13 @@ void ToProto(const WriteResult& value, peer::WriteResult* out) {
   out->set_index(value.index.value());
   out->set_changed_count(value.changed_count);
   out->mutable_step_counts()->Add(value.step_counts.begin(), value.step_counts.end());
+  PackTimes(value.times, out->mutable_times());
 }
 
 Status FromProto(const peer::WriteResult& message, WriteResult* out) {
   *out = {LogIndex(message.index()), message.changed_count()};
   out->step_counts.assign(message.step_counts().begin(), message.step_counts().end());
+  out->times = UnpackTimes(message.times());
   return OkStatus();
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/request_id.h"
 #include "net/grpc/status.h"
 
 namespace vectron::net {
@@ -191,6 +192,10 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
     headers_.api_key = value;
   } else if (name == "authorization") {
     headers_.authorization = value;
+  } else if (name == kRequestIdHeader) {
+    headers_.offered_request_id = value;
+  } else if (name == "traceparent") {
+    headers_.traceparent = value;
   } else if (name == "content-type") {
     headers_.content_type = value;
   } else if (name == "grpc-timeout") {
@@ -229,7 +234,8 @@ void Http2Session::OnRequestHeaders(int32_t id) {
   }
   Http2Stream* const stream =
       accept_(id, {std::move(headers_.path), timeout, std::move(headers_.cluster_id),
-                   std::move(headers_.api_key), std::move(headers_.authorization)});
+                   std::move(headers_.api_key), std::move(headers_.authorization),
+                   std::move(headers_.offered_request_id), std::move(headers_.traceparent)});
   if (stream == nullptr) return RefuseStream(id);
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
   if (headers_.has_supported_compression) stream->assembler_.AllowCompression();
@@ -421,7 +427,7 @@ void Http2Session::SubmitStatus(int32_t id, const GrpcStatus& status, bool is_tr
   if (status.details.size() <= kStatusDetailsBytesMax) {
     details = EncodeBinaryHeader(status.details);
   }
-  absl::InlinedVector<nghttp2_nv, 6> headers;
+  absl::InlinedVector<nghttp2_nv, 7> headers;
   if (!is_trailer) {
     headers.push_back(Header(":status", "200"));
     headers.push_back(Header("content-type", "application/grpc"));
@@ -433,6 +439,8 @@ void Http2Session::SubmitStatus(int32_t id, const GrpcStatus& status, bool is_tr
   headers.push_back(Header("grpc-status", code));
   if (!message.empty()) headers.push_back(Header("grpc-message", message));
   if (!details.empty()) headers.push_back(Header("grpc-status-details-bin", details));
+  if (const Http2Stream* stream = Find(id); stream != nullptr && !stream->request_id_.empty())
+    headers.push_back(Header(kRequestIdHeader, stream->request_id_));
   if (is_trailer) {
     nghttp2_submit_trailer(http_.get(), id, headers.data(), headers.size());
   } else {
@@ -502,7 +510,6 @@ void Http2Session::Detach(Http2Stream* stream) {
 void Http2Session::Abort(Http2Stream* stream, const GrpcStatus& status) {
   if (!stream->is_open_) return;
   const int32_t id = stream->id_;
-  nghttp2_session_set_stream_user_data(http_.get(), id, nullptr);
   if (!stream->response_started_ && !stream->is_finishing_) {
     SubmitStatus(id, status, /*is_trailer=*/false);
   } else if (stream->response_started_ && stream->message_.unsent_bytes() == 0) {
@@ -511,6 +518,7 @@ void Http2Session::Abort(Http2Stream* stream, const GrpcStatus& status) {
   } else {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
   }
+  nghttp2_session_set_stream_user_data(http_.get(), id, nullptr);
   Detach(stream);
 }
 

@@ -29,9 +29,12 @@ struct CallMetadata {
   // The client's timeout, or nullopt if it has none.
   std::optional<Duration> timeout;
   std::string cluster_id = {};  // Set if the caller is a cluster node.
-  // The values of the `api-key` and `authorization` metadata. Empty if absent.
+  // The values of the `api-key`, `authorization`, `x-request-id` and `traceparent` metadata. Empty
+  // if absent.
   std::string api_key = {};
   std::string authorization = {};
+  std::string offered_request_id = {};
+  std::string traceparent = {};
   std::string_view peer_address = {};  // IP:PORT or [V6]:PORT. Valid for as long as the call.
 };
 
@@ -49,6 +52,9 @@ class Http2Stream {
 
   // Changes whose share of the request buffers the stream uses. Call after it has been accepted.
   void SetClient(ClientId client) { buffered_->SetClient(client); }
+
+  // Makes the trailers carry `id`.
+  void SetRequestId(std::string id) { request_id_ = std::move(id); }
 
   // Whether the message that the last Read delivered is compressed. Stable until the next Read.
   bool is_read_message_compressed() const { return is_read_message_compressed_; }
@@ -90,6 +96,7 @@ class Http2Stream {
   bool end_stream_sent_ = false;  // END_STREAM has been sent.
   OutgoingMessage message_;
   GrpcStatus status_;
+  std::string request_id_;
 
   const TimePoint opened_at_;
   Deadline deadline_ = kNoDeadline;
@@ -193,6 +200,8 @@ class Http2Session {
     std::string cluster_id;
     std::string api_key;
     std::string authorization;
+    std::string offered_request_id;
+    std::string traceparent;
     std::optional<std::string> timeout;
     bool has_supported_compression = false;  // The grpc-encoding header is gzip or deflate.
     size_t bytes = 0;

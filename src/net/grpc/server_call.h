@@ -117,6 +117,8 @@ class ServerCall {
   // Accounts the call to `client` instead of its IP address. Call it from OnStart, once the client
   // is authenticated. Errors: TOO_MANY_CONNECTIONS, OVERLOADED.
   Status Identify(ClientId client);
+  // Makes the trailers carry the id (base/request_id.h). Call it from OnStart.
+  void SetRequestId(std::string id) { stream_.SetRequestId(std::move(id)); }
 
   void Read(std::string* message);
   void Write(std::string message);

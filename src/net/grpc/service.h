@@ -70,8 +70,13 @@ class UnaryCall final : public CallHandler {
   bool may_run_inline() const { return may_run_inline_; }
   // Call this before the method continues on another thread.
   void ForbidRunningInline() { may_run_inline_ = false; }
-  // See ServerCall::Identify. Only for the Admit function.
+  // See ServerCall. Only for the Admit function.
   Status Identify(ClientId client) { return call_->Identify(client); }
+  void SetRequestId(std::string id) { call_->SetRequestId(std::move(id)); }
+  // Finish calls `observer` just before it sends the response.
+  void ObserveFinish(std::function<void(const GrpcStatus&)> observer) {
+    finish_observer_ = std::move(observer);
+  }
   // Holds the service's own state for this call.
   std::shared_ptr<void>& context() { return context_; }
   Deadline DeadlineFromNow() const { return call_->DeadlineFromNow(); }
@@ -84,11 +89,10 @@ class UnaryCall final : public CallHandler {
 
   // Sends the response if `status` is OK, and the error otherwise. Call exactly once.
   void Finish(const GrpcStatus& status) {
-    if (!status.ok()) return call_->Finish(status);
     std::string bytes;
-    const GrpcStatus encoded = Encode(*response(), &bytes);
-    if (!encoded.ok()) return call_->Finish(encoded);
-    call_->WriteAndFinish(std::move(bytes));
+    const GrpcStatus outcome = status.ok() ? Encode(*response(), &bytes) : status;
+    if (finish_observer_) finish_observer_(outcome);
+    outcome.ok() ? call_->WriteAndFinish(std::move(bytes)) : call_->Finish(outcome);
   }
 
   void OnStart(ServerCall* call) override {
@@ -125,6 +129,7 @@ class UnaryCall final : public CallHandler {
   const Parse& parse_;
   const Admit& admit_;
   std::shared_ptr<void> context_;
+  std::function<void(const GrpcStatus&)> finish_observer_;
   std::shared_ptr<MemoryCharge> request_memory_;
   ServerCall* call_ = nullptr;
   bool may_run_inline_ = false;
@@ -173,8 +178,9 @@ class StreamCall : public CallHandler {
     call_->Write(std::move(bytes));
   }
   void Finish(const GrpcStatus& status) { call_->Finish(status); }
-  // See ServerCall::Identify. Only for OnBegin.
+  // See ServerCall. Only for OnBegin.
   Status Identify(ClientId client) { return call_->Identify(client); }
+  void SetRequestId(std::string id) { call_->SetRequestId(std::move(id)); }
   const CallMetadata& metadata() const { return call_->metadata(); }
   Deadline DeadlineFromNow() const { return call_->DeadlineFromNow(); }
   // Whether the message arrived compressed. Valid in Parse.

@@ -11,6 +11,7 @@
 #include "api/rest/http/compression.h"
 #include "api/rest/http/response.h"
 #include "base/logging.h"
+#include "base/request_id.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -56,7 +57,7 @@ class ConnectionExchange final : public HttpExchange {
       });
     }
     if (responded_.exchange(true)) return;
-    Send(MakeErrorResponse(Internal("the request was dropped without a response"), 0));
+    Send(MakeErrorResponse(Internal("the request was dropped without a response"), request().id));
   }
 
   void Run(absl::AnyInvocable<void()> task) override { loop_->Dispatch(std::move(task)); }
@@ -237,6 +238,7 @@ void HttpConnection::BeginRequest() {
   parser_->body_limit(boost::none);  // See ApplyBodyLimit.
   is_head_request_ = false;
   origin_.clear();
+  request_id_.clear();
   SetTimer(context_->options.header_timeout);
   ParseHeader();
 }
@@ -298,6 +300,15 @@ bool HttpConnection::SkipEmptyLine() {
   return true;
 }
 
+const std::string& HttpConnection::RequestId() {
+  if (request_id_.empty()) {
+    const std::string_view offered =
+        parser_.has_value() ? ToStd(parser_->get()[kRequestIdHeader]) : "";
+    request_id_ = ChooseRequestId(offered, context_->runtime);
+  }
+  return request_id_;
+}
+
 bool HttpConnection::ValidateHeader() {
   const auto& header = parser_->get();
   const size_t host_count = header.count(http::field::host);
@@ -343,7 +354,9 @@ Status HttpConnection::Authenticate() {
                                .authorization = ToStd(header[http::field::authorization]),
                                .peer = peer_address_,
                                .host = ToStd(header[http::field::host]),
-                               .has_body = !parser_->is_done()};
+                               .has_body = !parser_->is_done(),
+                               .request_id = RequestId(),
+                               .traceparent = ToStd(header["traceparent"])};
     VECTRON_ASSIGN_OR_RETURN(caller, context_->options.authenticate(head));
   }
   if (caller.client.has_value()) VECTRON_RETURN_IF_ERROR(stream_->Identify(*caller.client));
@@ -427,6 +440,7 @@ void HttpConnection::HandleRequest() {
       .received_at = received_at_,
       .session = std::move(session_),
       .accepts_gzip = AcceptsGzip(ToStd(message[http::field::accept_encoding])),
+      .id = RequestId(),
   };
   if (!request.body.empty() && IsCompressed(message[http::field::content_encoding])) {
     request.decompressed_bytes_max = context_->options.body_bytes_max;
@@ -452,8 +466,8 @@ void HttpConnection::RunHandler(HttpRequest request) {
   try {
     context_->handler(exchange);
   } catch (const std::exception& error) {
-    VECTRON_LOG_ERROR("HTTP request handler failed: {}", error.what());
-    exchange->Respond(MakeErrorResponse(Internal(error.what()), 0));
+    VECTRON_LOG_ERROR("the handler of request {} failed: {}", request_id_, error.what());
+    exchange->Respond(MakeErrorResponse(Internal(error.what()), request_id_));
   }
   exchange.reset();
   // Keep reading to notice a disconnect, unless the client has already sent its next request.
@@ -469,7 +483,7 @@ void HttpConnection::SendResponse(uint64_t request, HttpResponse response) {
 void HttpConnection::RejectRequest(const Status& cause) {
   keep_alive_ = false;
   request_complete_ = false;
-  HttpResponse response = MakeErrorResponse(cause, 0);
+  HttpResponse response = MakeErrorResponse(cause, RequestId());
   context_->options.on_server_generated_response(response.status);
   Write(std::move(response));
 }
@@ -489,7 +503,7 @@ void HttpConnection::Write(HttpResponse response) {
         MakeError(Reason::kOverloaded,
                   fmt::format("responses not yet read exceed this client's share of {} bytes",
                               context_->options.total_response_bytes_max)),
-        0);
+        RequestId());
     context_->options.on_server_generated_response(response.status);
   }
   if (!context_->allows_keep_alive.load() || !request_complete_) keep_alive_ = false;
@@ -501,6 +515,7 @@ void HttpConnection::Write(HttpResponse response) {
     out_head_ += fmt::format("Content-Length: {}\r\nContent-Type: {}\r\n",
                              response.body.size() + response.streamed_bytes, response.content_type);
   }
+  out_head_ += fmt::format("X-Request-Id: {}\r\n", RequestId());
   out_head_ += context_->options.cors.HeaderLines(origin_);
   for (const auto& [name, value] : response.headers) {
     out_head_ += fmt::format("{}: {}\r\n", name, value);

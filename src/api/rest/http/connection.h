@@ -110,6 +110,8 @@ class HttpConnection final : public net::Connection {
   // Removes one empty line from the start of the buffer, at most once between two requests. Old
   // clients send one after a body (RFC 9112, section 2.2). Returns false if nothing was removed.
   bool SkipEmptyLine();
+  // Returns the id of the current request, which is the client's if its header has been read.
+  const std::string& RequestId();
   // Validates the header. If it is invalid, rejects the request and returns false.
   bool ValidateHeader();
   // Accounts the connection and the request to their client. Fails if the request must be rejected.
@@ -167,7 +169,8 @@ class HttpConnection final : public net::Connection {
   bool is_head_request_ = false;
   bool streams_body_ = false;
   std::optional<std::promise<std::string>> incoming_chunk_;  // Set while ReadBodyChunk is waiting.
-  std::string origin_;  // Origin header of the current request.
+  std::string origin_;      // Origin header of the current request.
+  std::string request_id_;  // Empty until it is needed. See RequestId.
   std::string peer_address_;
   std::shared_ptr<auth::Session> session_;  // Set while the request body is being read.
   TimePoint received_at_;

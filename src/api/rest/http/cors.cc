@@ -10,7 +10,7 @@ namespace {
 
 // The response headers that scripts on other origins may read.
 constexpr std::string_view kExposeHeadersLine =
-    "Access-Control-Expose-Headers: Vectron-Session, Retry-After, Allow\r\n";
+    "Access-Control-Expose-Headers: Vectron-Session, Retry-After, Allow, X-Request-Id\r\n";
 // Number of seconds for which a browser may cache a preflight result.
 constexpr std::string_view kMaxAge = "7200";
 

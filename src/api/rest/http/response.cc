@@ -1,7 +1,5 @@
 #include "api/rest/http/response.h"
 
-#include <simdjson.h>
-
 #include <algorithm>
 #include <charconv>
 #include <cstdint>
@@ -9,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/json_log.h"
 #include "base/json_object.h"
 #include "model/payload/filter.h"
 
@@ -34,16 +33,6 @@ int ResponseCodeOf(const Status& status, const ErrorDetails& details) {
     if (key == kInvalidFieldDetail) return 422;
   }
   return IsIdSetNotFound(status) ? 404 : HttpCodeOf(status);
-}
-
-// Makes `text` valid UTF-8 for JSON. Messages may quote request headers, which can contain any
-// byte.
-std::string ToUtf8(std::string_view text) {
-  std::string valid(text);
-  if (simdjson::validate_utf8(text.data(), text.size())) return valid;
-  std::replace_if(
-      valid.begin(), valid.end(), [](char c) { return (c & 0x80) != 0; }, '?');
-  return valid;
 }
 
 // Qdrant clients recognize some errors by their exact text. If an error's details contain
@@ -80,7 +69,7 @@ std::string MessageOf(const Status& status, ErrorDetails* details) {
 
 void AppendErrorStatus(const Status& status, ErrorDetails details, std::string* out) {
   out->append("{\"error\":");
-  AppendJsonString(ToUtf8(MessageOf(status, &details)), out);
+  AppendJsonString(ToValidUtf8(MessageOf(status, &details)), out);
   if (const Reason reason = ReasonOf(status); reason != Reason::kNone) {
     out->append(",\"reason\":");
     AppendJsonString(ReasonName(reason), out);
@@ -91,7 +80,7 @@ void AppendErrorStatus(const Status& status, ErrorDetails details, std::string* 
       if (out->back() != '{') out->push_back(',');
       AppendJsonString(key, out);
       out->push_back(':');
-      AppendJsonString(ToUtf8(value), out);
+      AppendJsonString(ToValidUtf8(value), out);
     }
     out->push_back('}');
   }
@@ -116,7 +105,8 @@ HttpResponse MakeOkResponse(std::string result, double seconds, std::string_view
   return response;
 }
 
-HttpResponse MakeErrorResponse(const Status& status, double seconds, std::string_view result) {
+HttpResponse MakeErrorResponse(const Status& status, std::string_view request_id, double seconds,
+                               std::string_view result) {
   const ErrorDetails details = DetailsOf(status);
   HttpResponse response;
   response.status = ResponseCodeOf(status, details);
@@ -126,6 +116,8 @@ HttpResponse MakeErrorResponse(const Status& status, double seconds, std::string
   AppendErrorStatus(status, details, &response.body);
   response.body.append(",\"time\":");
   AppendJsonNumber(seconds, &response.body);
+  response.body.append(",\"request_id\":");
+  AppendJsonString(request_id, &response.body);
   response.body.push_back('}');
   if (response.status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
   if (auto seconds_to_wait = RetryAfterSeconds(response.status, details)) {

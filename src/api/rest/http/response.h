@@ -17,11 +17,12 @@ HttpResponse MakeOkResponse(std::string result, double seconds, std::string_view
 inline constexpr std::string_view kInvalidFieldDetail = "field";
 
 // Returns an error response with the body
-// {"result":RESULT,"status":{"error":MESSAGE,"reason":REASON,"details":{...}},"time":SECONDS}.
+// {"result":RESULT,"status":{"error":MESSAGE,"reason":REASON,"details":{...}},"time":SECONDS,
+// "request_id":ID}.
 // The HTTP code is 422 if `status` has kInvalidFieldDetail, 404 if a stored set of point ids was
 // not found, and HttpCodeOf(status) otherwise. Adds Retry-After to every 429, and to a 503 that has
 // the detail "retry_after_ms".
-HttpResponse MakeErrorResponse(const Status& status, double seconds,
-                               std::string_view result = "null");
+HttpResponse MakeErrorResponse(const Status& status, std::string_view request_id,
+                               double seconds = 0, std::string_view result = "null");
 
 }  // namespace vectron::api::rest

@@ -30,6 +30,8 @@ struct HttpRequestHead {
   std::string_view peer;           // The client's address.
   std::string_view host;           // The Host header.
   bool has_body = false;
+  std::string_view request_id = {};   // See ChooseRequestId.
+  std::string_view traceparent = {};  // The traceparent header.
 };
 
 // The sender of a request.
@@ -55,6 +57,7 @@ struct HttpRequest {
   // Whether the connection's thread has other requests to serve. A handler should then hand its
   // work to an executor, which takes turns among tenants rather than among connections.
   bool must_offload = false;
+  std::string id = {};  // See ChooseRequestId.
 };
 
 struct HttpResponse {

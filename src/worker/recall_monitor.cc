@@ -1,0 +1,157 @@
+#include "worker/recall_monitor.h"
+
+#include <absl/container/flat_hash_set.h>
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "base/budget.h"
+
+namespace vectron::worker {
+namespace {
+
+// An exact search delays the reclamation of memory, and the closing of its shard.
+constexpr std::chrono::seconds kExactSearchTimeMax{10};
+
+bool IsApproximateFirstPage(const SearchQuery& query) {
+  constexpr uint32_t kHitCountMax = 1'000;
+  return !query.params.exact() && !query.vector.empty() && query.indices.empty() &&
+         !query.examples.has_value() && !query.after.has_value() && query.offset == 0 &&
+         query.k <= kHitCountMax;
+}
+
+// Returns, for each rank in one of `shard_count` shards, the probability that the point of that
+// rank is among the best `k` of all shards. Points are spread by hash, so the number of those that
+// a shard holds is binomial.
+std::vector<double> WeightsOfRanks(uint32_t k, uint32_t shard_count) {
+  std::vector<double> weights(k, 1);
+  if (shard_count == 1) return weights;
+  const double p = 1.0 / shard_count;
+  double exactly = std::pow(1 - p, k);  // The probability that the shard holds `rank` of them.
+  double more = 1;
+  for (uint32_t rank = 0; rank < k; ++rank) {
+    more -= exactly;
+    weights[rank] = std::max(more, 0.0);
+    exactly *= (k - rank) / (rank + 1.0) * p / (1 - p);
+  }
+  return weights;
+}
+
+// Returns those of `ids` that exist and have not been written since `index`.
+StatusOr<absl::flat_hash_set<PointId>> UnchangedSince(const shard::Shard& shard,
+                                                      const std::vector<PointId>& ids,
+                                                      LogIndex index) {
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Record> records, shard.Get(ids, {}, {}));
+  absl::flat_hash_set<PointId> unchanged;
+  for (Record& record : records) {
+    if (record.version <= index.value()) unchanged.insert(std::move(record.id));
+  }
+  return unchanged;
+}
+
+prometheus::Family<prometheus::Counter>& AddRecallCounter(MetricsRegistry* registry,
+                                                          const char* name, const char* help) {
+  return prometheus::BuildCounter().Name(name).Help(help).Register(*registry);
+}
+
+}  // namespace
+
+RecallMonitor::RecallMonitor(Runtime* runtime, const ShardTable* table, MetricsRegistry* registry,
+                             int cpu_percent)
+    : clock_(*runtime),
+      table_(*table),
+      cpu_percent_(cpu_percent),
+      samples_(AddRecallCounter(registry, "vectron_recall_samples_total",
+                                "Searches that were repeated exactly, by collection.")),
+      expected_(AddRecallCounter(registry, "vectron_recall_expected_hits_total",
+                                 "Exact nearest neighbors of the sampled searches.")),
+      found_(AddRecallCounter(registry, "vectron_recall_found_hits_total",
+                              "Exact nearest neighbors that the sampled searches had found.")) {
+  Report(CollectionMetrics<Series>::kOthers, {});  // So that the metrics exist from the start.
+  if (cpu_percent == 0) return;
+  task_.emplace(runtime,
+                PeriodicTask::Options{.name = "recall",
+                                      .period = std::chrono::seconds(1),
+                                      .priority = ThreadPriority::kBackground},
+                [this] { Run(); });
+}
+
+void RecallMonitor::Stop() {
+  is_stopping_ = true;
+  task_.reset();
+}
+
+void RecallMonitor::Offer(ShardId shard, const SearchQuery& query, const shard::ReadLimits& limits,
+                          LogIndex read_index, const std::vector<ScoredRecord>& hits) {
+  if (!is_due_.load(std::memory_order_relaxed) || !IsApproximateFirstPage(query)) return;
+  if (!is_due_.exchange(false)) return;
+  Sample sample{shard, query, std::string(limits.tenant), limits.shard_count, read_index};
+  for (const ScoredRecord& hit : hits) sample.hits.push_back(hit.record.id);
+  MutexLock lock(mutex_);
+  sample_ = std::move(sample);
+}
+
+void RecallMonitor::Run() {
+  std::optional<Sample> sample;
+  {
+    MutexLock lock(mutex_);
+    sample.swap(sample_);
+  }
+  if (const HostedShardPtr hosted = sample.has_value() ? table_.Find(sample->shard) : nullptr) {
+    const TimePoint begin = clock_.Now();
+    Budget budget(
+        {.clock = &clock_, .deadline = begin + kExactSearchTimeMax, .cancelled = &is_stopping_});
+    const StatusOr<Score> score =
+        RunWithBudget(&budget, [&] { return Evaluate(*hosted->shard, *std::move(sample)); });
+    if (score.ok() && score->expected > 0) Report(hosted->collection->name, *score);
+    // The elapsed time is an upper bound of the CPU time, so a busy node takes fewer samples.
+    pause_end_ = begin + (clock_.Now() - begin) * 100 / cpu_percent_;
+  }
+  is_due_ = clock_.Now() >= pause_end_;
+}
+
+StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard, Sample sample) {
+  const uint32_t k = sample.query.k++;  // One more hit shows whether there is a tie at the end.
+  sample.query.params.set_exact(true);
+  sample.query.params.clear_skip_rescoring();
+  VECTRON_ASSIGN_OR_RETURN(
+      std::vector<ScoredRecord> exact,
+      shard.Search(sample.query, {}, {.tenant = sample.tenant, .is_background = true}));
+
+  // Leave out the points that have been written since the search, on both sides.
+  std::vector<PointId> exact_ids;
+  for (const ScoredRecord& hit : exact) exact_ids.push_back(hit.record.id);
+  VECTRON_ASSIGN_OR_RETURN(const auto findable,
+                           UnchangedSince(shard, exact_ids, sample.read_index));
+  VECTRON_ASSIGN_OR_RETURN(const auto found, UnchangedSince(shard, sample.hits, sample.read_index));
+  std::erase_if(exact, [&](const ScoredRecord& hit) { return !findable.contains(hit.record.id); });
+  const size_t changed_count = sample.hits.size() - found.size();
+  const size_t count = std::min(exact.size(), k - std::min<size_t>(k, changed_count));
+
+  const std::vector<double> weights = WeightsOfRanks(k, sample.shard_count);
+  Score score;
+  for (size_t rank = 0; rank < count; ++rank) {
+    const bool is_found = found.contains(exact[rank].record.id);
+    // The search may have returned another point with the same score instead.
+    if (!is_found && count < exact.size() && exact[rank].score == exact[count].score) continue;
+    score.expected += weights[rank];
+    if (is_found) score.found += weights[rank];
+  }
+  return score;
+}
+
+void RecallMonitor::Report(std::string_view collection, Score score) {
+  series_.Update(collection, clock_.Now(), [&](const std::string& label, Series* series) {
+    if (series->samples == nullptr) {
+      *series = {AddOwned(&samples_, {{"collection", label}}),
+                 AddOwned(&expected_, {{"collection", label}}),
+                 AddOwned(&found_, {{"collection", label}})};
+    }
+    if (score.expected > 0) series->samples->Increment();
+    series->expected->Increment(score.expected);
+    series->found->Increment(score.found);
+  });
+}
+
+}  // namespace vectron::worker

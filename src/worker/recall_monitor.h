@@ -1,0 +1,75 @@
+#pragma once
+
+#include <atomic>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/collection_metrics.h"
+#include "base/mutex.h"
+#include "base/periodic_task.h"
+#include "base/runtime.h"
+#include "worker/shard_table.h"
+
+namespace vectron::worker {
+
+// Measures the recall of clients' searches by repeating a sample of them exactly (ADR 84). It takes
+// at most one sample a second, and then pauses for as long as its CPU budget requires.
+//
+// Thread-safe. The exact searches run on its own thread, at background priority.
+class RecallMonitor {
+ public:
+  // `cpu_percent` is the share of one core that it may use. With 0, it takes no samples.
+  RecallMonitor(Runtime* runtime, const ShardTable* table, MetricsRegistry* registry,
+                int cpu_percent);
+  ~RecallMonitor() { Stop(); }
+
+  // Reports a search that has found `hits` at `read_index`. Cheap unless a sample is due.
+  void Offer(ShardId shard, const SearchQuery& query, const shard::ReadLimits& limits,
+             LogIndex read_index, const std::vector<ScoredRecord>& hits);
+
+  // Cancels the current exact search and waits for it. Call it from one thread only.
+  void Stop();
+
+ private:
+  struct Sample {
+    ShardId shard;
+    SearchQuery query;
+    std::string tenant;
+    uint32_t shard_count = 1;
+    LogIndex read_index;
+    std::vector<PointId> hits = {};
+  };
+  // The number of exact nearest neighbors, and how many of them the search has found. Each counts
+  // with the probability that it is among the results of the whole collection.
+  struct Score {
+    double expected = 0;
+    double found = 0;
+  };
+  struct Series {
+    OwnedMetric<prometheus::Counter> samples;
+    OwnedMetric<prometheus::Counter> expected;
+    OwnedMetric<prometheus::Counter> found;
+  };
+
+  void Run();
+  static StatusOr<Score> Evaluate(const shard::Shard& shard, Sample sample);
+  void Report(std::string_view collection, Score score);
+
+  const Clock& clock_;
+  const ShardTable& table_;
+  const int cpu_percent_;
+  prometheus::Family<prometheus::Counter>& samples_;
+  prometheus::Family<prometheus::Counter>& expected_;
+  prometheus::Family<prometheus::Counter>& found_;
+  CollectionMetrics<Series> series_;
+
+  std::atomic<bool> is_due_{false};
+  std::atomic<bool> is_stopping_{false};
+  Mutex mutex_;
+  std::optional<Sample> sample_ ABSL_GUARDED_BY(mutex_);
+  TimePoint pause_end_;  // Accessed only by the task.
+  std::optional<PeriodicTask> task_;
+};
+
+}  // namespace vectron::worker
