@@ -31,6 +31,22 @@ tests:
           - {labels: '{alertname="VectronShardWithoutLeader"}', value: 1}
           - {labels: '{alertname="VectronReplicasMissing"}', value: 1}
           - {labels: '{alertname="VectronReplicaLagging"}', value: 1}
+  - name: low recall raises an alert if there are enough samples
+    interval: 1m
+    input_series:
+      - {series: 'vectron_recall_samples_total{job="vectron",collection="low"}', values: 0+10x80}
+      - {series: 'vectron_recall_expected_hits_total{job="vectron",collection="low"}', values: 0+100x80}
+      - {series: 'vectron_recall_found_hits_total{job="vectron",collection="low"}', values: 0+80x80}
+      - {series: 'vectron_recall_samples_total{job="vectron",collection="good"}', values: 0+10x80}
+      - {series: 'vectron_recall_expected_hits_total{job="vectron",collection="good"}', values: 0+100x80}
+      - {series: 'vectron_recall_found_hits_total{job="vectron",collection="good"}', values: 0+97x80}
+      - {series: 'vectron_recall_samples_total{job="vectron",collection="rare"}', values: 0+0.1x80}
+      - {series: 'vectron_recall_expected_hits_total{job="vectron",collection="rare"}', values: 0+1x80}
+      - {series: 'vectron_recall_found_hits_total{job="vectron",collection="rare"}', values: 0+0.5x80}
+    promql_expr_test:
+      - expr: count by (collection) (ALERTS{alertname="VectronRecallLow",alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{labels: '{collection="low"}', value: 1}]
   - name: only expiring or unusable certificates raise alerts
     interval: 1m
     input_series:

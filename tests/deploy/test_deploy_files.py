@@ -50,7 +50,7 @@ def test_manifests_use_existing_flags(run, path, command):
 
 
 def test_alert_rules_pass_promtool_lint_and_tests():
-    promtool = check(ROOT / "scripts/find-promtool").splitlines()[0]
+    promtool = check(ROOT / "scripts/find-prometheus", "promtool").splitlines()[0]
     check(promtool, "check", "rules", "--lint-fatal", CHART / "alerts.yaml")
     check(promtool, "test", "rules", ROOT / "tests/deploy/alerts_test.yaml")
 

@@ -121,6 +121,12 @@ def test_extra_variables_and_volumes_reach_every_server():
         assert variable in server["env"] and mount in server["volumeMounts"]
 
 
+def test_dashboard_is_labeled_for_grafana():
+    config = render("--set=monitoring.dashboard.enabled=true")["ConfigMap"]
+    assert config["metadata"]["labels"]["grafana_dashboard"] == "1"
+    assert yaml.safe_load(config["data"]["vectron.json"])["title"] == "Vectron"
+
+
 def test_alerts_are_scoped_to_the_release():
     resources = render(
         "--set=monitoring.prometheusRule.enabled=true",

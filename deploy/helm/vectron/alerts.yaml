@@ -105,6 +105,16 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests fail with server errors."
           runbook: docs/operations/runbooks/16-requests-failing.md
+      - alert: VectronRecallLow
+        expr: |
+          sum by (namespace, job, collection) (increase(vectron_recall_found_hits_total{job="vectron"}[1h]))
+          / sum by (namespace, job, collection) (increase(vectron_recall_expected_hits_total{job="vectron"}[1h])) < 0.9
+          and sum by (namespace, job, collection) (increase(vectron_recall_samples_total{job="vectron"}[1h])) >= 30
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Searches in {{ $labels.collection }} find only {{ $value | humanizePercentage }} of the nearest points."
+          runbook: docs/operations/runbooks/18-recall-low.md
       - alert: VectronCertificateExpiring
         expr: vectron_tls_certificate_expiry_timestamp_seconds{job="vectron"} - time() < 14 * 86400
         for: 10m

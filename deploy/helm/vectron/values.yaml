@@ -119,4 +119,5 @@ backup:
 monitoring:
   serviceMonitor: {enabled: false, interval: 15s}
   prometheusRule: {enabled: false}
-  labels: {}  # added to both resources
+  dashboard: {enabled: false}  # a ConfigMap that Grafana's dashboard sidecar loads
+  labels: {}  # added to these three resources

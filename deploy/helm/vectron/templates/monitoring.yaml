@@ -34,3 +34,13 @@ metadata:
   labels: {{- toYaml $labels | nindent 4 }}
 spec: {{- .Files.Get "alerts.yaml" | replace "job=\"vectron\"" $scope | replace "26 * 3600" (printf "%d * 3600" (int .Values.backup.maxAgeHours)) | fromYaml | toYaml | nindent 2 }}
 {{- end }}
+{{- if .Values.monitoring.dashboard.enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "vectron.fullname" . }}-dashboard
+  labels: {{- merge (dict) $labels (dict "grafana_dashboard" "1") | toYaml | nindent 4 }}
+data:
+  vectron.json: {{ .Files.Get "dashboard.json" | quote }}
+{{- end }}
