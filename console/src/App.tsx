@@ -7,6 +7,8 @@ import {
   useComputedColorScheme,
   useMantineColorScheme,
 } from "@mantine/core";
+import { useTimeout } from "@mantine/hooks";
+import { useState } from "react";
 import { ErrorBoundary } from "react-error-boundary";
 import { Link, Redirect, Route, Switch, useLocation } from "wouter";
 
@@ -19,18 +21,23 @@ import { ApiKeyButton } from "./components/ApiKeyButton";
 import { ErrorAlert, Loading } from "./components/states";
 import logo from "./logo.svg";
 import { QueryPage } from "./query/QueryPage";
+import { RequestsPage } from "./requests/RequestsPage";
 
 const PAGES = {
   "/cluster": "Cluster",
   "/collections": "Collections",
   "/query": "Query",
+  "/requests": "Requests",
   "/backups": "Backups",
 };
 
 /** A server without collections starts where it can get some. */
 function StartPage() {
   const { data, isPending } = useCollectionNames();
-  if (isPending) return <Loading />;
+  // A node that is slow to list them has a problem, which the cluster page shows.
+  const [hasWaited, setHasWaited] = useState(false);
+  useTimeout(() => setHasWaited(true), 2000, { autoInvoke: true });
+  if (isPending && !hasWaited) return <Loading />;
   return <Redirect to={data?.length === 0 ? "/collections" : "/cluster"} replace />;
 }
 
@@ -97,6 +104,7 @@ export function App() {
             <Route path="/query/:name?">
               {({ name }) => <QueryPage name={name && decodeURIComponent(name)} />}
             </Route>
+            <Route path="/requests" component={RequestsPage} />
             <Route path="/backups" component={BackupsPage} />
             <StartPage />
           </Switch>

@@ -81,7 +81,7 @@ def test_list_browse_export_and_delete_tenants(page, cluster, create_collection)
     with page.expect_download() as download:
         button(page, "Export").click()
     assert '"shard_key":"tenant 24"' in download.value.path().read_text()
-    button(page, "Delete").click()
+    button(page, "Delete tenant tenant 24").click()
     button(page.get_by_role("dialog"), "Delete").click()
     expect(page.get_by_text("No tenants")).to_be_visible()
     assert cluster.nodes[1].http("GET", "/collections/shared")[1]["result"]["points_count"] == 24
@@ -354,7 +354,7 @@ def test_backups_use_the_snapshot_routes(page, shirts):
     with page.expect_download() as download:
         button(page, "Download").click()
     assert download.value.path().read_text() == "archive"
-    button(page, "Delete").click()
+    button(page, "Delete backup a.snapshot").click()
     button(page.get_by_role("dialog"), "Delete").click()
     expect(page.get_by_text("No backups yet")).to_be_visible()
 

@@ -9,12 +9,13 @@ from locators import button, first_column, panel
 from playwright.sync_api import expect
 
 from vectron_tools import local_cluster
+from vectron_tools.polling import wait_until
 
 
 @pytest.fixture(scope="module")
 def cluster(binary, tmp_path_factory):
     with contextlib.closing(FakeProvider()) as provider:
-        flags = [f"--embedding-model=fake={provider.url}"]
+        flags = [f"--embedding-model=fake={provider.url}", "--slow-request-ms=0"]
         running = local_cluster.Cluster(binary, tmp_path_factory.mktemp("console"), flags)
         try:
             yield running.up(1)
@@ -224,3 +225,23 @@ def test_drop_a_collection_and_restore_its_backup(page, call, create_collection)
     submit(page, "Restore", new_name="shop-2")
     expect(page.get_by_role("heading", name="shop-2")).to_be_visible()
     expect(page.get_by_role("group", name="Points")).to_contain_text("3")
+
+
+def test_shows_live_recall_and_the_stages_of_a_slow_request(page, call):
+    path = "/collections/%22quoted%22"
+    call("PUT", path, {"vectors": {"size": 2, "distance": "Euclid"}})
+    call("PUT", f"{path}/points", {"points": points_with({}, {})})
+    page.goto("/dashboard#/requests")
+    recall = panel(page, "Live recall on this node").get_by_role("row", name='"quoted"')
+
+    def search_until_sampled():
+        call("POST", f"{path}/points/query", {"query": [1, 0]})
+        return recall.count()
+
+    wait_until(search_until_sampled, "a sample", interval_s=0.3)
+    expect(recall).to_contain_text("1.000")
+    slow = panel(page, "Slow requests to this node").get_by_role("row", name='query "quoted"')
+    slow.first.get_by_role("button").click()
+    dialog = page.get_by_role("dialog")
+    expect(first_column(dialog)).to_have_text(["receive", "search", "merge", "respond"])
+    expect(dialog.get_by_role("row", name="search")).to_contain_text("on node 1")

@@ -5,6 +5,7 @@ export interface Envelope<T> {
   /** Processing time in seconds. */
   time: number;
   explanations?: Explanation[];
+  stages?: Stage[];
 }
 
 export interface Explanation {
@@ -13,6 +14,29 @@ export interface Explanation {
   matching_count: number;
   compared_count: number;
   phases_us: Record<string, number>;
+}
+
+export interface Stage {
+  name: string;
+  start_us: number;
+  duration_us: number;
+  shard?: number;
+  node?: number;
+  outcome?: string;
+  phases_us?: Record<string, number>;
+}
+
+export interface SlowRequest {
+  request_id: string;
+  finished_at_ms: number;
+  route: string;
+  operation: string;
+  collection?: string;
+  tenant?: string;
+  outcome: string;
+  duration_us: number;
+  stages: Stage[];
+  omitted_stage_count?: number;
 }
 
 export type PointId = number | bigint | string;

@@ -1,6 +1,6 @@
 import { Button, Checkbox, NativeSelect, Progress, Text, TextInput } from "@mantine/core";
 import { modals } from "@mantine/modals";
-import { useQuery } from "@tanstack/react-query";
+import { useIsMutating, useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
@@ -21,6 +21,7 @@ function RestoreProgress({ backup }: { backup: string }) {
     queryKey: ["backup-jobs"],
     queryFn: () => get<BackupJob[]>("/backup-jobs"),
     refetchInterval: 1000,
+    enabled: useIsMutating() > 0,
   });
   const job = data?.find(
     (each) => each.kind === "restore" && each.backup === backup && each.state === "running",
@@ -41,6 +42,16 @@ function RestoreProgress({ backup }: { backup: string }) {
   );
 }
 
+function showWarnings({ warnings }: BackupJob) {
+  if (!warnings?.length) return;
+  const children = warnings.map((text) => (
+    <Text key={text} size="sm" mb="xs">
+      {text}
+    </Text>
+  ));
+  modals.open({ title: "Done, with warnings", children });
+}
+
 function RestoreForm({ backup, collections }: Props) {
   const [, navigate] = useLocation();
   const [source, setSource] = useState(collections[0]);
@@ -56,10 +67,10 @@ function RestoreForm({ backup, collections }: Props) {
       },
     );
     navigate(collectionPath(new_name));
-    return { warnings: result.warnings };
+    return result;
   }
   return (
-    <ActionForm label="Restore" action={restore}>
+    <ActionForm label="Restore" action={restore} onSuccess={showWarnings}>
       <NativeSelect
         label="Collection"
         data={collections}

@@ -1,25 +1,12 @@
 import { Box, SimpleGrid } from "@mantine/core";
-import { useQuery } from "@tanstack/react-query";
 
-import { send } from "../api/client";
-import { pollEvery, queryClient } from "../api/queries";
 import { Line, PALETTE } from "../components/charts";
 import { Stat } from "../components/Panel";
 import { ErrorAlert } from "../components/states";
 import { formatBytes, formatNumber, formatSeconds } from "../format";
-import { latencyQuantile, parseScrape, type MetricsScrape, requestRate } from "./metrics";
-
-const INTERVAL_MS = 2000;
-const HISTORY_MS = 120_000;
+import { latencyQuantile, type MetricsScrape, requestRate, useScrapes } from "./metrics";
 
 type Series = { x: number; y: number | undefined }[];
-
-async function appendScrape() {
-  const response = await send("GET", "/metrics", undefined, AbortSignal.timeout(15_000));
-  const scrape = parseScrape(await response.text(), Date.now());
-  const history = queryClient.getQueryData<MetricsScrape[]>(["metrics"]) ?? [];
-  return [...history.filter(({ timeMs }) => timeMs > scrape.timeMs - HISTORY_MS), scrape];
-}
 
 function Trend(props: {
   label: string;
@@ -62,11 +49,7 @@ function Trend(props: {
 
 /** The load on the node that serves the console. */
 export function NodeMetrics({ nodeId }: { nodeId: number }) {
-  const { data: scrapes = [], error } = useQuery({
-    queryKey: ["metrics"],
-    queryFn: appendScrape,
-    refetchInterval: pollEvery(INTERVAL_MS),
-  });
+  const { data: scrapes = [], error } = useScrapes();
   if (error && scrapes.length === 0) return <ErrorAlert error={error} note="(/metrics)" />;
 
   const gauge = (name: string): Series =>

@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 
 import { collectionPath, get, send } from "../api/client";
 import type { Alias } from "../api/types";
-import { confirm, openForm } from "../components/ActionForm";
+import { openForm } from "../components/ActionForm";
 import { DeleteButton } from "../components/DeleteButton";
 import { Panel } from "../components/Panel";
 import { QueryResult } from "../components/states";
@@ -37,15 +37,13 @@ export function Aliases({ name }: { name: string }) {
       </>,
       { label: "Create", action: add },
     );
-  const remove = (alias_name: string) =>
-    confirm(`Delete the alias ${alias_name}?`, "Requests that use it will fail.", {
-      label: "Delete",
-      danger: true,
-      action: () => change([{ delete_alias: { alias_name } }]),
-    });
   const row = ({ alias_name }: Alias) => [
     alias_name,
-    <DeleteButton what={`alias ${alias_name}`} onClick={() => remove(alias_name)} />,
+    <DeleteButton
+      what={`alias ${alias_name}`}
+      consequence="Requests that use it will fail."
+      action={() => change([{ delete_alias: { alias_name } }])}
+    />,
   ];
   return (
     <Panel

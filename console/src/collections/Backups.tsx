@@ -4,7 +4,7 @@ import { useMutation, useQuery } from "@tanstack/react-query";
 import { collectionPath, download, get, isUnsupported, send } from "../api/client";
 import type { CollectionProps, Snapshot } from "../api/types";
 import { RestoreButton } from "../backups/Restore";
-import { confirm } from "../components/ActionForm";
+import { DeleteButton } from "../components/DeleteButton";
 import { Panel } from "../components/Panel";
 import { Empty, ErrorAlert, QueryResult } from "../components/states";
 import { formatBytes, formatTime } from "../format";
@@ -20,12 +20,6 @@ export function Backups({ name }: CollectionProps) {
   const save = useMutation({
     mutationFn: (backup: Snapshot) => download(pathOf(backup), backup.name),
   });
-  const remove = (backup: Snapshot) =>
-    confirm("Delete this backup?", `${backup.name} cannot be restored afterwards.`, {
-      label: "Delete",
-      danger: true,
-      action: () => send("DELETE", pathOf(backup)),
-    });
 
   if (isUnsupported(list.error)) {
     return (
@@ -48,9 +42,11 @@ export function Backups({ name }: CollectionProps) {
       >
         Download
       </Button>
-      <Button variant="subtle" size="compact-xs" color="red" onClick={() => remove(backup)}>
-        Delete
-      </Button>
+      <DeleteButton
+        what={`backup ${backup.name}`}
+        consequence="It cannot be restored afterwards."
+        action={() => send("DELETE", pathOf(backup))}
+      />
     </Group>,
   ];
   return (

@@ -2,7 +2,7 @@ import { Button, NativeSelect, Table, Text, TextInput } from "@mantine/core";
 
 import { collectionPath, send } from "../api/client";
 import type { CollectionProps } from "../api/types";
-import { confirm, openForm } from "../components/ActionForm";
+import { openForm } from "../components/ActionForm";
 import { DeleteButton } from "../components/DeleteButton";
 import { Panel } from "../components/Panel";
 import { formatCount } from "../format";
@@ -26,17 +26,15 @@ export function PayloadIndexes({ name, collection }: CollectionProps) {
       </>,
       { label: "Create", action: (fields) => send("PUT", path, fields) },
     );
-  const remove = (field: string) =>
-    confirm(`Delete the index of ${field}?`, "The payloads do not change.", {
-      label: "Delete",
-      danger: true,
-      action: () => send("DELETE", `${path}/${encodeURIComponent(field)}`),
-    });
   const rows = Object.entries(collection.payload_schema).map(([field, index]) => [
     field,
     index.data_type,
     formatCount(index.points),
-    <DeleteButton what={`index ${field}`} onClick={() => remove(field)} />,
+    <DeleteButton
+      what={`index ${field}`}
+      consequence="The payloads do not change."
+      action={() => send("DELETE", `${path}/${encodeURIComponent(field)}`)}
+    />,
   ]);
   return (
     <Panel

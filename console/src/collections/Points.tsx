@@ -79,24 +79,33 @@ function AllPoints({ name, filter, tenant, onFindSimilar }: ListProps) {
   );
 }
 
-function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) {
-  const { name, collection, filter, tenant, id } = props;
-  const fields = vectorFields(collection);
-  const [field, setField] = useState(fields[0].name);
+/** The results of the query that `body` returns. It is a function because a bad filter throws. */
+function Hits(props: ListProps & { queryKey: unknown[]; body: () => object; emptyTitle: string }) {
+  const { name, filter, tenant } = props;
   const query = useQuery({
-    queryKey: ["similar", name, filter, toJson([tenant, id]), field],
+    queryKey: ["hits", name, filter, toJson([tenant, ...props.queryKey])],
     queryFn: async ({ signal }) => {
-      const body = {
-        query: id,
-        shard_key: tenant,
-        ...using(field),
-        filter: parseFilter(filter),
-        limit: PAGE_SIZE,
-        with_payload: true,
-      };
+      const body = { ...props.body(), shard_key: tenant, limit: PAGE_SIZE, with_payload: true };
       return (await queryPoints(name, body, signal)).result.points;
     },
   });
+  return (
+    <QueryResult query={query}>
+      {(points) =>
+        points.length > 0 ? (
+          <PointTable collection={name} points={points} onFindSimilar={props.onFindSimilar} />
+        ) : (
+          <Empty title={props.emptyTitle} />
+        )
+      }
+    </QueryResult>
+  );
+}
+
+function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) {
+  const { collection, filter, id } = props;
+  const fields = vectorFields(collection);
+  const [field, setField] = useState(fields[0].name);
   const actions = (
     <>
       {fields.length > 1 && (
@@ -115,15 +124,12 @@ function SimilarPoints(props: ListProps & { id: PointId; onClose: () => void }) 
   );
   return (
     <Panel title={`Similar to point ${id}`} actions={actions}>
-      <QueryResult query={query}>
-        {(points) =>
-          points.length > 0 ? (
-            <PointTable collection={name} points={points} onFindSimilar={props.onFindSimilar} />
-          ) : (
-            <Empty title="No similar points" />
-          )
-        }
-      </QueryResult>
+      <Hits
+        {...props}
+        queryKey={["similar", id, field]}
+        body={() => ({ query: id, ...using(field), filter: parseFilter(filter) })}
+        emptyTitle="No similar points"
+      />
     </Panel>
   );
 }
@@ -132,18 +138,6 @@ function SearchResults(props: ListProps & { question: string; searches: TextSear
   const { name, filter, tenant, question, searches } = props;
   const [label, setLabel] = useState<string>();
   const search = searches.find((each) => each.label === label) ?? searches[0];
-  const query = useQuery({
-    queryKey: ["search", name, filter, tenant, question, search.label],
-    queryFn: async ({ signal }) => {
-      const body = {
-        ...search.query(question, parseFilter(filter)),
-        shard_key: tenant,
-        limit: PAGE_SIZE,
-        with_payload: true,
-      };
-      return (await queryPoints(name, body, signal)).result.points;
-    },
-  });
   const actions = (
     <>
       <NativeSelect
@@ -160,15 +154,12 @@ function SearchResults(props: ListProps & { question: string; searches: TextSear
   );
   return (
     <Panel title="Search results" actions={actions}>
-      <QueryResult query={query}>
-        {(points) =>
-          points.length > 0 ? (
-            <PointTable collection={name} points={points} onFindSimilar={props.onFindSimilar} />
-          ) : (
-            <Empty title={filter || tenant ? "No results that match the filter" : "No results"} />
-          )
-        }
-      </QueryResult>
+      <Hits
+        {...props}
+        queryKey={["text", question, search.label]}
+        body={() => search.query(question, parseFilter(filter))}
+        emptyTitle={filter || tenant ? "No results that match the filter" : "No results"}
+      />
     </Panel>
   );
 }

@@ -4,7 +4,7 @@ import { useState } from "react";
 
 import { collectionPath, download, get, send } from "../api/client";
 import type { CollectionProps, Tenant } from "../api/types";
-import { confirm } from "../components/ActionForm";
+import { DeleteButton } from "../components/DeleteButton";
 import { Panel } from "../components/Panel";
 import { Empty, ErrorAlert, QueryResult } from "../components/states";
 import { formatBytes, formatCount, plural, truncate } from "../format";
@@ -26,16 +26,6 @@ export function Tenants({ name }: CollectionProps) {
   const save = useMutation({
     mutationFn: (tenant: Tenant) => download(`${pathOf(tenant)}/export`, `${tenant.name}.jsonl`),
   });
-  const remove = (tenant: Tenant) =>
-    confirm(
-      `Delete tenant ${tenant.name}?`,
-      `This permanently deletes ${plural(tenant.points_count, "point")}.`,
-      {
-        label: "Delete",
-        danger: true,
-        action: () => send("DELETE", pathOf(tenant)),
-      },
-    );
   const next = query.data?.next_page_offset;
   const button = { variant: "default", size: "xs" };
   const actions = (
@@ -66,9 +56,11 @@ export function Tenants({ name }: CollectionProps) {
       <Button variant="subtle" size="compact-xs" onClick={() => save.mutate(tenant)}>
         Export
       </Button>
-      <Button variant="subtle" size="compact-xs" color="red" onClick={() => remove(tenant)}>
-        Delete
-      </Button>
+      <DeleteButton
+        what={`tenant ${tenant.name}`}
+        consequence={`This permanently deletes ${plural(tenant.points_count, "point")}.`}
+        action={() => send("DELETE", pathOf(tenant))}
+      />
     </Group>,
   ];
   return (

@@ -6,29 +6,23 @@ import type { ReactNode } from "react";
 import { queryClient } from "../api/queries";
 import { ErrorAlert } from "./states";
 
-interface Props {
+interface Props<Result = unknown> {
   /** The text of the submit button. */
   label: string;
   danger?: boolean;
-  /** May return `warnings`, which are shown after its success. */
-  action: (fields: Record<string, string>) => Promise<Response | { warnings?: string[] } | void>;
+  action: (fields: Record<string, string>) => Promise<Result>;
+  /** Runs after the dialog has closed. */
+  onSuccess?: (result: Result) => void;
   children: ReactNode;
 }
 
 /** The body of a dialog that runs `action`. It shows errors and closes on success. */
-export function ActionForm({ label, danger, action, children }: Props) {
+export function ActionForm<Result>({ label, danger, action, onSuccess, children }: Props<Result>) {
   const submit = useMutation({
     mutationFn: (form: FormData) => action(Object.fromEntries(form) as Record<string, string>),
     onSuccess: (result) => {
       modals.closeAll();
-      if (result && "warnings" in result && result.warnings?.length) {
-        const children = result.warnings.map((text) => (
-          <Text key={text} size="sm" mb="xs">
-            {text}
-          </Text>
-        ));
-        modals.open({ title: "Done, with warnings", children });
-      }
+      onSuccess?.(result);
       void queryClient.invalidateQueries();
     },
   });

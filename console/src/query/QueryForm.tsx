@@ -11,6 +11,7 @@ import { Panel } from "../components/Panel";
 import { PointTable } from "../components/PointTable";
 import { Empty, ErrorAlert, Loading } from "../components/states";
 import { formatSeconds, plural } from "../format";
+import { Stages } from "../requests/Stages";
 import { Explanations } from "./Explanations";
 import { RecallPanel } from "./RecallPanel";
 
@@ -77,6 +78,11 @@ export function QueryForm(props: CollectionProps & { examples: Record<string, st
           )}
         </Panel>
         {run.data?.explanations && <Explanations steps={run.data.explanations} />}
+        {run.data?.stages && (
+          <Panel title="Stages">
+            <Stages stages={run.data.stages} />
+          </Panel>
+        )}
       </Stack>
     </SimpleGrid>
   );
