@@ -25,7 +25,7 @@ function RecallTable({ scrapes }: { scrapes: MetricsScrape[] }) {
         formatCount(samples),
       ];
     });
-  const head = ["Collection", "Last two minutes", "Since the node started", "Samples"];
+  const head = ["Collection", "Recently", "Since the node started", "Samples"];
   return rows.length > 0 ? (
     <Table data={{ head, body: rows.sort() }} />
   ) : (
