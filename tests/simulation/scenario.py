@@ -57,7 +57,7 @@ def run(cluster, check_history):
         tasks += map(world.spawn, metadata.clients())
         # Few metadata changes complete under faults, so the first ones get a head start. On the
         # slowest disks, collections are created faster than their shards open, and none completes.
-        end = world.now + 30 * SECOND
+        end = world.now + 5 * SECOND
         world.wait_until("a head start", lambda: metadata.has_switched_alias() or world.now > end)
     else:
         tasks += [world.spawn(run_client, registers, 0) for _ in range(3)]
