@@ -29,6 +29,7 @@ import fault_cluster
 import workload
 
 from vectron_tools import expensive_requests
+from vectron_tools.polling import wait_until
 
 AVAILABILITY_TIMEOUT_S = 30
 RECOVERY_TIMEOUT_S = 120
@@ -208,7 +209,14 @@ class Faults:
         for node in self._nodes:
             request(node, "GET", "/collections/bulk/points/0")
             assert node.memory_bytes("RssAnon") < MEMORY_LIMIT_BYTES, node.name
+        full_bytes = {node: node.memory_bytes("RssAnon") for node in self._nodes}
         request(self._target, "DELETE", "/collections/bulk")
+        # Until a node returns the freed heap, which takes seconds, it may still reject a write.
+        wait_until(
+            lambda: all(n.memory_bytes("RssAnon") < 0.8 * full for n, full in full_bytes.items()),
+            "the nodes to free the memory",
+            AVAILABILITY_TIMEOUT_S,
+        )
         return self._nodes
 
     def compact_and_kill(self):
