@@ -133,7 +133,11 @@ class Faults:
         self._target.pause()  # so that it deletes no file meanwhile
         self._damage("table")
         self._target.resume()
-        self._target.client("admin", "verify", check=False)  # reads all stored points
+        # This reads all stored points, but a cache or an open file can hide the damage. It must not
+        # stay hidden until a later round, where it would be a second fault.
+        if self._target.client("admin", "verify", check=False).returncode == 0:
+            self._target.kill9()
+            self._target.spawn()
         return self._nodes
 
     def failed_log_sync(self):
@@ -377,8 +381,7 @@ def run_round(cluster, ledger, fault, rng, checker):
     load.check(checker)
     wait_healthy(cluster)
     ledger.check_present(rng.choice(cluster.nodes), ledger.acknowledged)
-    # The comparison reads all stored points, so it may be the first to notice a damaged file. That
-    # can happen rounds later, because a cached block hides the damage.
+    # The comparison reads all stored points, so it may be the first to notice a damaged file.
     cluster.check_replicas(RECOVERY_TIMEOUT_S, await_repair=True)
     wait_healthy(cluster)
     return len(load.lines)
