@@ -135,7 +135,8 @@ class Faults:
         self._target.resume()
         # This reads all stored points, but a cache or an open file can hide the damage. It must not
         # stay hidden until a later round, where it would be a second fault.
-        if self._target.client("admin", "verify", check=False).returncode == 0:
+        verified = self._target.client("admin", "verify", check=False)
+        if "CORRUPTION" not in verified.stdout + verified.stderr:
             self._target.kill9()
             self._target.spawn()
         return self._nodes
