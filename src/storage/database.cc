@@ -233,7 +233,6 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   if (opened.ok()) {
     shared.open_files_->Add(database->db_.get(), rocks.max_open_files);
     VECTRON_RETURN_IF_ERROR(database->CheckFiles());
-    database->FindRangeDeletions();
     return database;
   }
   shared.open_files_->Remove(nullptr);  // Undoes Reserve.
@@ -300,19 +299,6 @@ rocksdb::Status Database::OpenFamilies(const rocksdb::DBOptions& rocks) {
   db_.reset(db);
   SetHandles(families, handles);
   return opened;
-}
-
-// Opening a database flushes what it recovers from its write-ahead log, so tables are all there is.
-void Database::FindRangeDeletions() {
-  for (Family family = 0; family < handles_.size(); ++family) {
-    rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
-    if (handle == nullptr) continue;
-    rocksdb::TablePropertiesCollection tables;
-    may_have_range_deletions_[family] =
-        !db_->GetPropertiesOfAllTables(handle, &tables).ok() ||
-        std::any_of(tables.begin(), tables.end(),
-                    [](const auto& table) { return table.second->num_range_deletions > 0; });
-  }
 }
 
 void Database::SetHandles(std::span<const Family> families,
@@ -531,10 +517,16 @@ Status Database::CheckFiles() const {
     }
   }
   // Read the table footers and the blocks that they reference.
-  for (rocksdb::ColumnFamilyHandle* handle : Handles()) {
+  for (Family family = 0; family < handles_.size(); ++family) {
+    rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
+    if (handle == nullptr) continue;
     rocksdb::TablePropertiesCollection properties;
     const rocksdb::Status read = db_->GetPropertiesOfAllTables(handle, &properties);
     if (!read.ok()) return FromRocks(read);
+    // Opening a database flushes what it recovers from its write-ahead log, so all are in tables.
+    for (const auto& [path, table] : properties) {
+      if (table->num_range_deletions > 0) may_have_range_deletions_[family] = true;
+    }
   }
   return OkStatus();
 }

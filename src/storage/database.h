@@ -327,7 +327,6 @@ class Database {
   Status FlushFamilies() ABSL_EXCLUSIVE_LOCKS_REQUIRED(families_mutex_);
   DatabaseStats ComputeStats() const;
   Status CheckFiles() const;
-  void FindRangeDeletions();
   bool HasImmutableMemtables() const;
   Status FromRocks(const rocksdb::Status& status) const;
 
