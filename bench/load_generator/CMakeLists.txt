@@ -9,6 +9,7 @@ vectron_library(vectron_load_generator
     load.cc
     process_stats.cc
     progress.cc
+    replay.cc
     rpc_baseline.cc
     search.cc
     verify.cc

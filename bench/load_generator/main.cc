@@ -10,6 +10,7 @@
 #include "cli/exit_codes.h"
 #include "ground_truth.h"
 #include "ingest.h"
+#include "replay.h"
 #include "rpc_baseline.h"
 #include "search.h"
 #include "verify.h"
@@ -223,6 +224,25 @@ void AddRpcBaseline(CLI::App* bench, int* exit_code) {
   command->callback([flags, exit_code] { SetExitCode(RunRpcBaseline(flags->options), exit_code); });
 }
 
+void AddReplay(CLI::App* bench, int* exit_code) {
+  auto options = std::make_shared<ReplayOptions>();
+  CLI::App* command = bench->add_subcommand(
+      "replay", "Send prepared requests to any gRPC server, and record the responses");
+  command->add_option("--server", options->servers, "gRPC addresses of the servers")
+      ->type_name("HOST:PORT")
+      ->required();
+  command->add_option("--method", options->method, "/package.Service/Method")->required();
+  command->add_option("--input", options->input_path, "file of requests; see replay.h")->required();
+  command->add_option("--out", options->output_path, "file for the responses")->required();
+  command->add_option("--clients", options->client_count, "number of concurrent connections")
+      ->check(CLI::Range(1, 1024))
+      ->capture_default_str();
+  command->add_option("--count", options->call_count, "number of calls to make")
+      ->check(CLI::Range(1, 100'000'000))
+      ->required();
+  command->callback([options, exit_code] { SetExitCode(RunReplay(*options), exit_code); });
+}
+
 void AddVerify(CLI::App* bench, int* exit_code) {
   auto options = std::make_shared<VerifyOptions>();
   options->collection = kDefaultCollection;
@@ -294,6 +314,7 @@ int Main(int argc, char** argv) {
   AddIngest(&app, &exit_code);
   AddSearch(&app, &exit_code);
   AddRpcBaseline(&app, &exit_code);
+  AddReplay(&app, &exit_code);
   AddVerify(&app, &exit_code);
   AddGroundTruth(&app, &exit_code);
   try {

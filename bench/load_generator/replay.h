@@ -1,0 +1,31 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+
+namespace vectron::bench {
+
+// Both files are sequences of records, in this machine's byte order.
+struct ReplayOptions {
+  std::vector<std::string> servers;  // HOST:PORT. The clients are spread over them.
+  std::string method;                // "/package.Service/Method"
+  // Each record is a uint32 size and a serialized request.
+  std::string input_path;
+  // Each record has the int64 CLOCK_MONOTONIC nanoseconds at which a call began and ended, a uint32
+  // gRPC status code, a uint32 size, and the serialized response or the error message.
+  std::string output_path;
+  int client_count = 1;
+  uint64_t call_count = 1;  // Call i sends request i modulo their number.
+  Duration timeout = std::chrono::seconds(10);
+};
+
+// Sends prepared requests to a unary method of any gRPC server, in a closed loop and without TLS.
+// One thread serves all clients and decodes nothing, to take little CPU time from a server on the
+// same machine. A failed call is recorded, and is not an error.
+Status RunReplay(const ReplayOptions& options);
+
+}  // namespace vectron::bench
