@@ -145,10 +145,11 @@ COMPARE_TOOLS ?= build/compare-tools
 COMPARE_RUN = PYTHON="$(COMPARE_TOOLS)/venv/bin/python" scripts/run-tool
 
 compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; see docs/comparison.md
-	@scripts/install-deps compare
+	@scripts/install-deps build compare
+	@scripts/build release vectron-bench
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) bench.compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
-	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(INTERIM)),--profile interim) \
+	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(RELEASE)),--profile release) \
 	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
 	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
 

@@ -90,7 +90,9 @@ nav:
       - reference/configuration.md
       - reference/metrics.md
       - reference/*.md
-  - Comparison: comparison.md
+  - Comparison:
+      - comparison.md
+      - comparison-tables.md
   - Development:
       - development/*.md
       - Decision records:

@@ -15,7 +15,7 @@ import pytest
 from vectron_tools import texmex
 from vectron_tools.bench import BenchError, RequestError, dataset, measures
 from vectron_tools.bench.compare import plan
-from vectron_tools.bench.compare.experiments import faults, operations
+from vectron_tools.bench.compare.experiments import elasticity, faults, operations
 from vectron_tools.bench.compare.results import Results, merge
 from vectron_tools.bench.load import Load, Sample, summarize
 from vectron_tools.bench.usage import CORES, Usage, generator_limited
@@ -144,6 +144,15 @@ def test_workload_detects_stale_reads_and_lost_writes():
     assert (workload.read(1), workload.count_lost(0)) == (True, 2)
 
 
+def test_an_operator_evens_out_five_nodes_with_three_moves():
+    placement = {node: dict.fromkeys("xyz", 1) for node in "abc"} | {"d": {}, "e": {}}
+    moves = list(elasticity.plan_moves(placement))
+    for shard, source, target in moves:
+        assert shard not in placement[target]
+        placement[target][shard] = placement[source].pop(shard)
+    assert len(moves) == 3 and sorted(map(len, placement.values())) == [1, 2, 2, 2, 2]
+
+
 @pytest.mark.parametrize("needed", [10, 11, 16, 37, 900])
 def test_smallest_ef_is_within_ten_percent_of_the_true_minimum(needed):
     assert needed <= measures.smallest_ef(lambda ef: ef / needed, 1) <= 1.1 * needed
@@ -186,14 +195,9 @@ def test_full_plan_alternates_systems_and_uses_the_actual_data_set_size():
     groups = plan.plan(
         plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES
     )
-    # Each group of cells runs on one deployment. Only Vectron has a separate group for the fault
-    # experiments.
-    (fault_group,) = [group for group in groups if group[0].experiment == "faults"]
-    assert fault_group[0].system == "vectron"
-    groups.remove(fault_group)
     assert [group[0].system for group in groups] == systems * (len(groups) // 2)
     cells = [cell for group in groups for cell in group if cell.system == "milvus"]
-    assert len({cell.key for cell in cells}) == len(cells) == 18 + 2 + 11 + 1
+    assert len({cell.key for cell in cells}) == len(cells) == 18 + 2 + 16 + 1 + 1
     assert {cell.size for cell in cells if cell.experiment != "operations"} == {7000}
 
 

@@ -16,13 +16,13 @@ import psutil
 import pytest
 
 from vectron_tools import ROOT
-from vectron_tools.bench.compare import report
+from vectron_tools.bench.compare import plan, report
 from vectron_tools.bench.compare.util import wait_for
 
 TINY_RUN_FLAGS = (
     "--size=200 --fault-size=100 --queries=10 --rate-seconds=0.02 --grid=none --repetitions=1 "
     "--fault-rate=2 --stable-seconds=1 --systems=vectron --topologies=single "
-    "--experiments=ingestion"
+    "--experiments=ingestion --cluster-queries=200 --cluster-rate-seconds=0.02"
 ).split()
 
 
@@ -53,7 +53,7 @@ def write_script(path, command):
 def finished_run(binary, tmp_path_factory):
     out = tmp_path_factory.mktemp("compare")
     flags = ["--systems=vectron,weaviate", "--topologies=single,cluster", "--cluster-size=100"]
-    return out, compare(binary, out, *flags, "--experiments=ingestion,search,faults")
+    return out, compare(binary, out, *flags, "--experiments=ingestion,search,faults,elasticity")
 
 
 def test_experiments_measure_vectron_and_skip_a_system_without_a_binary(finished_run):
@@ -68,16 +68,21 @@ def test_experiments_measure_vectron_and_skip_a_system_without_a_binary(finished
     assert min(ingestion["peak_memory_bytes"], ingestion["disk_bytes"]) > 200 * 128 * 4
     runs = cells["search-vectron-cluster-100"]["result"]["settings"]["0.99"]["open_loop"]
     assert [(run["rate"], run["recall"]) for run in runs] == [(100, 1), (500, 1), (1000, 1)]
-    # The "control" fault kills the leader of the control plane (a placement driver node), and the
-    # "data" fault kills a data node (a worker).
-    for fault, victim in (("control", "placement"), ("data", "worker")):
+    for fault in plan.FAULTS:
         result = cells[f"faults-vectron-cluster-100-{fault}-1"]["result"]
-        assert result["victim"].startswith(victim)
         assert result["kinds"]["write"]["requests"] > 0 and result["healed"]
         assert (result["stale_reads"], result["lost_writes"]) == (0, 0)
     page = (out / "report.html").read_text()
-    assert page.count("data:image/png") == 4 and "--binary weaviate=PATH" in page
+    assert page.count("data:image/png") == 5 and "--binary weaviate=PATH" in page
     assert not (out / "server-data.tmp").exists()
+
+
+def test_vectron_fills_new_nodes_without_further_steps(finished_run):
+    result = finished_run[1]["cells"]["elasticity-vectron-cluster-100"]["result"]
+    assert result["steps"] == ["start the new nodes"] and result["rebalanced_s"] > 0
+    # Of nine replicas on five nodes, the two new nodes get three or four.
+    assert 0.25 < result["data_share"] < 0.55 and 0 < result["load_share"] < 1
+    assert (result["stale_reads"], result["lost_writes"]) == (0, 0)
 
 
 def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp_path):
@@ -86,7 +91,7 @@ def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp
     milvus_cell["result"]["acknowledged_s"] /= 2
     milvus_cell["result"]["indexed_s"] *= 2
     (tmp_path / "docs").mkdir()
-    for name in ("README.md", "docs/comparison.md"):
+    for name in ("README.md", "docs/comparison.md", "docs/comparison-tables.md"):
         (tmp_path / name).write_text((ROOT / name).read_text() + "Closing words.")
     report.publish(finished_run[1] | {"cells": {"a": vectron_cell, "b": milvus_cell}}, tmp_path)
     text = (tmp_path / "docs" / "comparison.md").read_text()
@@ -94,20 +99,24 @@ def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp
     assert "last acknowledgement" in losses and "Seconds to load and index" not in losses
     assert text.endswith("Closing words.") and "(comparison/ingestion.png)" in text
     assert (tmp_path / "docs" / "comparison" / "ingestion.png").exists()
-    assert "one node, 200 vectors" in (tmp_path / "README.md").read_text()
+    assert "| 200 vectors | Vectron | Milvus |" in (tmp_path / "README.md").read_text()
+    assert "Acked/s" in (tmp_path / "docs" / "comparison-tables.md").read_text()
 
 
 def test_summary_has_both_topologies_and_only_the_dates_of_its_rows(finished_run):
     document = copy.deepcopy(finished_run[1])
-    document["cells"]["ingestion-vectron-cluster-100-8x1000"]["run"] = {"date": "1999-01-01"}
+    document["cells"]["ingestion-vectron-cluster-100-8x1000"]["run"] = {
+        "date": "1999-01-01",
+        "commit": None,
+    }
     summary = report.sections.summary(document)
-    assert "Searches/s at recall ≥ 0.95 (one node" in summary
-    assert "Searches/s at recall ≥ 0.95 (three nodes" in summary
-    assert f"Measured on {document['date']} with" in summary
+    assert "Searches/s at 95% recall, one node (200 vectors)" in summary
+    assert "Searches/s at 95% recall, three nodes (100 vectors)" in summary
+    assert f"Measured on {document['date']}" in summary and "1999" not in summary
 
 
-def test_qdrant_driver_works_with_the_vectron_rest_api(binary, server, tmp_path):
-    address = f"--address=qdrant={server.host}:{server.http_port}"
+def test_qdrant_driver_works_with_vectrons_qdrant_apis(binary, server, tmp_path):
+    address = f"--address=qdrant={server.http_address},{server.grpc_address}"
     document = compare(binary, tmp_path, address, "--systems=qdrant", "--experiments=search")
     run = document["cells"]["search-qdrant-single-200"]["result"]["curve"][-1]
     assert (run["recall"], run["server_cpu_s"]) == (1, None)

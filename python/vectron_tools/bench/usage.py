@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import resource
 import threading
 import time
 
@@ -17,7 +18,7 @@ def generator_limited(generator_cores, machine_cores, core_count):
     """Returns whether the load generator was the bottleneck.
 
     `generator_cores` and `machine_cores` are the average numbers of cores that the generator and
-    the whole machine used. The generator is a Python process, so it can use at most one core. On a
+    the whole machine used. The generator can use at most one core. On a
     saturated machine it also lowers the measured throughput by taking CPU time from the servers.
     """
     saturated = machine_cores > 0.8 * core_count
@@ -36,11 +37,13 @@ class Usage:
     `pids` are the servers' processes. If there are none, the servers are remote and their
     figures are None. If a process exits, its CPU time up to the last sample is counted.
     `memory=True` also samples each process's proportional set size (PSS), which is too slow to do
-    while measuring latency.
+    while measuring latency. `children=True` counts child processes that exit meanwhile as part of
+    the load generator.
     """
 
-    def __init__(self, pids, memory=False):
+    def __init__(self, pids, memory=False, children=False):
         self._memory = memory
+        self._children = children
         self.result = None
         self._processes = [psutil.Process(pid) for pid in pids]
         self._cpu_s = {}
@@ -73,7 +76,10 @@ class Usage:
 
     def _counters(self):
         self._sample()
-        return time.monotonic(), time.process_time(), sum(self._cpu_s.values()), _machine_cpu_s()
+        generator_s = time.process_time()
+        if self._children:
+            generator_s += sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])  # user, system
+        return time.monotonic(), generator_s, sum(self._cpu_s.values()), _machine_cpu_s()
 
     def _sample(self):
         resident_bytes = 0

@@ -23,7 +23,7 @@ import sys
 
 import psutil
 
-from vectron_tools import BUILD_DIR, texmex
+from vectron_tools import BUILD_DIR, ROOT, texmex, vectron_process
 from vectron_tools.bench import BenchError, K, MissingDependency, dataset
 from vectron_tools.bench.usage import CORES
 
@@ -34,6 +34,9 @@ from .runner import Runner
 from .targets import ExternalDeployment, isolation, launchers, milvus
 from .targets.kubernetes import KubernetesDeployment
 from .targets.local import LocalDeployment
+from .util import run
+
+_DEFAULT_BINARY = BUILD_DIR / "release" / "vectron"
 
 
 def _path(text):
@@ -47,8 +50,8 @@ def _existing_path(text):
 
 
 def _addresses(text):
-    if not re.fullmatch(r"[\w.-]+:\d+(,[\w.-]+:\d+)?", text):
-        raise argparse.ArgumentTypeError(f"{text} is not HOST:PORT[,HOST:PORT]")
+    if not re.fullmatch(r"[\w.-]+:\d+,[\w.-]+:\d+", text):
+        raise argparse.ArgumentTypeError(f"{text} is not HOST:PORT,HOST:PORT")
     return text.split(",")
 
 
@@ -120,7 +123,7 @@ def _parse_arguments():
         ("vectron", "weaviate", "qdrant"),
     )
     _add_per_system_option(
-        group, "--address", _addresses, "HTTP[,GRPC]", "a running server's HOST:PORT"
+        group, "--address", _addresses, "HTTP,GRPC", "a running server's HOST:PORT"
     )
     _add_per_system_option(
         group, "--chart", _existing_path, "PATH", "a local Helm chart, instead of downloading one"
@@ -144,9 +147,11 @@ def _parse_arguments():
 
     arguments = parser.parse_args()
     if arguments.grid is None:
-        arguments.grid = plan.TOPOLOGIES if arguments.profile == "full" else ["single"]
+        arguments.grid = {"small": ["single"], "release": [], "full": plan.TOPOLOGIES}[
+            arguments.profile
+        ]
     arguments.address = dict(arguments.address)
-    arguments.binary = {"vectron": BUILD_DIR / "release" / "vectron"} | dict(arguments.binary)
+    arguments.binary = {"vectron": _DEFAULT_BINARY} | dict(arguments.binary)
     return arguments
 
 
@@ -184,9 +189,6 @@ def _charts(arguments):
 
 
 def _prepare_network(arguments):
-    for system, addresses in arguments.address.items():
-        if system != "qdrant" and len(addresses) != 2:
-            raise BenchError(f"--address {system} needs an HTTP and a gRPC address")
     if arguments.address and len(arguments.topologies) != 1:
         raise BenchError("with --address, name the server's topology with --topologies")
     if (
@@ -203,8 +205,6 @@ def _prepare_network(arguments):
 def _deployment(arguments, charts, cell):
     system = cell.system
     if system in arguments.address:
-        if cell.experiment == "faults":
-            raise MissingDependency("an existing server (--address) cannot be killed")
         return ExternalDeployment(*arguments.address[system])
     if arguments.kubernetes:
         flags = [f"--set={value}" for name, value in arguments.set if name == system]
@@ -236,7 +236,22 @@ def _settings(arguments, profile, data):
         "fault_rate": profile.fault_rate,
         "stable_seconds": profile.stable_seconds,
         "outage_seconds": profile.outage_seconds,
+        "settle_seconds": profile.settle_seconds,
     }
+
+
+def _commit(arguments):
+    """Returns the commit of the checkout, if the server was built there, or else None."""
+    if arguments.binary["vectron"] != _DEFAULT_BINARY or not (ROOT / ".git").exists():
+        return None
+    return run("git", "-C", ROOT, "describe", "--always", "--dirty").strip()
+
+
+def _find_bench(arguments):
+    try:
+        return vectron_process.bench_binary(arguments.binary["vectron"])
+    except vectron_process.ServerFailed as error:
+        raise MissingDependency(str(error)) from None
 
 
 def _compare(arguments):
@@ -266,7 +281,10 @@ def _compare(arguments):
         except BlockingIOError:
             raise BenchError(f"another run is using {arguments.out}") from None
         results = Results(
-            arguments.out / "results.json", _settings(arguments, profile, data), arguments.resume
+            arguments.out / "results.json",
+            _settings(arguments, profile, data),
+            arguments.resume,
+            _commit(arguments),
         )
         runner = Runner(
             profile=profile,
@@ -276,6 +294,7 @@ def _compare(arguments):
             charts=charts,
             directory=arguments.out,
             quantized=arguments.quantize,
+            find_bench=functools.partial(_find_bench, arguments),
         )
         try:
             runner.run(groups, 60 * arguments.time_limit)

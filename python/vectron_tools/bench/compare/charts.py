@@ -26,7 +26,7 @@ class Chart:
     single: dict  # values for a single-node deployment
     cluster: dict  # the minimal set of values for a highly available deployment
     benchmark: dict = field(default_factory=dict)  # extra values for all experiments
-    faults: dict = field(default_factory=dict)  # extra values for the fault injection experiment
+    separate_roles: dict = field(default_factory=dict)  # values that give each role its own pods
     required: dict = field(default_factory=dict)  # values that a user must set, with example data
     preparation: tuple = ()  # commands that precede the installation
     repository: str | None = None
@@ -54,12 +54,9 @@ class Chart:
 
     def values_for(self, cell):
         """Returns the Helm values for `cell`, a combination of experiment, system and topology."""
-        values = (
-            self.cluster | self.benchmark
-            if cell.topology == "cluster"
-            else self.benchmark | self.single
-        )
-        return values | (self.faults if cell.experiment == "faults" else {})
+        if cell.topology == "cluster":
+            return self.cluster | self.benchmark
+        return self.benchmark | self.single
 
     def install_steps(self):
         """Returns the commands that install a highly available release on an empty cluster."""
@@ -88,7 +85,7 @@ CHARTS = {
         # Match the other systems' charts, which have no memory limit, TLS or authentication.
         benchmark={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")}
         | {"security.enabled": "false"},
-        faults={"topology": "separate"},
+        separate_roles={"topology": "separate"},
         pods=(
             PodKind(r"vectron-\d+", ALL_ROLES, (6333, 6334)),
             PodKind(r"vectron-gateway-.*", ("client",), (6333, 6334)),
@@ -145,6 +142,6 @@ CHARTS = {
         single={},
         cluster={"replicaCount": 3},
         benchmark={"config.telemetry_disabled": "true"},
-        pods=(PodKind(r"qdrant-\d+", ALL_ROLES, (6333,)),),
+        pods=(PodKind(r"qdrant-\d+", ALL_ROLES, (6333, 6334)),),
     ),
 }

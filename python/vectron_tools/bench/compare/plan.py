@@ -7,9 +7,10 @@ import itertools
 from dataclasses import dataclass, field, replace
 
 # "operations" measures operational complexity: it counts a deployment's Kubernetes resources.
-EXPERIMENTS = ("ingestion", "search", "faults", "operations")
+EXPERIMENTS = ("ingestion", "search", "faults", "elasticity", "operations")
 TOPOLOGIES = ("single", "cluster")
-FAULTS = ("control", "data")  # the node to kill: the control-plane leader or a data node
+# Kill the control-plane leader, kill a data node, or pause a data node.
+FAULTS = ("control", "data", "pause")
 # A load is an ingestion workload: (number of clients, batch size). The reference load inserts the
 # data for the search experiment. GRID lists all the loads that the ingestion experiment measures.
 REFERENCE_LOAD = (8, 1000)
@@ -28,7 +29,7 @@ class Profile:
     size: int = _option(50_000, "vectors to ingest and then search on a single node")
     grid_size: int = _option(10_000, "vectors for each ingestion-only workload")
     cluster_size: int = _option(10_000, "vectors to ingest and then search on a cluster")
-    fault_size: int = _option(3_000, "vectors loaded before faults are injected")
+    fault_size: int = _option(3_000, "vectors loaded before faults are injected or nodes added")
     queries: int = _option(500, "distinct queries")
     cluster_queries: int = _option(500, "distinct queries on a cluster")
     rate_seconds: float = _option(2, "duration of each fixed-rate search run")
@@ -36,7 +37,9 @@ class Profile:
     repetitions: int = _option(2, "repetitions of each fault")
     fault_rate: int = _option(10, "requests/s of each type (write, search, read) during faults")
     stable_seconds: float = _option(3, "seconds without disruption that count as recovered")
-    outage_seconds: float = _option(60, "timeout for failover, and for the killed node to rejoin")
+    outage_seconds: float = _option(60, "timeout for failover")
+    heal_seconds: float = _option(60, "timeout for a killed or paused node to rejoin")
+    settle_seconds: float = _option(15, "seconds without a move that count as rebalanced")
     cell_timeout: float = _option(300, "seconds after which a cell fails")
 
 
@@ -52,17 +55,20 @@ _FULL = Profile(
     repetitions=5,
     stable_seconds=40,
     outage_seconds=180,
+    heal_seconds=600,
+    settle_seconds=90,
     cell_timeout=4 * 3600,
 )
 PROFILES = {
     "small": Profile(),
-    "interim": replace(
+    "release": replace(
         _FULL,
-        grid_size=200_000,
-        cluster_size=200_000,
-        cluster_queries=2_000,
+        fault_size=1_000_000,
+        rate_seconds=10,
         cluster_rate_seconds=10,
-        stable_seconds=5,
+        repetitions=3,
+        stable_seconds=10,
+        outage_seconds=60,
     ),
     "full": _FULL,
 }
@@ -80,6 +86,15 @@ class Cell:
     batch: int = REFERENCE_LOAD[1]
     fault: str = "none"
     repetition: int = 1
+
+    @property
+    def node_count(self):
+        return 3 if self.topology == "cluster" else 1
+
+    @property
+    def spare_count(self):
+        """The number of nodes that the elasticity experiment adds."""
+        return 2 if self.topology == "cluster" else 0
 
     @property
     def load(self):
@@ -113,17 +128,14 @@ def plan(profile, vector_count, systems, experiments, topologies, grid_topologie
         baseline = cell("faults", "cluster", profile.fault_size)
         faults = [baseline] + [
             replace(baseline, fault=fault, repetition=number + 1)
-            for number in range(profile.repetitions)
             for fault in FAULTS
+            for number in range(profile.repetitions)
         ]
+        # Elasticity comes last, because it changes the cluster for good.
+        changes = [*faults, cell("elasticity", "cluster", profile.fault_size)]
         cluster = [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
-        # Loading takes minutes, so the fault cells reuse the search experiment's cluster if
-        # possible. Vectron's fault cells need their own cluster, in which the control plane and the
-        # data are on separate nodes. Both branches yield two groups, to keep the zip below aligned.
-        if system != "vectron" and baseline.size == cluster[0].size:
-            yield from (cluster + faults, [])
-        else:
-            yield from (cluster, faults)
+        # Loading takes minutes, so reuse the search experiment's cluster if possible.
+        yield from [cluster + changes] if baseline.size == cluster[0].size else [cluster, changes]
         for topology, load in itertools.product(grid_topologies, GRID):
             yield [cell("ingestion", topology, profile.grid_size, *load)]
 

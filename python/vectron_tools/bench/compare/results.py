@@ -2,7 +2,7 @@
 
 A "cell" (plan.Cell) is one benchmark case: one experiment on one database system with one set of
 parameters. A "comparison" is the group of cells that the report compares with each other: the same
-experiment, topology, data size and load on all systems.
+experiment, topology and load on all systems.
 """
 
 import collections
@@ -30,15 +30,15 @@ def read(path):
 
 
 def run_of(document, cell):
-    """Returns the "date" and "settings" of the run that measured `cell`."""
-    return cell.get("run") or {name: document[name] for name in ("date", "settings")}
+    """Returns the "date", "commit" and "settings" of the run that measured `cell`."""
+    return cell.get("run") or {name: document[name] for name in ("date", "commit", "settings")}
 
 
 def _comparisons(document):
     """Returns the cells of `document`, grouped by comparison."""
     groups = collections.defaultdict(dict)
     for key, cell in document["cells"].items():
-        name = tuple(cell[f] for f in ("experiment", "topology", "size", "clients", "batch"))
+        name = tuple(cell[f] for f in ("experiment", "topology", "clients", "batch"))
         groups[name][key] = cell | {"run": run_of(document, cell)}
     return groups
 
@@ -82,11 +82,12 @@ class Results:
     results.TIMESTAMP.json.
     """
 
-    def __init__(self, path, settings, resume):
+    def __init__(self, path, settings, resume, commit=None):
         self._path = path
         self.document = {
             "format": FORMAT,
             "date": str(datetime.date.today()),
+            "commit": commit,
             "settings": settings,
             "cells": {},
         }

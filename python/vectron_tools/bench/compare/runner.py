@@ -18,7 +18,7 @@ from tqdm import tqdm
 from vectron_tools.bench import BenchError, MissingDependency
 
 from . import drivers
-from .experiments import faults, ingestion, operations, search
+from .experiments import elasticity, faults, ingestion, operations, search
 from .util import wait_for
 
 _FREE_BYTES_MIN = 256 * 2**20
@@ -52,10 +52,12 @@ class Runner:
     deployment fails to start, the remaining cells of its group get the same outcome.
 
     `charts` maps each system to its Helm chart. `quantized` lists the systems that use vector
-    quantization.
+    quantization. `find_bench()` returns the path of vectron-bench.
     """
 
-    def __init__(self, *, profile, data, results, deployment_for, charts, directory, quantized):
+    def __init__(
+        self, *, profile, data, results, deployment_for, charts, directory, quantized, find_bench
+    ):
         self._profile = profile
         self._data = data
         self._results = results
@@ -63,6 +65,7 @@ class Runner:
         self._charts = charts
         self._directory = directory
         self._quantized = quantized
+        self._find_bench = find_bench
         self._cleanup = contextlib.ExitStack()
         self._deployment = None
         self._driver = None
@@ -137,13 +140,21 @@ class Runner:
     def _measure(self, cell):
         if cell.experiment == "operations":
             return {"result": operations.measure(self._charts[cell.system])}
+        self._deployment = self._deployment or self._deployment_for(cell)
+        self._deployment.require(cell)
         if self._driver is None:
             self._deploy(cell)
             # Every new deployment is loaded by running the ingestion experiment. An ingestion cell
             # is always first in its group, so it always takes this branch.
             result = ingestion.measure(self._deployment, self._driver, self._data, cell)
         if cell.experiment == "search":
-            result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)
+            result = search.measure(
+                self._deployment, self._driver, self._data, cell, self._profile, self._find_bench()
+            )
+        elif cell.experiment == "elasticity":
+            result = elasticity.measure(
+                self._deployment, self._driver, self._data, cell, self._profile
+            )
         elif cell.experiment == "faults":
             # The fault experiment sends its schema changes to a second collection.
             self._schema_driver = self._schema_driver or self._create_collection(cell)
@@ -153,7 +164,6 @@ class Runner:
         return {"configuration": self._driver.configuration(), "result": result}
 
     def _deploy(self, cell):
-        self._deployment = self._deployment_for(cell)
         self._cleanup.callback(self._deployment.close)
         self._deployment.start()
         self._driver = self._create_collection(cell)
@@ -161,7 +171,7 @@ class Runner:
     def _create_collection(self, cell):
         options = drivers.Options(
             dimension=self._data.dimension,
-            replicas=3 if cell.topology == "cluster" else 1,
+            replicas=cell.node_count,
             quantized=cell.system in self._quantized,
         )
         driver = drivers.find(cell.system)(self._deployment.nodes("client"), options)

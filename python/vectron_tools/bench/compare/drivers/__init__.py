@@ -50,6 +50,11 @@ class Driver(abc.ABC):
     and the methods with a timeout parameter are thread-safe. Vectors are float32 arrays.
     """
 
+    search_method = None  # "/package.Service/Method"
+    # Whether the system moves data to new nodes by itself. If not, it implements `move_replica`.
+    rebalances_itself = True
+    steps_before_growth = ()  # what an operator must have done, besides starting the new nodes
+
     def __init__(self, nodes, options):
         self.options = options
         # The name is random, because an existing server (--address) may hold other collections.
@@ -61,10 +66,9 @@ class Driver(abc.ABC):
     def connect(self, nodes):
         """Directs further requests to `nodes`."""
         self.close()
+        self.nodes = nodes
         self._addresses = itertools.cycle([node.http for node in nodes])
-        self._channels = [
-            grpc.insecure_channel(node.grpc, _CHANNEL_OPTIONS) for node in nodes if node.grpc
-        ]
+        self._channels = [grpc.insecure_channel(node.grpc, _CHANNEL_OPTIONS) for node in nodes]
         self._stubs = {}
 
     def close(self):
@@ -139,13 +143,13 @@ class Driver(abc.ABC):
     def encode_search(self, vector):
         """Returns the request for the ids of the K nearest neighbors of a (d,) vector."""
 
-    @abc.abstractmethod
     def search(self, request, timeout_s):
-        """Sends an encoded search and returns the raw response, which `result_ids` decodes."""
+        """Sends an encoded search and returns the serialized response."""
+        return self.rpc(self.search_method, request, timeout_s)
 
     @abc.abstractmethod
     def result_ids(self, response):
-        """Returns the integer ids in a search response."""
+        """Returns the integer ids in a search response, or raises the error that it reports."""
 
     @abc.abstractmethod
     def existing_ids(self, ids, timeout_s):
@@ -162,6 +166,18 @@ class Driver(abc.ABC):
     @abc.abstractmethod
     def is_control_leader(self, node):
         """Returns whether `node` leads the consensus group that holds the metadata."""
+
+    @abc.abstractmethod
+    def placement(self):
+        """Returns {node: {shard or segment: number of vectors}}, with the system's own ids.
+
+        Returns None while a replica is known to be moving. A system that does not rebalance itself
+        must also list its empty nodes.
+        """
+
+    def move_replica(self, shard, source, target):
+        """Moves a replica between two nodes of `placement`, and returns when it has arrived."""
+        raise NotImplementedError
 
     def deregister(self, node, control_nodes):
         """Removes a killed node from service discovery, if that speeds up its restart."""

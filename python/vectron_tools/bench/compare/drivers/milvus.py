@@ -1,6 +1,7 @@
 """Milvus driver. Uses gRPC with the protobuf messages of pymilvus."""
 
 import base64
+import collections
 import json
 import math
 
@@ -21,18 +22,20 @@ def _key_value_pairs(**values):
     return [{"key": key, "value": str(value)} for key, value in values.items()]
 
 
+def _decode(method, serialized):
+    descriptor = _SERVICE.methods_by_name[method].output_type
+    response = message_factory.GetMessageClass(descriptor).FromString(serialized)
+    status = getattr(response, "status", response)
+    if status.error_code or status.code:
+        raise RequestError(f"{method}: {status.reason}")
+    return response
+
+
 class MilvusDriver(Driver):
+    search_method = f"/{_SERVICE.full_name}/Search"
+
     def _send(self, method, request, timeout_s):
-        response_class = message_factory.GetMessageClass(
-            _SERVICE.methods_by_name[method].output_type
-        )
-        response = response_class.FromString(
-            self.rpc(f"/{_SERVICE.full_name}/{method}", request, timeout_s)
-        )
-        status = getattr(response, "status", response)
-        if status.error_code or status.code:
-            raise RequestError(f"{method}: {status.reason}")
-        return response
+        return _decode(method, self.rpc(f"/{_SERVICE.full_name}/{method}", request, timeout_s))
 
     def _call(self, method, timeout_s=ADMIN_TIMEOUT_S, **fields):
         """Calls an RPC. Fills in the collection name if the request has a field for it."""
@@ -158,11 +161,8 @@ class MilvusDriver(Driver):
             use_default_consistency=True,
         ).SerializeToString()
 
-    def search(self, request, timeout_s):
-        return self._send("Search", request, timeout_s)
-
     def result_ids(self, response):
-        return response.results.ids.int_id.data
+        return _decode("Search", response).results.ids.int_id.data
 
     def existing_ids(self, ids, timeout_s):
         return set(self._query(f"id in {list(ids)}", "id", timeout_s))
@@ -175,6 +175,13 @@ class MilvusDriver(Driver):
         leaders = sum(len(replica.shard_replicas) for replica in replicas)
         # Each replica has one leader per shard, and there are as many shards as replicas.
         return leaders == self.options.replicas**2 and self.is_cluster_formed()
+
+    def placement(self):
+        placement = collections.defaultdict(dict)
+        for segment in self._call("GetQuerySegmentInfo").infos:
+            for node in segment.nodeIds:
+                placement[node][segment.segmentID] = segment.num_rows
+        return placement
 
     def deregister(self, node, control_nodes):
         """Deletes a killed query node's session from etcd.

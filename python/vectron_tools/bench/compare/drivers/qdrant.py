@@ -1,14 +1,21 @@
-"""Qdrant driver. Uses REST, the default transport of its Python client."""
+"""Qdrant driver. Uses gRPC for writes and searches, and REST for the rest."""
 
 import json
+import math
 
-from vectron_tools.bench import K
+from qdrant_client import grpc as messages
+
+from vectron_tools.bench import BenchError, K
 from vectron_tools.bench.rest import http
 
+from ..util import wait_for
 from . import ADMIN_TIMEOUT_S, Driver
 
 
 class QdrantDriver(Driver):
+    search_method = "/qdrant.Points/Query"
+    rebalances_itself = False
+
     def _call(self, method, path="", body=None, timeout_s=ADMIN_TIMEOUT_S):
         return self.rest(method, f"/collections/{self.collection}{path}", body, timeout_s)["result"]
 
@@ -44,11 +51,15 @@ class QdrantDriver(Driver):
         self._call("DELETE")
 
     def encode_write(self, first_id, vectors):
-        batch = {"ids": list(range(first_id, first_id + len(vectors))), "vectors": vectors.tolist()}
-        return json.dumps({"batch": batch}, separators=(",", ":")).encode()
+        points = [
+            {"id": {"num": number}, "vectors": {"vector": {"dense": {"data": vector}}}}
+            for number, vector in enumerate(vectors.tolist(), first_id)
+        ]
+        request = messages.UpsertPoints(collection_name=self.collection, wait=True, points=points)
+        return request.SerializeToString()
 
     def write(self, request, timeout_s):
-        self._call("PUT", "/points?wait=true", request, timeout_s)
+        self.rpc("/qdrant.Points/Upsert", request, timeout_s)
 
     def is_indexed(self):
         """Returns whether every node reports "green", meaning that its optimizers are idle.
@@ -56,7 +67,7 @@ class QdrantDriver(Driver):
         Each call goes to the next node. A green collection may still have unindexed segments,
         because Qdrant never indexes segments below its indexing threshold.
         """
-        return all(self._call("GET")["status"] == "green" for _ in range(self.options.replicas))
+        return all(self._call("GET")["status"] == "green" for _ in self.nodes)
 
     def count(self):
         return self._call("POST", "/points/count", {"exact": True})["count"]
@@ -65,14 +76,15 @@ class QdrantDriver(Driver):
         parameters = {"hnsw_ef": self.ef} if self.ef else {}
         if self.options.quantized:
             parameters["quantization"] = {"rescore": True}
-        return json.dumps({"query": vector.tolist(), "limit": K, "params": parameters}).encode()
-
-    def search(self, request, timeout_s):
-        path = f"/collections/{self.collection}/points/query"
-        return http("POST", next(self._addresses), path, request, timeout_s)
+        return messages.QueryPoints(
+            collection_name=self.collection,
+            query={"nearest": {"dense": {"data": vector.tolist()}}},
+            limit=K,
+            params=parameters,
+        ).SerializeToString()
 
     def result_ids(self, response):
-        return [point["id"] for point in json.loads(response)["result"]["points"]]
+        return [point.id.num for point in messages.QueryResponse.FromString(response).result]
 
     def existing_ids(self, ids, timeout_s):
         # Not "majority", which queries every replica and fails while any of them is down.
@@ -88,6 +100,30 @@ class QdrantDriver(Driver):
             shard["state"] == "Active"
             for shard in cluster["local_shards"] + cluster["remote_shards"]
         )
+
+    def placement(self):
+        # Only a replica's own node knows its size. The shards are equal enough to use a mean.
+        cluster = self._call("GET", "/cluster")
+        if cluster["shard_transfers"]:
+            return None
+        shard_size = self.count() / cluster["shard_count"]
+        placement = {int(peer): {} for peer in self.rest("GET", "/cluster")["result"]["peers"]}
+        for shard in cluster["local_shards"] + cluster["remote_shards"]:
+            placement[shard.get("peer_id", cluster["peer_id"])][shard["shard_id"]] = shard_size
+        return placement
+
+    def move_replica(self, shard, source, target):
+        move = {"shard_id": shard, "from_peer_id": source, "to_peer_id": target}
+        self._call("POST", "/cluster", {"move_shard": move})
+
+        def has_ended():
+            """Asks every node, because one may not know of the move yet."""
+            views = [self._call("GET", "/cluster") for _ in self.nodes]
+            return not any(view["shard_transfers"] for view in views)
+
+        wait_for("the move", has_ended, math.inf, interval_s=0.5)
+        if shard not in wait_for("the placement", self.placement)[target]:
+            raise BenchError(f"Qdrant aborted the move {move}")
 
     def is_control_leader(self, node):
         return (

@@ -48,6 +48,8 @@ def _decode(method, response):
 
 
 class VectronDriver(Driver):
+    search_method = "/vectron.v1.Vectron/Search"
+
     def _call(self, method, timeout_s=ADMIN_TIMEOUT_S, **fields):
         return _decode(
             method, self.rpc(f"/vectron.v1.Vectron/{method}", _encode(method, **fields), timeout_s)
@@ -111,9 +113,6 @@ class VectronDriver(Driver):
         query = {"vector": vector.tolist(), "k": K, "ef": self.ef}
         return _encode("Search", collection=self.collection, queries=[query])
 
-    def search(self, request, timeout_s):
-        return self.rpc("/vectron.v1.Vectron/Search", request, timeout_s)
-
     def result_ids(self, response):
         return [point.id.number for point in _decode("Search", response).results[0].points]
 
@@ -143,12 +142,32 @@ class VectronDriver(Driver):
         """Returns whether `node` leads the Raft group that holds the cluster's metadata."""
         return gauge_is_set(node, "vectron_placement_leader")
 
-    def busiest_node(self, nodes):
-        """Returns the worker that leads the most shards."""
-        status = self._call("ClusterStatus")
-        leaders = collections.Counter(
-            group.leader_node_id for group in status.groups if group.collection == self.collection
+    def _groups(self, status):
+        return [group for group in status.groups if group.collection == self.collection]
+
+    def placement(self):
+        member = (
+            _service().file.enum_types_by_name["MemberState"].values_by_name["MEMBER_STATE_MEMBER"]
         )
-        worker = max(status.workers, key=lambda worker: leaders[worker.node_id])
-        pod_name = worker.internal_address.partition(".")[0]
-        return next((n for n in nodes if n.http == worker.http_address or n.name == pod_name), None)
+        placement = collections.defaultdict(dict)
+        for group in self._groups(self._call("ClusterStatus")):
+            for replica in group.replicas:
+                if replica.state != member.number:
+                    return None
+                placement[replica.node_id][group.shard_id] = replica.point_count
+        return placement
+
+    def busiest_node(self, nodes):
+        """Returns the one of `nodes` that leads the most shards."""
+        status = self._call("ClusterStatus")
+        leaders = collections.Counter(group.leader_node_id for group in self._groups(status))
+
+        def leader_count(node):
+            return sum(
+                leaders[worker.node_id]
+                for worker in status.workers
+                if node.http == worker.http_address
+                or node.name == worker.internal_address.partition(".")[0]  # a pod
+            )
+
+        return max(nodes, key=leader_count)

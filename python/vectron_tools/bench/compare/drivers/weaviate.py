@@ -1,10 +1,11 @@
 """Weaviate driver. Chooses gRPC or REST for each call as weaviate-client does."""
 
 import json
+import math
 import uuid
 import warnings
 
-from vectron_tools.bench import K, RequestError
+from vectron_tools.bench import BenchError, K, RequestError
 from vectron_tools.bench.rest import http
 
 from ..util import wait_for
@@ -20,6 +21,10 @@ def _uuid(number):
 
 
 class WeaviateDriver(Driver):
+    search_method = "/weaviate.v1.Weaviate/Search"
+    rebalances_itself = False
+    steps_before_growth = ("run every node with REPLICA_MOVEMENT_ENABLED=true",)
+
     def configuration(self):
         index = self._definition["vectorIndexConfig"]
         return {
@@ -69,14 +74,14 @@ class WeaviateDriver(Driver):
         if errors := batch_pb2.BatchObjectsReply.FromString(response).errors:
             raise RequestError(f"{len(errors)} objects were rejected: {errors[0].error}")
 
+    def _nodes(self):
+        return self.rest("GET", f"/v1/nodes/{self.collection}?output=verbose", timeout_s=5)["nodes"]
+
     def is_indexed(self):
-        nodes = self.rest("GET", f"/v1/nodes/{self.collection}?output=verbose", timeout_s=5)[
-            "nodes"
-        ]
         ready = sum(
             shard["vectorIndexingStatus"] in ("READY", "LAZY_LOADING")
             and not shard["vectorQueueLength"]
-            for node in nodes
+            for node in self._nodes()
             for shard in node.get("shards") or []
         )
         # The shard count equals the replication factor (see create_collection).
@@ -104,9 +109,6 @@ class WeaviateDriver(Driver):
 
     def encode_search(self, vector):
         return self._encode_query(limit=K, near_vector={"vector_bytes": vector.tobytes()})
-
-    def search(self, request, timeout_s):
-        return self.rpc("/weaviate.v1.Weaviate/Search", request, timeout_s)
 
     def result_ids(self, response):
         return [
@@ -142,6 +144,28 @@ class WeaviateDriver(Driver):
 
     def is_healthy(self):
         return self.is_cluster_formed() and self.is_indexed()
+
+    def placement(self):
+        return {
+            node["name"]: {
+                shard["name"]: shard["objectCount"] for shard in node.get("shards") or []
+            }
+            for node in self._nodes()
+        }
+
+    def move_replica(self, shard, source, target):
+        move = {"type": "MOVE", "collection": self.collection, "shard": shard}
+        move |= {"sourceNode": source, "targetNode": target}
+        path = "/v1/replication/replicate"
+        operation = self.rest("POST", path, move)["id"]
+
+        def has_arrived():
+            status = self.rest("GET", f"{path}/{operation}")["status"]
+            if status["state"] == "CANCELLED":
+                raise BenchError(f"Weaviate cancelled a move: {status}")
+            return status["state"] == "READY"
+
+        wait_for("the move", has_arrived, math.inf, interval_s=0.5)
 
     def is_control_leader(self, node):
         members = json.loads(http("GET", node.http, "/v1/cluster/statistics"))["statistics"]

@@ -1,4 +1,4 @@
-"""Experiment 3: availability and correctness while one process is killed."""
+"""Experiment 3: availability and correctness while one process is killed or paused."""
 
 import contextlib
 import statistics
@@ -18,9 +18,9 @@ _SCHEMA_RATE_MAX = 1
 REQUEST_TIMEOUT_S = 2
 _WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
 _IDS_PER_CELL = 10**7  # each benchmark case (plan.Cell) writes to its own id range of this size
-# Seconds from the start of the load to the kill. One request of each kind is scheduled at 1 s, so
-# every kind is tried 20 ms after the kill.
-_KILL_AT_S = 0.98
+# Seconds from the start of the load to the fault. One request of each kind is scheduled at 1 s, so
+# every kind is tried 20 ms after the fault.
+_FAULT_AT_S = 0.98
 _REPAIR_TIMEOUT_S = 30
 _STALL_S_MIN = 0.25
 _STALL_FACTOR = 4
@@ -59,6 +59,20 @@ class Workload:
         self._data = data
         self._first_id = first_id
 
+    @contextlib.contextmanager
+    def running(self, rates, start):
+        """Sends `rates[kind]` requests per second from `start` on. Yields the Load of each kind."""
+        with contextlib.ExitStack() as stack:
+            loads = {}
+            for kind, rate in rates.items():
+                clients = rate * (REQUEST_TIMEOUT_S + 1)
+                loads[kind] = stack.enter_context(
+                    Load(getattr(self, kind), clients, rate=rate, start=start)
+                )
+            yield loads
+            for load in loads.values():
+                load.stop()
+
     def write(self, index):
         first = self._first_id + index * _WRITE_BATCH
         ids = range(first, first + _WRITE_BATCH)
@@ -84,6 +98,11 @@ class Workload:
     def schema(self, index):
         self._schema_driver.change_schema(str(self._first_id + index), REQUEST_TIMEOUT_S)
 
+    def verify(self, loaded_count):
+        """Checks the acknowledged writes, and a sample of the vectors that were loaded before."""
+        self.acknowledged.extend(range(0, loaded_count, max(1, loaded_count // 500)))
+        return {"acknowledged_writes": len(self.acknowledged), "lost_writes": self.count_lost()}
+
     def count_lost(self, repair_timeout_s=_REPAIR_TIMEOUT_S):
         """Returns how many acknowledged ids are still missing after `repair_timeout_s`.
 
@@ -106,38 +125,35 @@ class Workload:
 
 
 def _choose_victim(deployment, driver, fault):
-    """Returns the node to kill: the control plane's leader for "control", else a data node."""
+    """Returns the control plane's leader for "control", else a data node."""
     leader = next(filter(driver.is_control_leader, deployment.nodes("control")), None)
     if leader is None or fault == "control":
         return leader
     return driver.busiest_node([node for node in deployment.nodes("data") if node != leader])
 
 
-def _run_with_fault(deployment, workload, victim, profile):
-    """Runs the load, kills `victim` (if any), and returns (samples by kind, time of the kill)."""
+def _run_with_fault(workload, inject, profile):
+    """Runs the load, and returns (samples by kind, the time of the fault that `inject` returns)."""
     rates = dict.fromkeys(KINDS, profile.fault_rate)
     rates["schema"] = min(profile.fault_rate, _SCHEMA_RATE_MAX)
     start = time.monotonic() + 0.1
-    with contextlib.ExitStack() as stack:
-        loads = {
-            kind: stack.enter_context(
-                Load(
-                    getattr(workload, kind), rate * (REQUEST_TIMEOUT_S + 1), rate=rate, start=start
-                )
-            )
-            for kind, rate in rates.items()
-        }
-        time.sleep(max(0, start + _KILL_AT_S - time.monotonic()))
-        fault_time = deployment.kill(victim) if victim else time.monotonic()
+    with workload.running(rates, start) as loads:
+        time.sleep(max(0, start + _FAULT_AT_S - time.monotonic()))
+        fault_time = inject()
         while True:
             time.sleep(0.1)
             samples = {kind: load.completed() for kind, load in loads.items()}
             times = [recovery_s(s, fault_time, profile.stable_seconds) for s in samples.values()]
             if None not in times or time.monotonic() > fault_time + profile.outage_seconds:
-                break
-        for load in loads.values():
-            load.stop()
-    return samples, fault_time
+                return samples, fault_time
+
+
+def timeline(samples, origin):
+    """Returns (seconds since `origin`, latency) of each request. A failure has the latency None."""
+    return [
+        (round(s.scheduled - origin, 3), None if s.error else round(s.latency_s, 4))
+        for s in samples
+    ]
 
 
 def _summarize(samples, fault_time, stable_s):
@@ -148,26 +164,25 @@ def _summarize(samples, fault_time, stable_s):
         "disrupted": len(disrupted(samples, fault_time)),
         "first_error": next((s.error for s in samples if s.error), None),
         "slowest_s": max((s.latency_s for s in samples if not s.error), default=None),
-        # (scheduled time relative to the fault, latency) per request. A failure has latency None.
-        "timeline": [
-            (round(s.scheduled - fault_time, 3), None if s.error else round(s.latency_s, 4))
-            for s in samples
-        ],
+        "timeline": timeline(samples, fault_time),
     }
 
 
-def _heal(deployment, driver, victim, timeout_s):
-    """Restarts `victim` and returns whether the cluster became healthy again in time."""
+def _heal(deployment, driver, fault, victim, timeout_s):
+    """Brings `victim` back and returns whether the cluster became healthy again in time."""
     try:
-        driver.deregister(victim, deployment.nodes("control"))
-        deployment.restart(victim, timeout_s)
+        if fault == "pause":
+            deployment.resume(victim)
+        else:
+            driver.deregister(victim, deployment.nodes("control"))
+            deployment.restart(victim, timeout_s)
         return wait_for("the cluster to heal", driver.is_healthy, timeout_s)
     except BenchError:
         return False
 
 
 def measure(deployment, driver, schema_driver, data, cell, profile):
-    """Measures one repetition of `cell.fault` and restarts the victim.
+    """Measures one repetition of `cell.fault` and brings the victim back.
 
     Schema changes go to a separate collection, through `schema_driver`. Changing the schema of the
     collection under load would invalidate caches and make data requests depend on the control
@@ -185,13 +200,17 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     number = cell.repetition * len(kinds) + kinds.index(cell.fault)
     workload = Workload(driver, schema_driver, data, cell.size + number * _IDS_PER_CELL)
     wait_for("a first read", lambda: driver.existing_ids([0], REQUEST_TIMEOUT_S))
+
+    def inject():
+        if victim is None:
+            return time.monotonic()
+        return deployment.pause(victim) if cell.fault == "pause" else deployment.kill(victim)
+
     with Usage(deployment.pids()) as usage:
-        samples, fault_time = _run_with_fault(deployment, workload, victim, profile)
+        samples, fault_time = _run_with_fault(workload, inject, profile)
     if not workload.acknowledged:
         raise BenchError(f"no write was acknowledged: {samples['write'][0].error}")
-    healed = not victim or _heal(deployment, driver, victim, profile.outage_seconds)
-    # Also check that a sample of the vectors loaded before the experiment still exists.
-    workload.acknowledged.extend(range(0, cell.size, max(1, cell.size // 500)))
+    healed = not victim or _heal(deployment, driver, cell.fault, victim, profile.heal_seconds)
     return {
         "victim": victim and victim.name,
         "healed": healed,
@@ -199,7 +218,6 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
             kind: _summarize(samples[kind], fault_time, profile.stable_seconds) for kind in KINDS
         },
         "stale_reads": sum(bool(sample.response) for sample in samples["read"]),
-        "acknowledged_writes": len(workload.acknowledged),
-        "lost_writes": workload.count_lost(),
+        **workload.verify(cell.size),
         **usage.result,
     }

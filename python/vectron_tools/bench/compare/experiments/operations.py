@@ -1,6 +1,6 @@
 """Counts the Kubernetes resources in a database's smallest highly available deployment.
 
-This is experiment 4 of docs/comparison.md. It only renders the Helm chart and installs nothing.
+This is experiment 5 of docs/comparison.md. It only renders the Helm chart and installs nothing.
 """
 
 import re
@@ -46,8 +46,7 @@ def count_manifests(rendered):
 def measure(chart):
     """Renders a charts.Chart with its high-availability values and counts the resources.
 
-    `chart.faults` holds extra values for the fault injection experiment, which run each server role
-    in its own pods. If there are any, "separate_roles" has the counts with those values added.
+    If the chart can run each role in its own pods, "separate_roles" has the counts of that layout.
     """
     path = chart.locate()
     metadata = yaml.safe_load(run("helm", "show", "chart", path))
@@ -62,6 +61,6 @@ def measure(chart):
         "server_version": metadata["appVersion"],
         "steps": chart.install_steps(),
         "values_offered": count_values(yaml.safe_load(run("helm", "show", "values", path))),
-        "separate_roles": render(values | chart.faults) if chart.faults else None,
+        "separate_roles": render(values | chart.separate_roles) if chart.separate_roles else None,
         **render(values),
     }

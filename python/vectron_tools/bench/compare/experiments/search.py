@@ -1,11 +1,13 @@
 """Experiment 2: search latency at fixed request rates, and throughput as a function of recall."""
 
+import dataclasses
 import functools
 import math
 
-from vectron_tools.bench import BenchError, K
+from vectron_tools.bench import BenchError, K, RequestError
 from vectron_tools.bench.load import Load, summarize
 from vectron_tools.bench.measures import smallest_ef
+from vectron_tools.bench.replay import replay
 from vectron_tools.bench.usage import Usage
 
 from ..util import run_with_progress
@@ -21,8 +23,21 @@ _REQUESTS_MAX = 10_000
 _SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first estimate of each ef
 
 
-def measure(deployment, driver, data, cell, profile):
-    """Searches the loaded collection. Recall and latency come from the same responses."""
+def _decode(driver, sample):
+    """Returns `sample` with ids in place of its response, or with the error that it reports."""
+    if sample.error:
+        return sample
+    try:
+        return dataclasses.replace(sample, response=driver.result_ids(sample.response))
+    except RequestError as error:
+        return dataclasses.replace(sample, error=str(error))
+
+
+def measure(deployment, driver, data, cell, profile, vectron_bench):
+    """Searches the loaded collection. Recall and latency come from the same responses.
+
+    `vectron_bench` is the path of the program that runs the closed loops.
+    """
     if cell.topology == "single":
         query_count, seconds = profile.queries, profile.rate_seconds
     else:
@@ -38,18 +53,29 @@ def measure(deployment, driver, data, cell, profile):
 
     def run(ef, count, rate=None):
         requests = prepare(ef)
-        load = Load(
-            lambda index: driver.search(requests[index % len(requests)], _REQUEST_TIMEOUT_S),
-            _OPEN_LOOP_CLIENTS if rate else _CLOSED_LOOP_CLIENTS,
-            count,
-            rate,
-        )
-        with Usage(deployment.pids()) as usage:
-            samples = run_with_progress(load, f"search, ef {ef or 'default'}")
+        usage = Usage(deployment.pids(), children=True)
+        if rate:
+            load = Load(
+                lambda index: driver.search(requests[index % total], _REQUEST_TIMEOUT_S),
+                _OPEN_LOOP_CLIENTS,
+                count,
+                rate,
+            )
+            with usage:
+                samples = run_with_progress(load, f"search, ef {ef or 'default'}")
+        else:
+            samples = replay(
+                vectron_bench,
+                [node.grpc for node in deployment.nodes("client")],
+                driver.search_method,
+                requests,
+                clients=_CLOSED_LOOP_CLIENTS,
+                count=count,
+                measurement=usage,
+            )
+        samples = [_decode(driver, sample) for sample in samples]
         hit_counts = [
-            len(truth[s.index % len(truth)].intersection(driver.result_ids(s.response)))
-            for s in samples
-            if not s.error
+            len(truth[s.index % total].intersection(s.response)) for s in samples if not s.error
         ]
         if not hit_counts:
             raise BenchError(f"every search failed: {samples[0].error}")
@@ -66,7 +92,7 @@ def measure(deployment, driver, data, cell, profile):
     @functools.cache
     def throughput(ef, count=total):
         """Measures closed-loop throughput, repeating the queries if one pass is too short."""
-        passes = math.ceil(min(5, seconds / 10) / one_pass(ef, count)["seconds"])
+        passes = math.ceil(min(5, seconds / 2) / one_pass(ef, count)["seconds"])
         return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
 
     def ef_for_recall(target):

@@ -22,7 +22,8 @@ def write_html(document, path):
     def embed(_name, png):
         return "data:image/png;base64," + base64.b64encode(png).decode()
 
-    body = markdown.markdown(sections.results(document, embed), extensions=["tables"])
+    text = f"{sections.overview(document, embed)}\n\n{sections.tables(document)}"
+    body = markdown.markdown(text, extensions=["tables"])
     path.write_text(
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>Vectron compared</title>'
         f"<style>{_STYLE}</style><h1>Vectron compared</h1>{body}</html>\n",
@@ -31,17 +32,20 @@ def write_html(document, path):
 
 
 def publish(document, root):
-    """Rewrites the marked parts of docs/comparison.md and README.md, the plots and results.json."""
+    """Rewrites the marked parts of the README and the comparison's pages, the plots and results.json."""
     images = {}
 
     def link(name, png):
         images[f"{name}.png"] = png
         return f"comparison/{name}.png"
 
-    results = sections.results(document, link)
-    summary = sections.summary(document, with_configurations=False)
-    _replace_marked(root / "docs" / "comparison.md", results)
-    _replace_marked(root / "README.md", summary)
+    pages = {
+        "README.md": sections.readme(document, lambda *plot: f"docs/{link(*plot)}"),
+        "docs/comparison.md": sections.overview(document, link),
+        "docs/comparison-tables.md": sections.tables(document),
+    }
+    for name, content in pages.items():
+        _replace_marked(root / name, content)
     directory = root / "docs" / "comparison"
     directory.mkdir(exist_ok=True)
     for stale in directory.glob("*.png"):

@@ -12,6 +12,7 @@ FAULT_NAMES = {
     "none": "no fault",
     "control": "control-plane leader killed",
     "data": "data node killed",
+    "pause": "data node paused",
 }
 
 
@@ -49,10 +50,13 @@ def system_and_version(cell):
     return f"{system(cell)} {cell['configuration']['version']}"
 
 
+def nodes(cell):
+    return "one node" if cell["topology"] == "single" else "three nodes"
+
+
 def scale(cell):
     """Returns a label with the cluster size and the dataset size."""
-    nodes = "one node" if cell["topology"] == "single" else "three nodes"
-    return f"{nodes}, {cell['size']:,} vectors"
+    return f"{nodes(cell)}, {cell['size']:,} vectors"
 
 
 def clients_and_batch(cell):

@@ -8,7 +8,7 @@ import statistics
 from dataclasses import dataclass
 
 from ..plan import REFERENCE_LOAD
-from .cells import fault, group_by, recovery_s, scale, successful_cells, system
+from .cells import fault, group_by, nodes, recovery_s, scale, successful_cells, system
 
 
 @dataclass(frozen=True)
@@ -17,7 +17,7 @@ class Metric:
     cell: dict  # the benchmark case, or the first of several repetitions
     value: float
     runs: list  # the results that `value` was computed from
-    headline: str | None = None  # key of the summary table row that may show this metric
+    headline: str | None = None  # the title of the summary's row that may show this metric
     higher_is_better: bool = False
 
     @property
@@ -27,7 +27,13 @@ class Metric:
 
 def metrics(document):
     """Returns a dict that maps each title to a list with one Metric per system."""
-    found = [*_ingestion(document), *_search(document), *_faults(document), *_operations(document)]
+    found = [
+        *_ingestion(document),
+        *_search(document),
+        *_faults(document),
+        *_elasticity(document),
+        *_operations(document),
+    ]
     return group_by(found, lambda metric: metric.title)
 
 
@@ -51,14 +57,14 @@ def _ingestion(document):
                 ("Disk, MB", "disk_bytes", 1e6),
             ]
         for title, field, unit in figures:
-            headline = "ingestion" if reference and field == "indexed_s" else None
+            is_headline = reference and field == "indexed_s" and cell["topology"] == "single"
             yield Metric(
                 f"{title} ({scale(cell)}, {cell['clients']} client{'s' * (cell['clients'] > 1)}, "
                 f"batches of {cell['batch']:,})",
                 cell,
                 run[field] / unit,
                 [run],
-                headline,
+                "Seconds to load and index, one node" if is_headline else None,
             )
 
 
@@ -76,7 +82,7 @@ def _search(document):
                 cell,
                 run["qps"],
                 [run],
-                f"search on {cell['topology']}",
+                f"Searches/s at 95% recall, {nodes(cell)}" if recall == "0.95" else None,
                 higher_is_better=True,
             )
             for run in runs["open_loop"]:
@@ -94,7 +100,7 @@ def _faults(document):
         cell, runs = group[0], [cell["result"] for cell in group]
         prefix = fault(cell).capitalize()
         for title, kinds, headline in (
-            ("reads and writes", ("write", "search", "read"), cell["fault"]),
+            ("reads and writes", ("write", "search", "read"), f"Seconds to recover, {fault(cell)}"),
             ("schema changes", ("schema",), None),
         ):
             median = statistics.median(recovery_s(c, *kinds) for c in group)
@@ -115,12 +121,25 @@ def _faults(document):
             )
 
 
+def _elasticity(document):
+    for cell in successful_cells(document, "elasticity"):
+        run = cell["result"]
+        title = "Steps to grow from three nodes to five"
+        yield Metric(title, cell, len(run["steps"]), [], title)
+        for title, value in (
+            ("seconds to rebalance", run["rebalanced_s"] or math.inf),
+            ("failed requests", sum(kind["failed"] for kind in run["kinds"].values())),
+            ("search p99 in ms", run["kinds"]["search"]["during"]["p99_ms"] or math.inf),
+            ("write p99 in ms", run["kinds"]["write"]["during"]["p99_ms"] or math.inf),
+        ):
+            yield Metric(f"Growing to five nodes: {title} ({scale(cell)})", cell, value, [])
+
+
 def _operations(document):
     for cell in successful_cells(document, "operations"):
-        result = cell["result"] | (cell["result"]["separate_roles"] or {})
-        yield Metric(
-            "Kubernetes pods for high availability", cell, result["pods"], [], "operations"
-        )
+        result = cell["result"]
+        title = "Kubernetes pods for high availability"
+        yield Metric(title, cell, result["pods"], [], title)
         yield Metric("Kubernetes Services", cell, result["services"], [])
         yield Metric("Installation steps", cell, len(result["steps"]), [])
         yield Metric("Helm values to set", cell, len(result["values_set"]), [])

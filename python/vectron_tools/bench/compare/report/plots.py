@@ -77,6 +77,21 @@ def ingestion(cells):
     return _png(figure)
 
 
+def throughput(cells):
+    """Plots only the searches per second by recall, for the README."""
+    scales = group_by(cells, scale)
+    figure, axes = _grid(1, len(scales), sharey=True)
+    for panel, (title, group) in zip(axes[0], scales.items()):
+        for cell in group:
+            curve = cell["result"]["curve"]
+            panel.plot(
+                [r["recall"] for r in curve], [r["qps"] for r in curve], "o-", **_style(cell)
+            )
+        panel.set(title=title, xlabel="recall@10", ylabel="searches/s")
+    axes[0][0].set_ylim(bottom=0)
+    return _png(figure)
+
+
 def recall_throughput(cells):
     scales = group_by(cells, scale)
     figure, axes = _grid(len(scales), 2, 2.8)
@@ -120,6 +135,31 @@ def latency(cells):
     return _png(figure)
 
 
+def _timelines(panel, cell, title, time_label):
+    for i, (kind, result) in enumerate(cell["result"]["kinds"].items()):
+        succeeded = [(t, 1000 * s) for t, s in result["timeline"] if s is not None]
+        # Failures are drawn above the timeout line, at a different height for each kind.
+        failed = [
+            (t, 2000 * REQUEST_TIMEOUT_S * 1.7**i) for t, s in result["timeline"] if s is None
+        ]
+        if succeeded:
+            panel.plot(*zip(*succeeded), ".", color=f"C{i}", markersize=4, label=kind)
+        if failed:
+            panel.plot(*zip(*failed), "x", color=f"C{i}", markersize=4)
+    panel.axvline(0, color="black", linewidth=0.8)
+    panel.axhline(
+        1000 * REQUEST_TIMEOUT_S,
+        color="grey",
+        linestyle="--",
+        linewidth=0.8,
+        label="timeout (× above it: failed)",
+    )
+    panel.set_title(title, fontsize=10)
+    panel.set_xlabel(time_label)
+    panel.tick_params(labelbottom=True)
+    _log_scale(panel, "latency, ms", (1,))
+
+
 def availability(cells):
     """Plots the latency of every request around a fault.
 
@@ -131,30 +171,16 @@ def availability(cells):
         for title, runs in group_by(group, fault).items():
             panel = row[faults.index(title)]
             cell = sorted(runs, key=lambda c: recovery_s(c, *KINDS))[len(runs) // 2]
-            for i, (kind, result) in enumerate(cell["result"]["kinds"].items()):
-                succeeded = [(t, 1000 * s) for t, s in result["timeline"] if s is not None]
-                # Failures are drawn above the timeout line, at a different height for each kind.
-                failed = [
-                    (t, 2000 * REQUEST_TIMEOUT_S * 1.7**i)
-                    for t, s in result["timeline"]
-                    if s is None
-                ]
-                if succeeded:
-                    panel.plot(*zip(*succeeded), ".", color=f"C{i}", markersize=4, label=kind)
-                if failed:
-                    panel.plot(*zip(*failed), "x", color=f"C{i}", markersize=4)
-            panel.axvline(0, color="black", linewidth=0.8)
-            panel.axhline(
-                1000 * REQUEST_TIMEOUT_S,
-                color="grey",
-                linestyle="--",
-                linewidth=0.8,
-                label="timeout (× above it: failed)",
-            )
-            panel.set_title(f"{name}: {title}", fontsize=10)
-            panel.set_xlabel("seconds since the fault")
-            panel.tick_params(labelbottom=True)
-            _log_scale(panel, "latency, ms", (1,))
+            _timelines(panel, cell, f"{name}\n{title}", "seconds since the fault")
+    return _png(figure)
+
+
+def elasticity(cells):
+    figure, axes = _grid(len(cells), 1, 2, sharey=True)
+    for panel, cell in zip(axes.flat, cells):
+        _timelines(panel, cell, system_and_version(cell), "seconds since the new nodes started")
+        if seconds := cell["result"]["rebalanced_s"]:
+            panel.axvspan(0, seconds, color="black", alpha=0.07, label="rebalancing")
     return _png(figure)
 
 

@@ -4,6 +4,7 @@
 `cell` is one benchmark case in that file: one experiment on one system with one set of parameters.
 """
 
+import collections
 import html
 import math
 import statistics
@@ -59,15 +60,16 @@ def _table(rows):
     return f"{text}\n\n{notes}".strip()
 
 
-def _metric_table(groups):
-    present = {metric.system for group in groups for metric in group}
+def _metric_table(rows, corner=""):
+    """Formats `rows`, which maps titles to one Metric per system."""
+    present = {metric.system for group in rows.values() for metric in group}
     blank = {name.title(): "not run" for name in SYSTEMS if name.title() in present}
     return _table(
         [
-            {"": group[0].title}
+            {corner: title}
             | blank
             | {m.system: _format_number(m.value) + _footnote_marks(*m.runs) for m in group}
-            for group in groups
+            for title, group in rows.items()
         ]
     )
 
@@ -88,19 +90,24 @@ def _configurations(cells):
     )
 
 
-def _dates(document, cells):
-    """Returns a sentence that says when `cells` were measured.
+def _origin(document, cell):
+    run = run_of(document, cell)
+    return run["date"] + (f" at commit `{run['commit']}`" if run["commit"] else "")
 
-    If there are several dates, each is followed by the "clients × batch" settings measured on it.
+
+def _dates(document, cells):
+    """Returns a sentence that says when `cells` were measured, and at which of Vectron's commits.
+
+    If there are several runs, each is followed by the "clients × batch" settings measured in it.
     """
-    by_date = group_by(cells, lambda cell: run_of(document, cell)["date"])
+    by_date = group_by(cells, lambda cell: _origin(document, cell))
     if len(by_date) == 1:
         return f"Measured on {next(iter(by_date))}."
     runs = (
         f"{date} ({', '.join(group_by(by_date[date], clients_and_batch))})"
         for date in sorted(by_date)
     )
-    return f"Measured on {' and '.join(runs)}. Compare only figures of the same date."
+    return f"Measured on {' and '.join(runs)}. Compare only figures of the same run."
 
 
 def _ingestion_rows(cells):
@@ -182,6 +189,34 @@ def _fault_rows(cells):
         }
 
 
+def _elasticity_rows(cells):
+    def p99_ms(kind):
+        return " → ".join(
+            _format_number(kind[w]["p99_ms"] or math.inf) for w in ("before", "during")
+        )
+
+    for cell in cells:
+        run, kinds = cell["result"], cell["result"]["kinds"]
+        yield {
+            "System": system(cell),
+            "Steps": "; ".join(
+                step + (f" ({count} times)" if count > 1 else "")
+                for step, count in collections.Counter(run["steps"]).items()
+            ),
+            "Rebalanced, s": _format_number(run["rebalanced_s"]),
+            "Data on new nodes": f"{run['data_share']:.0%}",
+            "Search CPU on new nodes": f"{run['load_share']:.0%}",
+            "Search p99, ms": p99_ms(kinds["search"]),
+            "Write p99, ms": p99_ms(kinds["write"]),
+            "Failed requests": " / ".join(
+                f"{sum(kind[field] for kind in kinds.values()):,}"
+                for field in ("failed", "requests")
+            ),
+            "Stale reads": run["stale_reads"],
+            "Lost writes": "unreadable" if run["lost_writes"] is None else run["lost_writes"],
+        }
+
+
 def _operations_rows(cells):
     for name, _, result in layouts(cells):
         yield {
@@ -223,60 +258,108 @@ _EXPERIMENTS = {
     "ingestion": ("1. Ingestion", _ingestion_rows, [plots.ingestion]),
     "search": ("2. Search", _search_rows, [plots.recall_throughput, plots.latency]),
     "faults": ("3. Fault tolerance", _fault_rows, [plots.availability]),
-    "operations": ("4. Operational complexity", _operations_rows, [plots.operations]),
+    "elasticity": ("4. Elasticity", _elasticity_rows, [plots.elasticity]),
+    "operations": ("5. Operational complexity", _operations_rows, [plots.operations]),
 }
 
 
-def summary(document, with_configurations=True):
-    """Returns the table of headline figures and the conditions of the run."""
-    headlines = {}
+def _headlines(document):
+    """Returns the summary's rows. If a row was measured at several sizes, it has the largest."""
+    rows = {}
     for group in metrics(document).values():
         if group[0].headline:
-            headlines.setdefault(group[0].headline, group)
-    if not headlines:
+            rows.setdefault(group[0].headline, group)
+    return rows
+
+
+def _summary_table(rows):
+    sizes = {group[0].cell["size"] for group in rows.values()} - {0}
+    if len(sizes) == 1:
+        return _metric_table(rows, corner=f"{sizes.pop():,} vectors")
+    sized = {}
+    for title, group in rows.items():
+        size = group[0].cell["size"]
+        sized[f"{title} ({size:,} vectors)" if size else title] = group
+    return _metric_table(sized)
+
+
+def _image(plot, cells, image_url):
+    name = plot.__name__.replace("_", "-")
+    return f"![{name}]({image_url(name, plot(cells))})"
+
+
+def readme(document, image_url):
+    """Returns one plot and the headline figures. `image_url(name, png)` stores a plot."""
+    searches, rows = successful_cells(document, "search"), _headlines(document)
+    parts = [_image(plots.throughput, searches, image_url)] if searches else []
+    return "\n\n".join([*parts, _summary_table(rows) if rows else "Nothing was measured."])
+
+
+def summary(document):
+    """Returns the table of headline figures and the conditions under which they were measured."""
+    if not (rows := _headlines(document)):
         return "No headline figure was measured."
-    settings, data = document["settings"], document["settings"]["data"]
-    versions = group_by(
-        (c for c in document["cells"].values() if "configuration" in c), system_and_version
-    )
-    conditions = "Counted from rendered Helm charts. The timed experiments were not run."
-    timed_cells = [metric.cell for group in headlines.values() for metric in group if metric.runs]
-    if timed_cells:
-        dates = sorted({run_of(document, c)["date"] for c in timed_cells})
-        conditions = (
-            f"Measured on {' and '.join(dates)} with {', '.join(versions)} "
-            f"({settings['target']}, {settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
-            f"dimensions, {data['queries']:,} queries. Each row states how many of the "
-            f"{data['vectors']:,} vectors were loaded. A single node keeps one replica, and a "
-            "three-node cluster keeps three."
-        )
-        if settings["external"]:
-            conditions += f" On external servers: {', '.join(settings['external'])}."
-    for cell in successful_cells(document, "operations"):
-        if cell["result"]["separate_roles"]:
-            conditions += (
-                f" In the fault tests and the pod count, {system(cell)}'s control plane, data "
-                "nodes and gateway run as separate processes. By default, every node runs all "
-                f"three, and high availability needs {cell['result']['pods']} pods."
-            )
-    if with_configurations:
-        conditions += "\n"
-        line = "\n- {}: {index}; {consistency}; at acknowledgement: {durability}."
-        for name, cells in versions.items():
-            conditions += line.format(name, **cells[0]["configuration"])
-    return f"{_metric_table(list(headlines.values()))}\n\n{conditions.strip()}"
-
-
-def _experiment(document, experiment, image_url):
-    title, rows, plotters = _EXPERIMENTS[experiment]
-    yield f"### {title}"
-    cells = successful_cells(document, experiment)
+    cells = [m.cell for group in rows.values() for m in group if "configuration" in m.cell]
     if not cells:
-        yield "Not run."
-        return
-    for plot in plotters:
-        name = plot.__name__.replace("_", "-")
-        yield f"![{name}]({image_url(name, plot(cells))})"
+        return f"{_summary_table(rows)}\n\nCounted from rendered Helm charts."
+    settings, data = document["settings"], document["settings"]["data"]
+    conditions = (
+        f"Measured on {' and '.join(sorted({_origin(document, c) for c in cells}))} "
+        f"({settings['target']}, {settings['machine']}). Data: {html.escape(data['name'])}, "
+        f"{data['dimension']} dimensions, {data['queries']:,} queries. A single node keeps one "
+        "replica, and a cluster keeps three."
+    )
+    if settings["external"]:
+        conditions += f" On external servers: {', '.join(settings['external'])}."
+    line = "- {}: {index}; {consistency}; at acknowledgement: {durability}."
+    configurations = "\n".join(
+        line.format(name, **group[0]["configuration"])
+        for name, group in group_by(cells, system_and_version).items()
+    )
+    return "\n\n".join([_summary_table(rows), conditions, configurations])
+
+
+def _losses(document):
+    losses = {}
+    for title, group in metrics(document).items():
+        if vectron_loses(group):
+            commit = run_of(document, group[0].cell)["commit"]
+            losses[title if commit == document["commit"] else f"{title}, at `{commit}`"] = group
+    return losses
+
+
+def _explanation(experiment, settings):
+    """Returns what a reader needs to understand an experiment's plots."""
+    load = "The load per second was {fault_rate} each of writes, searches and reads by id. "
+    return {
+        "search": "The latency plot omits a percentile whose requests failed or timed out.",
+        "faults": load + "A run ended after {stable_seconds:g} s without a failed or stalled "
+        "request. One that had not recovered after {outage_seconds:g} s counts as a timeout.",
+        "elasticity": load + "Rebalancing ended with the last move that {settle_seconds:g} s "
+        "without another followed. An even share for two of five nodes is 40%.",
+    }.get(experiment, "").format(**settings)
+
+
+def overview(document, image_url):
+    """Returns the summary and the plots. `image_url(name, png)` stores a plot and returns its URL."""
+    parts = [summary(document)]
+    if losses := _losses(document):
+        parts += ["### Where Vectron loses", _metric_table(losses)]
+    for experiment, (title, rows, plotters) in _EXPERIMENTS.items():
+        parts.append(f"### {title}")
+        if not (cells := successful_cells(document, experiment)):
+            parts.append("Not run.")
+            continue
+        parts += [_image(plot, cells, image_url) for plot in plotters]
+        parts.append(_explanation(experiment, run_of(document, cells[0])["settings"]))
+        if experiment == "elasticity":
+            parts.append(_table(list(rows(cells))))
+    return "\n\n".join(filter(None, parts))
+
+
+def _tables_of(document, experiment, cells):
+    title, rows, _ = _EXPERIMENTS[experiment]
+    yield f"## {title}"
     if experiment == "operations":
         yield _table(list(rows(cells)))
         yield "\n".join(
@@ -286,28 +369,19 @@ def _experiment(document, experiment, image_url):
             for c in cells
         )
         return
-    if experiment == "search":
-        yield "The latency plot omits a percentile whose requests failed or timed out."
     if experiment == "faults":
-        yield (
-            "The load per second was {fault_rate} writes, {fault_rate} searches and {fault_rate} "
-            "reads by id. Recovery time is measured from the fault until requests no longer fail "
-            "or stall. The table shows its median, with the range in parentheses. A run ended "
-            "after {stable_seconds:g} s without a failed or stalled request. A run that had not "
-            "recovered after {outage_seconds:g} s counts as a timeout."
-        ).format(**run_of(document, cells[0])["settings"])
+        yield "A recovery time is the median, with the range in parentheses."
     for name, group in group_by(cells, scale).items():
-        yield from (f"#### {name.capitalize()}", _dates(document, group), _configurations(group))
+        yield from (f"### {name.capitalize()}", _dates(document, group), _configurations(group))
         yield _table(list(rows(group)))
 
 
-def results(document, image_url):
-    """Returns all sections. `image_url(name, png)` stores a plot and returns its URL."""
-    parts = [summary(document)]
-    if losses := [group for group in metrics(document).values() if vectron_loses(group)]:
-        parts += ["### Where Vectron loses", _metric_table(losses)]
+def tables(document):
+    """Returns every measured figure."""
+    parts = []
     for experiment in _EXPERIMENTS:
-        parts += _experiment(document, experiment, image_url)
+        if cells := successful_cells(document, experiment):
+            parts += _tables_of(document, experiment, cells)
     if missing := list(_missing_rows(document)):
-        parts += ["### Not measured", _table(missing)]
+        parts += ["## Not measured", _table(missing)]
     return "\n\n".join(parts)

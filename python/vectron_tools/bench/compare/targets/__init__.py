@@ -3,7 +3,7 @@
 import abc
 from dataclasses import dataclass
 
-from vectron_tools.bench import BenchError
+from vectron_tools.bench import BenchError, MissingDependency
 
 from ..util import accepts_connections
 
@@ -32,6 +32,9 @@ class Deployment(abc.ABC):
     @abc.abstractmethod
     def nodes(self, role):
         """Returns the current nodes that have `role`."""
+
+    def require(self, cell):
+        """Raises MissingDependency if this kind of deployment cannot run `cell`."""
 
     def start(self):
         """Starts the nodes and blocks until all are ready."""
@@ -72,6 +75,10 @@ class ExternalDeployment(Deployment):
 
     def nodes(self, role):
         return [self._node] if role in self._node.roles else []
+
+    def require(self, cell):
+        if cell.experiment in ("faults", "elasticity"):
+            raise MissingDependency("an existing server (--address) cannot be killed or grown")
 
     def start(self):
         if not accepts_connections(self._node.http):

@@ -6,7 +6,7 @@ import re
 import secrets
 import time
 
-from vectron_tools.bench import BenchError
+from vectron_tools.bench import BenchError, MissingDependency
 
 from ..util import accepts_connections, run, wait_for
 from . import ManagedDeployment, Node
@@ -30,6 +30,10 @@ class KubernetesDeployment(ManagedDeployment):
             *extra_flags,
         ]
         self._namespace = f"compare-{chart.name}-{secrets.token_hex(4)}"
+
+    def require(self, cell):
+        if cell.fault == "pause" or cell.experiment == "elasticity":
+            raise MissingDependency("only local processes can be paused or added")
 
     def start(self):
         run(

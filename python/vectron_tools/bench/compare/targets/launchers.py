@@ -8,35 +8,22 @@ from . import ALL_ROLES, Node
 from .local import ProcessSpec, free_addresses, free_ports
 
 
-def _node_count(cell):
-    return 3 if cell.topology == "cluster" else 1
-
-
 def vectron(binary, cell):
-    """Normally every node runs all roles. In the fault injection experiment, each runs one."""
-    members = [(f"vectron-{i}", ALL_ROLES, []) for i in range(_node_count(cell))]
-    if cell.experiment == "faults":
-        # (Vectron's name for the role, the benchmark's name for the role, number of nodes)
-        layout = (("placement", "control", 3), ("worker", "data", 3), ("gateway", "client", 1))
-        members = [
-            (f"{name}-{i}", (role,), [f"--roles={name}"])
-            for name, role, count in layout
-            for i in range(count)
-        ]
-    internal = free_addresses(len(members))
-    initial_peers = ",".join(internal[:3])
-    for (name, roles, flags), address in zip(members, internal):
-        node = Node(name, roles, *free_addresses(2))
-        command = [binary, "serve", "--data-dir=data", f"--internal-listen={address}", *flags]
+    internal = free_addresses(cell.node_count + cell.spare_count)
+    for i, address in enumerate(internal):
+        spare = i >= cell.node_count
+        node = Node(f"vectron-{i}", ALL_ROLES, *free_addresses(2))
+        command = [binary, "serve", "--data-dir=data", f"--internal-listen={address}"]
         command += [f"--http-listen={node.http}", f"--grpc-listen={node.grpc}"]
-        if len(members) > 1:
-            command += ["--peers" if "control" in roles else "--join", initial_peers]
-        yield ProcessSpec(node, command, "/readyz")
+        if cell.node_count > 1:
+            command += ["--join" if spare else "--peers", ",".join(internal[: cell.node_count])]
+        yield ProcessSpec(node, command, "/readyz", spare=spare)
 
 
 def weaviate(binary, cell):
-    members = {f"weaviate-{i}": free_ports(6) for i in range(_node_count(cell))}
-    for name, (gossip, data, raft, raft_rpc, http, grpc) in members.items():
+    members = [(f"weaviate-{i}", free_ports(6)) for i in range(cell.node_count + cell.spare_count)]
+    voters = dict(members[: cell.node_count])
+    for name, (gossip, data, raft, raft_rpc, http, grpc) in members:
         environment = {
             "AUTHENTICATION_ANONYMOUS_ACCESS_ENABLED": "true",
             "AUTOSCHEMA_ENABLED": "false",  # as recommended for production
@@ -49,19 +36,22 @@ def weaviate(binary, cell):
             "CLUSTER_ADVERTISE_ADDR": "127.0.0.1",
             "CLUSTER_GOSSIP_BIND_PORT": gossip,
             "CLUSTER_DATA_BIND_PORT": data,
-            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{ports[0]}" for ports in members.values()),
+            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{ports[0]}" for ports in voters.values()),
             "RAFT_PORT": raft,
             "RAFT_INTERNAL_RPC_PORT": raft_rpc,
-            "RAFT_JOIN": ",".join(f"{member}:{ports[2]}" for member, ports in members.items()),
-            "RAFT_BOOTSTRAP_EXPECT": len(members),
+            "RAFT_JOIN": ",".join(f"{member}:{ports[2]}" for member, ports in voters.items()),
+            "RAFT_BOOTSTRAP_EXPECT": len(voters),
+            "REPLICA_MOVEMENT_ENABLED": "true",
         }
         node = Node(name, ALL_ROLES, f"127.0.0.1:{http}", f"127.0.0.1:{grpc}")
         command = [binary, "--scheme=http", "--host=127.0.0.1", f"--port={http}"]
-        yield ProcessSpec(node, command, "/v1/.well-known/ready", environment)
+        yield ProcessSpec(
+            node, command, "/v1/.well-known/ready", environment, spare=name not in voters
+        )
 
 
 def qdrant(binary, cell):
-    peer_ports = free_ports(_node_count(cell))
+    peer_ports = free_ports(cell.node_count + cell.spare_count)
     for i, peer_port in enumerate(peer_ports):
         http, grpc = free_ports(2)
         command = [binary, "--disable-telemetry"]
@@ -79,6 +69,8 @@ def qdrant(binary, cell):
             command.append(f"--uri=http://127.0.0.1:{peer_port}")
         if i > 0:
             command.append(f"--bootstrap=http://127.0.0.1:{peer_ports[0]}")
-        node = Node(f"qdrant-{i}", ALL_ROLES, f"127.0.0.1:{http}")
+        node = Node(f"qdrant-{i}", ALL_ROLES, f"127.0.0.1:{http}", f"127.0.0.1:{grpc}")
         # `stage=i` starts each node only after the previous one is ready.
-        yield ProcessSpec(node, command, "/readyz", environment, stage=i)
+        yield ProcessSpec(
+            node, command, "/readyz", environment, stage=i, spare=i >= cell.node_count
+        )

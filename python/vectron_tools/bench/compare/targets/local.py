@@ -3,6 +3,7 @@
 import math
 import os
 import shutil
+import signal
 import subprocess
 import time
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from dataclasses import dataclass, field
 from vectron_tools.bench import measures
 from vectron_tools.bench.rest import http
 from vectron_tools.local_cluster import free_ports
+from vectron_tools.vectron_process import cpu_seconds
 
 from ..util import accepts_connections, run, wait_for
 from . import ManagedDeployment, Node
@@ -32,6 +34,7 @@ class ProcessSpec:
     files: dict = field(default_factory=dict)  # files to create in the working directory, by name
     setup: list | None = None  # a command to run before the first start
     stage: int = 0  # the node starts when all nodes of lower stages are ready
+    spare: bool = False  # the node starts only when the deployment grows
 
 
 class LocalDeployment(ManagedDeployment):
@@ -41,7 +44,9 @@ class LocalDeployment(ManagedDeployment):
     """
 
     def __init__(self, specs, directory, log_directory):
-        self._specs = {spec.node.name: spec for spec in specs}
+        specs = list(specs)
+        self._specs = {spec.node.name: spec for spec in specs if not spec.spare}
+        self._spares = [spec for spec in specs if spec.spare]
         self._directory = directory
         self._log_directory = log_directory
         self._processes = {}
@@ -53,8 +58,18 @@ class LocalDeployment(ManagedDeployment):
         for directory in (self._directory, self._log_directory):
             shutil.rmtree(directory, ignore_errors=True)
             directory.mkdir(parents=True)
-        for stage in sorted({spec.stage for spec in self._specs.values()}):
-            specs = [spec for spec in self._specs.values() if spec.stage == stage]
+        self._start(self._specs.values())
+
+    def grow(self):
+        """Starts the spare nodes, and returns them when they are ready."""
+        added, self._spares = self._spares, []
+        self._specs |= {spec.node.name: spec for spec in added}
+        self._start(added)
+        return [spec.node for spec in added]
+
+    def _start(self, new_specs):
+        for stage in sorted({spec.stage for spec in new_specs}):
+            specs = [spec for spec in new_specs if spec.stage == stage]
             for spec in specs:
                 home = self._directory / spec.node.name
                 home.mkdir()
@@ -82,6 +97,14 @@ class LocalDeployment(ManagedDeployment):
         self._spawn(self._specs[node.name])
         self._wait_ready(self._specs[node.name], timeout_s)
 
+    def pause(self, node):
+        """Freezes a node, whose connections stay open. Returns the time.monotonic() of that."""
+        self._processes[node.name].send_signal(signal.SIGSTOP)
+        return time.monotonic()
+
+    def resume(self, node):
+        self._processes[node.name].send_signal(signal.SIGCONT)
+
     def describe_crash(self):
         for name, process in self._processes.items():
             if process.poll() is not None:
@@ -92,6 +115,9 @@ class LocalDeployment(ManagedDeployment):
 
     def pids(self):
         return [process.pid for process in self._processes.values()]
+
+    def cpu_seconds(self, nodes):
+        return sum(cpu_seconds(self._processes[node.name].pid) for node in nodes)
 
     def disk_bytes(self):
         return measures.disk_bytes(self._directory)

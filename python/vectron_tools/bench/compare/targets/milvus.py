@@ -31,7 +31,7 @@ def processes(tools, data_directory, cell):
     """
     programs, template = _unpack(tools)
 
-    def server(name, roles, arguments, environment):
+    def server(name, roles, arguments, environment, spare=False):
         metrics, internal, *ports = free_ports(2 + len(_COMPONENTS))
         home = data_directory / name
         config = yaml.safe_load(template)
@@ -62,6 +62,7 @@ def processes(tools, data_directory, cell):
                 "glog.conf": "--logtostderr=true\n--minloglevel=1\n",
             },
             stage=1,  # starts after etcd, MinIO and Kafka (stage 0) are ready
+            spare=spare,
         )
 
     if cell.topology == "single":
@@ -83,7 +84,10 @@ def processes(tools, data_directory, cell):
         server("proxy", ("client",), ["proxy"], environment),
         server("datanode", (), ["datanode"], environment),
         server("indexnode", (), ["indexnode"], environment),
-        *(server(f"querynode-{i}", ("data",), ["querynode"], environment) for i in range(3)),
+        *(
+            server(f"querynode-{i}", ("data",), ["querynode"], environment, i >= cell.node_count)
+            for i in range(cell.node_count + cell.spare_count)
+        ),
     ]
 
 
