@@ -11,7 +11,8 @@ VENV := build/venv
 IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9 -]+:.*## / {for (i = 1; i <= split($$1, names, " "); i++) \
+	  printf "  make %-16s %s\n", names[i], $$2}' $(MAKEFILE_LIST)
 
 build: ## build the release binary, build/release/vectron
 	@scripts/install-deps build
@@ -96,6 +97,15 @@ asan tsan: ## run the unit tests under a sanitizer
 	@scripts/install-deps build
 	@scripts/build $@
 	@ctest --preset $@ -j 1 --progress
+
+.PHONY: fuzz check-release
+fuzz: ## run each libFuzzer target under AddressSanitizer; MINUTES=1 for each, TARGETS=<names>
+	@scripts/install-deps build lint
+	@scripts/fuzz $(or $(MINUTES),1) $(TARGETS)
+
+check-release: ## run every check that `make test` does not (needs root, takes hours, resumes); STEPS=<names>
+	@scripts/install-deps example
+	@scripts/run-tool check_release $(STEPS)
 
 .PHONY: chaos
 chaos: ## inject random faults into a cluster and check linearizability (needs root); MINUTES=5 SEED=<n> NODES=3
