@@ -4,7 +4,7 @@
 
 namespace vectron::server {
 
-// The release version, for example "0.1.0".
+// The release version, for example "1.0.0".
 std::string_view Version();
 // The git revision, with "-dirty" if there were local changes, or "unknown" if built outside a git
 // checkout.

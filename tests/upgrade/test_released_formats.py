@@ -1,0 +1,136 @@
+"""This build reads the data directories and backups of all releases. See release_fixture.py."""
+
+import math
+import subprocess
+
+import pytest
+import release_fixture as fixture
+
+from vectron_tools import vectron_process
+
+ARCHIVES = sorted(fixture.FIXTURES.glob("*.tar.xz"))
+PRODUCTS = "/collections/shop"  # An alias.
+
+
+def test_the_first_release_has_a_fixture():
+    assert fixture.FIXTURES / "1.0.0.tar.xz" in ARCHIVES
+
+
+@pytest.fixture(scope="module", params=ARCHIVES, ids=lambda path: path.name)
+def archive(request):
+    return request.param
+
+
+@pytest.fixture(scope="module", params=["data directory", "backup"])
+def server(request, archive, binary, tmp_path_factory):
+    """A server with the fixture's contents. `has_changes` is false if they are from the backup."""
+    root = tmp_path_factory.mktemp("release")
+    subprocess.run(["tar", "--extract", "--file", archive, "--directory", root], check=True)
+    has_changes = request.param == "data directory"
+    directory = root / ("data" if has_changes else "new")
+    flags = [f"--backup-target=default={root}/data/backups"]
+    with vectron_process.Server(
+        binary, directory, root / "log", flags, fixture.ENVIRONMENT
+    ) as server:
+        server.start()
+        if not has_changes:
+            server.call("POST", "/backups/fixture/verify?wait=true", {})
+            server.call("POST", "/backups/fixture/restore?wait=true", {"api_keys": True})
+        server.has_changes, server.secret = has_changes, (root / "secret").read_text()
+        yield server
+
+
+def query(server, path, **body):
+    return [hit["id"] for hit in server.call("POST", f"{path}/points/query", body)["points"]]
+
+
+def test_points_are_intact(server):
+    page = server.call("POST", f"{PRODUCTS}/points/scroll", {"limit": 500, "with_vector": True})
+    points = {
+        p["id"]: {name: p[name] for name in ("id", "vector", "payload")} for p in page["points"]
+    }
+    assert points == fixture.products(server.has_changes)
+    server.client("admin", "verify")
+
+
+def test_no_index_had_to_be_rebuilt(server):
+    """A rebuild would hide an unreadable checkpoint, and takes hours for a large shard."""
+    assert "rebuilding the index" not in server.log()
+
+
+@pytest.mark.parametrize("field", ["image", "small"])
+def test_dense_indexes_find_the_nearest_points(server, field):
+    points = fixture.products(server.has_changes)
+    for number in range(5000, 5010):
+        vector = fixture.image(number)
+        nearest = min(points, key=lambda id: math.dist(points[id]["vector"][field], vector))
+        assert query(server, PRODUCTS, query=vector, using=field, limit=10)[0] == nearest
+
+
+def test_other_vector_indexes(server):
+    wanted = [fixture.product_id(260)]
+    assert query(server, PRODUCTS, query=[4, 1, 7], using="bytes", limit=1) == wanted
+    assert query(server, PRODUCTS, query={"indices": [270], "values": [1]}, using="tags") == wanted
+
+
+@pytest.mark.parametrize(
+    ("key", "condition", "matches"),
+    [
+        ("color", {"match": {"value": "red"}}, lambda color: color == "red"),
+        ("stock", {"range": {"lt": 30}}, lambda stock: stock < 30),
+        ("title", {"match": {"text": "shoes"}}, lambda title: "shoes" in title),
+        ("added", {"range": {"lte": "2026-01-02T00:00:00Z"}}, lambda day: day < "2026-01-03"),
+    ],
+)
+def test_filters(server, key, condition, matches):
+    points = fixture.products(server.has_changes)
+    expected = {
+        id for id, p in points.items() if key in p["payload"] and matches(p["payload"][key])
+    }
+    assert (
+        set(query(server, PRODUCTS, filter={"must": [{"key": key, **condition}]}, limit=500))
+        == expected
+    )
+
+
+def test_settings_and_id_sets(server):
+    info = server.call("GET", PRODUCTS)
+    assert {
+        name: i["data_type"] for name, i in info["payload_schema"].items()
+    } == fixture.PAYLOAD_INDEXES
+    assert info["config"]["metadata"] == {"owner": "shop"}
+    assert info["config"]["params"]["shard_number"] == 2
+    assert server.http("POST", f"{PRODUCTS}/points/query", {"limit": 501})[0] == 400
+    favorites = query(server, PRODUCTS, filter={"must": [{"has_id_set": "favorites"}]})
+    assert set(favorites) == set(fixture.favorites(server.has_changes))
+
+
+def test_tenants_keep_their_text_quota_and_expiry(server):
+    path = "/collections/notes"
+    tenants = {
+        t["name"]: t["points_count"] for t in server.call("GET", f"{path}/tenants")["tenants"]
+    }
+    assert tenants == {"acme": 3, "7": 3} | ({} if server.has_changes else {"globex": 3})
+    # The stored terms match only if this build stems and hashes words in the same way.
+    text = {"text": "runs test2", "model": "qdrant/bm25"}
+    hits = query(server, path, shard_key="acme", query=text, using="words")
+    assert len(hits) == 3 and hits[0] == 2
+    body = {"shard_key": "acme", "points": [fixture.note("acme", 3)]}
+    assert server.http("PUT", f"{path}/points", body)[1]["status"]["reason"] == "QUOTA_EXCEEDED"
+    assert server.call("GET", path)["config"]["expiry"]["ttl_seconds"] == fixture.NOTE_TTL_SECONDS
+
+
+def test_a_named_key_keeps_its_permissions(server, monkeypatch):
+    monkeypatch.setattr(server, "env", {"VECTRON_API_KEY": server.secret})
+    points = server.call("POST", "/collections/notes/points/scroll", {})["points"]
+    assert [point["payload"]["owner"] for point in points] == ["acme"] * 3
+    assert server.http("GET", PRODUCTS)[0] == 403
+
+
+def test_writes_continue_and_survive_a_restart(server):
+    """Points are routed as before, so that rewriting one cannot create a second copy."""
+    points = fixture.products(server.has_changes)
+    server.call("PUT", f"{PRODUCTS}/points", {"points": list(points.values())})
+    server.restart()
+    test_points_are_intact(server)
+    assert server.call("POST", f"{PRODUCTS}/points/count", {})["count"] == len(points)
