@@ -39,7 +39,9 @@ def weaviate(binary, cell):
             "CLUSTER_JOIN": ",".join(f"127.0.0.1:{ports[0]}" for ports in voters.values()),
             "RAFT_PORT": raft,
             "RAFT_INTERNAL_RPC_PORT": raft_rpc,
-            "RAFT_JOIN": ",".join(f"{member}:{ports[2]}" for member, ports in voters.items()),
+            # On one host, this is also how a node learns the others' Raft ports, so it must list
+            # the spare nodes. Only the first RAFT_BOOTSTRAP_EXPECT nodes vote.
+            "RAFT_JOIN": ",".join(f"{member}:{ports[2]}" for member, ports in members),
             "RAFT_BOOTSTRAP_EXPECT": len(voters),
             "REPLICA_MOVEMENT_ENABLED": "true",
         }
