@@ -35,6 +35,9 @@ POINT_COUNT = 50_000
 IDS = range(1_000, 1_000 + POINT_COUNT)
 KEPT_IDS = IDS[::20]
 SETTLE_TIMEOUT_S = 600
+# The kept points need about 25 MiB, and adjacent shards merge if together they need less than 18.
+# Depending on the order of the merges, a large shard can remain between two small ones.
+SHARD_COUNT_FINAL_MAX = 3
 assert 4 * BULK_SIZE * POINT_COUNT > MEMORY_FULL_BYTES
 
 Sample = collections.namedtuple("Sample", "time_s shard_count node_count point_count")
@@ -97,7 +100,12 @@ class Run:
         self._log("delete 95%")
         for ids in batches([i for i in IDS if i not in KEPT_IDS]):
             self._node.call("POST", f"{PATH}/points/delete", {"points": ids})
-        wait_until(lambda: self.samples[-1].shard_count <= 2, "merges", SETTLE_TIMEOUT_S, 1)
+        wait_until(
+            lambda: self.samples[-1].shard_count <= SHARD_COUNT_FINAL_MAX,
+            "merges",
+            SETTLE_TIMEOUT_S,
+            1,
+        )
         self._settle()
         self._log("remove nodes")
         for worker in self._node.admin("status")["workers"][NODE_COUNT_FINAL:]:
