@@ -169,8 +169,9 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def placement(self):
-        """Returns {node: {shard or segment: number of vectors}}, with the system's own ids.
+        """Returns {node: {shard or segment: relative size}}, with the system's own ids.
 
+        Shards of equal hash ranges may all have the size 1.
         Returns None while a replica is known to be moving. A system that does not rebalance itself
         must also list its empty nodes.
         """

@@ -102,14 +102,12 @@ class QdrantDriver(Driver):
         )
 
     def placement(self):
-        # Only a replica's own node knows its size. The shards are equal enough to use a mean.
         cluster = self._call("GET", "/cluster")
         if cluster["shard_transfers"]:
             return None
-        shard_size = self.count() / cluster["shard_count"]
         placement = {int(peer): {} for peer in self.rest("GET", "/cluster")["result"]["peers"]}
         for shard in cluster["local_shards"] + cluster["remote_shards"]:
-            placement[shard.get("peer_id", cluster["peer_id"])][shard["shard_id"]] = shard_size
+            placement[shard.get("peer_id", cluster["peer_id"])][shard["shard_id"]] = 1
         return placement
 
     def move_replica(self, shard, source, target):

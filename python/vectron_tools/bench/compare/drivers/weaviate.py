@@ -146,10 +146,9 @@ class WeaviateDriver(Driver):
         return self.is_cluster_formed() and self.is_indexed()
 
     def placement(self):
+        # A shard's "objectCount" omits recent writes.
         return {
-            node["name"]: {
-                shard["name"]: shard["objectCount"] for shard in node.get("shards") or []
-            }
+            node["name"]: {shard["name"]: 1 for shard in node.get("shards") or []}
             for node in self._nodes()
         }
 
