@@ -47,6 +47,10 @@ def _decode(method, response):
     return message_factory.GetMessageClass(descriptor).FromString(response)
 
 
+def _enum_value(enum, name):
+    return _service().file.enum_types_by_name[enum].values_by_name[name].number
+
+
 class VectronDriver(Driver):
     search_method = "/vectron.v1.Vectron/Search"
 
@@ -66,7 +70,7 @@ class VectronDriver(Driver):
         }
 
     def is_cluster_formed(self):
-        worker = _service().file.enum_types_by_name["Role"].values_by_name["ROLE_WORKER"].number
+        worker = _enum_value("Role", "ROLE_WORKER")
         nodes = self._call("ClusterStatus").workers
         return sum(node.alive and worker in node.roles for node in nodes) >= self.options.replicas
 
@@ -146,13 +150,11 @@ class VectronDriver(Driver):
         return [group for group in status.groups if group.collection == self.collection]
 
     def placement(self):
-        member = (
-            _service().file.enum_types_by_name["MemberState"].values_by_name["MEMBER_STATE_MEMBER"]
-        )
+        member = _enum_value("MemberState", "MEMBER_STATE_MEMBER")
         placement = collections.defaultdict(dict)
         for group in self._groups(self._call("ClusterStatus")):
             for replica in group.replicas:
-                if replica.state != member.number:
+                if replica.state != member:
                     return None
                 placement[replica.node_id][group.shard_id] = replica.point_count
         return placement

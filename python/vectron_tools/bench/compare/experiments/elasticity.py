@@ -6,7 +6,7 @@ import time
 from vectron_tools.bench.load import Load, check, summarize
 
 from ..util import wait_for
-from .faults import REQUEST_TIMEOUT_S, Workload, timeline
+from .faults import REQUEST_TIMEOUT_S, Workload, outcomes
 
 KINDS = ("write", "search", "read")
 _SEARCH_CLIENTS = 8
@@ -69,10 +69,7 @@ def _summarize(samples, started, settled):
     return {
         "before": summarize([s for s in samples if s.scheduled < started]),
         "during": summarize([s for s in samples if started <= s.scheduled <= settled]),
-        "requests": len(samples),
-        "failed": sum(bool(s.error) for s in samples),
-        "first_error": next((s.error for s in samples if s.error), None),
-        "timeline": timeline(samples, started),
+        **outcomes(samples, started),
     }
 
 
@@ -94,12 +91,13 @@ def measure(deployment, driver, data, cell, profile):
     new_size = sum(size for node, size in sizes.items() if node not in old_nodes)
     # The requests that are sent just after the last move can still be affected by it.
     end = settled + REQUEST_TIMEOUT_S
+    samples = {kind: load.completed() for kind, load in loads.items()}
     return {
         "steps": steps,
         "rebalanced_s": settled - started if new_size else None,
         "data_share": new_size / sum(sizes.values()),
         "load_share": _load_share(deployment, driver, workload, new_nodes, profile.cluster_queries),
-        "kinds": {kind: _summarize(load.completed(), started, end) for kind, load in loads.items()},
-        "stale_reads": sum(bool(sample.response) for sample in loads["read"].completed()),
+        "kinds": {kind: _summarize(samples[kind], started, end) for kind in KINDS},
+        "stale_reads": sum(bool(sample.response) for sample in samples["read"]),
         **workload.verify(cell.size),
     }

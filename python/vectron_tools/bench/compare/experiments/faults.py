@@ -148,23 +148,26 @@ def _run_with_fault(workload, inject, profile):
                 return samples, fault_time
 
 
-def timeline(samples, origin):
-    """Returns (seconds since `origin`, latency) of each request. A failure has the latency None."""
-    return [
-        (round(s.scheduled - origin, 3), None if s.error else round(s.latency_s, 4))
-        for s in samples
-    ]
+def outcomes(samples, origin):
+    """Counts the requests and failures, and lists each request's time since `origin`."""
+    return {
+        "requests": len(samples),
+        "failed": sum(bool(s.error) for s in samples),
+        "first_error": next((s.error for s in samples if s.error), None),
+        # (scheduled time, latency) per request. A failure has the latency None.
+        "timeline": [
+            (round(s.scheduled - origin, 3), None if s.error else round(s.latency_s, 4))
+            for s in samples
+        ],
+    }
 
 
 def _summarize(samples, fault_time, stable_s):
     return {
         "recovery_s": recovery_s(samples, fault_time, stable_s),
-        "requests": len(samples),
-        "failed": sum(bool(s.error) for s in samples),
         "disrupted": len(disrupted(samples, fault_time)),
-        "first_error": next((s.error for s in samples if s.error), None),
         "slowest_s": max((s.latency_s for s in samples if not s.error), default=None),
-        "timeline": timeline(samples, fault_time),
+        **outcomes(samples, fault_time),
     }
 
 
