@@ -1,7 +1,7 @@
 """This build reads the data directories and backups of all releases. See release_fixture.py."""
 
 import math
-import subprocess
+import shutil
 
 import pytest
 import release_fixture as fixture
@@ -25,7 +25,7 @@ def archive(request):
 def server(request, archive, binary, tmp_path_factory):
     """A server with the fixture's contents. `has_changes` is false if they are from the backup."""
     root = tmp_path_factory.mktemp("release")
-    subprocess.run(["tar", "--extract", "--file", archive, "--directory", root], check=True)
+    shutil.unpack_archive(archive, root)
     has_changes = request.param == "data directory"
     directory = root / ("data" if has_changes else "new")
     flags = [f"--backup-target=default={root}/data/backups"]
