@@ -1,6 +1,7 @@
 #include "placement/driver.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -85,6 +86,21 @@ bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
     confirmed_count += node.confirmed_alive ? 1 : 0;
   }
   return 2 * confirmed_count > alive || alive == 0;
+}
+
+void LogMembershipChanges(const ClusterView& view, const UpdateReplicas& update) {
+  for (const ReplicaChange& change : update.changes) {
+    if (change.add.empty() && change.remove.empty()) continue;
+    const ClusterView::Group& group = *view.Find(change.group);
+    std::vector<uint64_t> added, removed;
+    for (const NodeId node : change.add) added.push_back(node.value());
+    for (const ClusterView::Replica& replica : group.replicas) {
+      if (std::count(change.remove.begin(), change.remove.end(), replica.info.replica) > 0)
+        removed.push_back(replica.info.node.value());
+    }
+    VECTRON_LOG_INFO("placement: group {}: adding replicas on nodes {}, removing those on nodes {}",
+                     change.group.value(), added, removed);
+  }
 }
 
 void LogReshardings(const UpdateReplicas& update) {
@@ -358,6 +374,7 @@ void Driver::RunScheduler() {
     environment_.host->TransferLeadership(kPlacementGroup, *plan.placement_leader);
   }
   if (plan.update.empty()) return;
+  LogMembershipChanges(view, plan.update);
   LogReshardings(plan.update);
   in_flight_.replica_update = true;
   client_->Propose(WithTimestamp(std::move(plan.update)), Now() + kUpdateTimeout,

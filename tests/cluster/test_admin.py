@@ -51,6 +51,7 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     admin(cluster, "drain", "--node", third_node_id)
     for shard in cluster.shards():
         assert third_node_id not in [r["node_id"] for r in shard["replicas"]]
+    assert any(f"removing those on nodes [{third_node_id}]" in n.log() for n in cluster.nodes)
     cluster.nodes[2].stop()
     admin(cluster, "remove-worker", "--node", third_node_id)
     for alive in cluster.running:
