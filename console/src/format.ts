@@ -11,6 +11,8 @@ export const formatNumber = (value: number) =>
 export const formatSeconds = (seconds: number) =>
   seconds < 1 ? `${formatNumber(seconds * 1000)} ms` : `${formatNumber(seconds)} s`;
 
+export const formatMicroseconds = (us: number) => formatSeconds(us / 1e6);
+
 export function formatBytes(bytes: number) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   const power = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), units.length - 1);

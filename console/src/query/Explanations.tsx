@@ -3,7 +3,7 @@ import { Badge, ColorSwatch, Group, Progress, Table, Text } from "@mantine/core"
 import type { Explanation } from "../api/types";
 import { PALETTE } from "../components/charts";
 import { Panel } from "../components/Panel";
-import { formatCount, formatSeconds, sum } from "../format";
+import { formatCount, formatMicroseconds, sum } from "../format";
 
 const totalUs = ({ phases_us }: Explanation) => sum(Object.values(phases_us));
 
@@ -27,12 +27,12 @@ export function Explanations({ steps }: { steps: Explanation[] }) {
             key={phase}
             value={(100 * us) / longestUs}
             color={colorOf(phase)}
-            title={`${phase}: ${formatSeconds(us / 1e6)}`}
+            title={`${phase}: ${formatMicroseconds(us)}`}
           />
         ))}
       </Progress.Root>
       <Text size="xs" w={60} ta="right">
-        {formatSeconds(totalUs(step) / 1e6)}
+        {formatMicroseconds(totalUs(step))}
       </Text>
     </Group>,
   ];

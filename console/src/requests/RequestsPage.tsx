@@ -8,7 +8,7 @@ import type { SlowRequest } from "../api/types";
 import { type MetricsScrape, useScrapes } from "../cluster/metrics";
 import { Panel } from "../components/Panel";
 import { Empty, QueryResult } from "../components/states";
-import { formatCount, formatSeconds, plural, truncate } from "../format";
+import { formatCount, formatMicroseconds, formatSeconds, plural, truncate } from "../format";
 import { Stages } from "./Stages";
 
 function RecallTable({ scrapes }: { scrapes: MetricsScrape[] }) {
@@ -70,7 +70,7 @@ function SlowRequests() {
     new Date(request.finished_at_ms).toLocaleString(),
     request.operation,
     request.collection,
-    formatSeconds(request.duration_us / 1e6),
+    formatMicroseconds(request.duration_us),
     request.outcome,
   ];
   const head = ["Request", "Finished", "Operation", "Collection", "Time", "Outcome"];

@@ -2,9 +2,7 @@ import { Box, Table, Text } from "@mantine/core";
 
 import type { Stage } from "../api/types";
 import { PALETTE } from "../components/charts";
-import { formatSeconds } from "../format";
-
-const formatMicroseconds = (us: number) => formatSeconds(us / 1e6);
+import { formatMicroseconds } from "../format";
 
 /** Says what the worker did, or why the attempt failed. */
 const describe = ({ outcome = "OK", phases_us = {} }: Stage) =>
