@@ -238,6 +238,12 @@ def test_a_collector_that_hangs_loses_traces_but_no_requests(make_server):
         server.stop()
 
 
+def recall_counters(server):
+    text = server.http("GET", "/metrics")[1]
+    values = dict(re.findall(r'vectron_recall_(\w+)_total{collection="shoes"} (\S+)', text))
+    return {name: float(values.get(name, 0)) for name in ("samples", "found_hits", "expected_hits")}
+
+
 def test_live_recall_matches_an_independent_exact_search(make_server):
     server = make_server("--recall-cpu-percent=100").start()
     rng = np.random.default_rng(1)
@@ -256,9 +262,8 @@ def test_live_recall_matches_an_independent_exact_search(make_server):
         return len(nearest & {hit["id"] for hit in server.call("POST", QUERY, body)["points"]}) / 20
 
     def counters():
-        text = server.http("GET", "/metrics")[1]
-        values = dict(re.findall(r'vectron_recall_(\w+)_total{collection="shoes"} (\S+)', text))
-        return np.array([float(values.get(name, 0)) for name in ("found_hits", "expected_hits")])
+        values = recall_counters(server)
+        return np.array([values["found_hits"], values["expected_hits"]])
 
     def is_reported(**quantization):
         """Whether the next sample, which may still be of an earlier search, has the true recall."""
@@ -272,3 +277,23 @@ def test_live_recall_matches_an_independent_exact_search(make_server):
     wait_until(lambda: is_reported(rescore=False), "a sample with low recall")
     assert true_recall(ignore=True) > true_recall(rescore=False)
     wait_until(lambda: is_reported(ignore=True), "a sample with high recall")
+
+
+def test_live_recall_expects_of_a_shard_only_its_part_of_the_hits(make_server):
+    server = make_server("--recall-cpu-percent=100").start()
+    rows = np.random.default_rng(1).normal(size=(400, 8)).tolist()
+    settings = {"vectors": {"size": 8, "distance": "Dot"}, "shard_number": 4}
+    server.call("PUT", "/collections/shoes", settings)
+    batch = {"ids": list(range(len(rows))), "vectors": rows}
+    server.call("PUT", "/collections/shoes/points", {"batch": batch})
+
+    def is_sampled():
+        server.call("POST", QUERY, {"query": rows[0], "limit": 20})
+        return recall_counters(server)["samples"] > 0
+
+    def hits_per_sample():
+        counters = recall_counters(server)
+        return counters["expected_hits"] / counters["samples"]
+
+    wait_until(is_sampled, "a sample", interval_s=0.2)
+    wait_until(lambda: hits_per_sample() == pytest.approx(20 / 4))
