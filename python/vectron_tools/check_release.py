@@ -34,22 +34,18 @@ STEPS = {
 } | {f"simulate-{n + 1}": ["simulate", f"SEEDS={500 * n + 1}-{500 * n + 500}"] for n in range(4)}
 
 
-def source_digest(root, step):
-    """Hashes the files on which `step` depends, committed or not.
+# What cannot affect a step, as git pathspecs. The wheel contains the README, and its test runs the
+# README's example.
+_UNUSED = ["docs", "*.md", "python/vectron_tools/bench", "tests/compare"]
+_UNUSED_BY_STEP = {"wheel": []} | {
+    step: [*_UNUSED, "*.py", "deploy"] for step in ("lint", "neon", "asan", "tsan", "fuzz")
+}
 
-    Only the wheel depends on documentation: it contains the README, and its test runs the example.
-    """
-    excluded = [] if step == "wheel" else [":!docs", ":!*.md"]
-    command = [
-        "git",
-        "ls-files",
-        "-z",
-        "--cached",
-        "--others",
-        "--exclude-standard",
-        ".",
-        *excluded,
-    ]
+
+def source_digest(root, step):
+    """Hashes the files on which `step` depends, committed or not."""
+    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "."]
+    command += [f":!{pathspec}" for pathspec in _UNUSED_BY_STEP.get(step, _UNUSED)]
     digest = hashlib.sha256()
     for name in sorted(subprocess.check_output(command, cwd=root, text=True).split("\0")):
         if (path := root / name).is_file():

@@ -51,6 +51,10 @@ def test_a_result_counts_only_for_the_sources_that_it_checked(check, tmp_path):
     (tmp_path / "checkout" / "README.md").write_text("New figures")
     assert check("lint", "tsan", "wheel")[:2] == (0, ["wheel", "test-wheel"])
 
+    assert check("s3")[:2] == (0, ["test-s3"])
+    (tmp_path / "checkout" / "test_s3.py").write_text("assert True")
+    assert check("s3", "tsan")[:2] == (0, ["test-s3"])
+
     (tmp_path / "checkout" / "main.cc").write_text("int main() {}")
     status, ran, table = check("lint")
     assert (status, ran) == (0, ["lint"])
