@@ -17,6 +17,8 @@
 namespace vectron::bench {
 namespace {
 
+constexpr std::chrono::seconds kReplayTimeout{10};
+
 struct ReplayedCall {
   TimePoint begin;
   TimePoint end;
@@ -64,9 +66,9 @@ class Replayer {
     VECTRON_ASSIGN_OR_RETURN(loop_, net::EventLoop::Start(&SystemRuntime(), {.name = "replay"}));
     std::vector<std::shared_ptr<net::ClientChannel>> channels(options_.client_count);
     for (size_t i = 0; i < channels.size(); ++i) {
-      // An overloaded server may be as slow to connect and to answer pings as to respond.
+      // Few pings: an overloaded server may answer them late, which closes the connection.
       net::ClientChannelOptions channel{
-          .connection = {.connect_timeout = std::chrono::seconds(10),
+          .connection = {.connect_timeout = kReplayTimeout,
                          .keepalive_interval = std::chrono::minutes(5)}};
       channel.connection.address = options_.servers[i % options_.servers.size()];
       VECTRON_ASSIGN_OR_RETURN(channels[i], net::ClientChannel::Make(channel, loop_.get()));
@@ -91,8 +93,8 @@ class Replayer {
     call->begin = SystemRuntime().Now();
     channel->Start(std::make_shared<net::UnaryClientCall>(
         net::ClientCall::Options{.method = options_.method,
-                                 .deadline = call->begin + options_.timeout,
-                                 .timeout = options_.timeout},
+                                 .deadline = call->begin + kReplayTimeout,
+                                 .timeout = kReplayTimeout},
         requests_[index % requests_.size()],
         [this, channel, call](const net::CallOutcome& outcome, std::string response) {
           call->end = SystemRuntime().Now();

@@ -20,12 +20,11 @@ struct ReplayOptions {
   std::string output_path;
   int client_count = 1;
   uint64_t call_count = 1;  // Call i sends request i modulo their number.
-  Duration timeout = std::chrono::seconds(10);
 };
 
 // Sends prepared requests to a unary method of any gRPC server, in a closed loop and without TLS.
 // One thread serves all clients and decodes nothing, to take little CPU time from a server on the
-// same machine. A failed call is recorded, and is not an error.
+// same machine. A call that fails or takes over 10 s is recorded as failed, and is not an error.
 Status RunReplay(const ReplayOptions& options);
 
 }  // namespace vectron::bench

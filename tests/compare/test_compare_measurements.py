@@ -111,6 +111,13 @@ def test_single_fast_request_does_not_end_recovery_early():
     assert faults.recovery_s(samples, fault_time=0.05, stable_s=2) == pytest.approx(1.85)
 
 
+@pytest.mark.parametrize(("fault", "victim"), [("control", "c"), ("data", "b"), ("pause", "b")])
+def test_only_the_control_fault_hits_the_leader(fault, victim):
+    deployment = types.SimpleNamespace(nodes=lambda role: ["a", "b", "c"])
+    driver = types.SimpleNamespace(is_control_leader=lambda node: node == "c", busiest_node=max)
+    assert faults.choose_victim(deployment, driver, fault) == victim
+
+
 def test_a_rerun_keeps_the_record_of_an_earlier_failure(tmp_path):
     results, cell = Results(tmp_path / "results.json", {}, False), plan.Cell("faults", "vectron")
     results.record([cell], "failed", reason="crashed")

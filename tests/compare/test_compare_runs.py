@@ -77,6 +77,11 @@ def test_experiments_measure_vectron_and_skip_a_system_without_a_binary(finished
     assert not (out / "server-data.tmp").exists()
 
 
+def test_results_name_the_commit_of_the_binary(binary, finished_run):
+    revision = json.loads(subprocess.check_output([binary, "version", "--json"]))["revision"]
+    assert (finished_run[1]["commit"] or "unknown")[:7] == revision[:7]
+
+
 def test_vectron_fills_new_nodes_without_further_steps(finished_run):
     result = finished_run[1]["cells"]["elasticity-vectron-cluster-100"]["result"]
     assert result["steps"] == ["start the new nodes"] and result["rebalanced_s"] > 0

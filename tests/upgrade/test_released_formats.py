@@ -54,7 +54,7 @@ def test_points_are_intact(server):
 
 
 def test_no_index_had_to_be_rebuilt(server):
-    """A rebuild would hide an unreadable checkpoint, and takes hours for a large shard."""
+    """A rebuild would hide an unreadable checkpoint, and is slow for a large shard."""
     assert "rebuilding the index" not in server.log()
 
 

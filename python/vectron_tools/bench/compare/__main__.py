@@ -12,6 +12,7 @@ import collections
 import dataclasses
 import fcntl
 import functools
+import json
 import hashlib
 import math
 import os
@@ -23,7 +24,7 @@ import sys
 
 import psutil
 
-from vectron_tools import BUILD_DIR, ROOT, texmex, vectron_process
+from vectron_tools import BUILD_DIR, texmex, vectron_process
 from vectron_tools.bench import BenchError, K, MissingDependency, dataset
 from vectron_tools.bench.usage import CORES
 
@@ -241,10 +242,13 @@ def _settings(arguments, profile, data):
 
 
 def _commit(arguments):
-    """Returns the commit of the checkout, if the server was built there, or else None."""
-    if arguments.binary["vectron"] != _DEFAULT_BINARY or not (ROOT / ".git").exists():
-        return None
-    return run("git", "-C", ROOT, "describe", "--always", "--dirty").strip()
+    """Returns the commit from which Vectron was built, or None if the binary does not say."""
+    try:
+        version = run(arguments.binary["vectron"], "version", "--json", timeout_s=5)
+        commit, dash, dirty = json.loads(version)["revision"].partition("-")
+    except (BenchError, ValueError):
+        return None  # If the binary is needed, its cells fail with the reason.
+    return None if commit == "unknown" else commit[:8] + dash + dirty
 
 
 def _find_bench(arguments):

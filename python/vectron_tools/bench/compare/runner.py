@@ -152,6 +152,9 @@ class Runner:
                 self._deployment, self._driver, self._data, cell, self._profile, self._find_bench()
             )
         elif cell.experiment == "elasticity":
+            if self._schema_driver:  # A system might move its empty shards instead of the data.
+                self._schema_driver.drop_collection()
+                self._schema_driver = None
             result = elasticity.measure(
                 self._deployment, self._driver, self._data, cell, self._profile
             )

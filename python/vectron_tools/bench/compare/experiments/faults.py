@@ -124,7 +124,7 @@ class Workload:
             time.sleep(0.5)
 
 
-def _choose_victim(deployment, driver, fault):
+def choose_victim(deployment, driver, fault):
     """Returns the control plane's leader for "control", else a data node."""
     leader = next(filter(driver.is_control_leader, deployment.nodes("control")), None)
     if leader is None or fault == "control":
@@ -194,7 +194,7 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     wait_for("a healthy cluster", driver.is_healthy)
     victim = None
     if cell.fault != "none":
-        victim = wait_for("a leader", lambda: _choose_victim(deployment, driver, cell.fault))
+        victim = wait_for("a leader", lambda: choose_victim(deployment, driver, cell.fault))
     # Connect to a single surviving node, because client-side failover is not under test.
     endpoint = next(node for node in deployment.nodes("client") if node != victim)
     driver.connect([endpoint])
