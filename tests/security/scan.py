@@ -11,7 +11,10 @@ from vectron_tools import ROOT
 
 # Make Schemathesis use "load", a collection that exists on the test server. With a random
 # collection name, requests would fail early with "not found".
+# Opening hundreds of shards would take so long that the next change of metadata times out.
 SCHEMATHESIS_CONFIG = """
+parameters = { "body.shard_number" = 3 }
+
 [[operations]]
 include-path-regex = "/(points|facet|id-sets)"
 parameters = { collection_name = "load" }
