@@ -96,7 +96,7 @@ lint: ## check C++ formatting, run clang-tidy and thread-safety analysis, and co
 asan tsan: ## run the unit tests under a sanitizer
 	@scripts/install-deps build
 	@scripts/build $@
-	@ctest --preset $@ -j 1 --progress
+	@ctest --preset $@ -j $(JOBS) --progress
 
 .PHONY: fuzz check-release
 fuzz: ## run each libFuzzer target under AddressSanitizer; MINUTES=1 for each, TARGETS=<names>
