@@ -214,7 +214,7 @@ class RandomFiller {
   }
   template <typename T>
   void FillFields(T* value) {
-    boost::pfr::for_each_field(*value, [this](auto& field) { Fill(&field); });
+    boost::pfr::for_each_field(*value, [this](auto& field) { this->Fill(&field); });
   }
   template <typename T>
   void FillEnum(T* value, uint64_t first, uint64_t last) {
