@@ -279,8 +279,8 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
 }
 
 // The graph can change while a checkpoint is being written. A stored list may therefore have
-// dangling links, for example to vectors that are not in the checkpoint, and stale entries after
-// its kNoSlot terminator. Both are dropped.
+// dangling links, for example to vectors that are not in the checkpoint, repeated links, and stale
+// entries after its kNoSlot terminator. All of these are dropped.
 void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* stored,
                                         std::vector<Slot>* list) {
   size_t stored_count = 0;
@@ -296,7 +296,7 @@ void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* s
     const uint8_t flags = flags_[to].load(std::memory_order_relaxed);
     if ((flags & (kSlotIndexed | kSlotDuplicate)) != kSlotIndexed) continue;
     if (level > 0 && core_.graph.LevelOf(to) < level) continue;
-    list->push_back(to);
+    if (std::count(list->begin(), list->end(), to) == 0) list->push_back(to);
   }
   // The node has no neighbors or lost at least half of them.
   if (level == 0 && list->size() * 2 <= stored_count) {

@@ -469,6 +469,21 @@ TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 6, 3), 200), 0.95);
 }
 
+// Edges of the spanning tree are never pruned, so repeating one could overfill a list.
+TEST_F(CheckpointCorruption, RepeatedLinksAreDropped) {
+  const std::string modified = WithModifiedBlock(2, [&](BlockHeader*, char* payload) {
+    // The block starts with the parent of the first node, and then its links.
+    for (size_t i = 1; i <= 2 * options_.m; ++i)
+      std::memcpy(payload + i * sizeof(Slot), payload, sizeof(Slot));
+  });
+  WriteFile(file_.path(), modified);
+  const auto loaded = testing::LoadCopyOf(*index_, file_.path());
+  ASSERT_TRUE(loaded.ok());
+  PutAll(**loaded, ClusteredVectors(5000, 6, 5));
+  IndexAll(**loaded);
+  EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 6, 3), 200), 0.95);
+}
+
 TEST_F(CheckpointCorruption, DanglingLinksAreDropped) {
   const std::string modified = WithModifiedBlock(2, [](BlockHeader* header, char* payload) {
     Random random(1);
