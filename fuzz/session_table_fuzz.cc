@@ -52,7 +52,7 @@ void FuzzOne(std::string_view input) {
     VECTRON_CHECK(copy.Load(change.key, *change.value).ok());
   }
   VECTRON_CHECK(copy.FinishLoad().ok());
-  const LogIndex log_index(~uint64_t{0} - 1);
+  const LogIndex log_index(~uint64_t{0});  // Record requires that no stored index is later.
   std::vector<vectron::consensus::SessionChange> changes;
   const WriteSession write{.session = 7, .sequence = 5, .acked_below = 2};
   if (!table.Find(write).has_value()) {
