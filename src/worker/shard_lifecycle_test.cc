@@ -251,6 +251,7 @@ TEST_F(ShardLifecycleTest, AnotherClustersShardIsNeitherServedNorDestroyed) {
   other.SetCollections({});
   ASSERT_TRUE(Eventually([&] { return other.IsSettled(); }));
   EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
+  Crash();  // The worker must not outlive `other`.
 }
 
 // --- replicas that have lost state ---
