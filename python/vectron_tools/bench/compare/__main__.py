@@ -12,8 +12,8 @@ import collections
 import dataclasses
 import fcntl
 import functools
-import json
 import hashlib
+import json
 import math
 import os
 import pathlib
