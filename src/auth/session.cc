@@ -214,12 +214,6 @@ void Session::AttachGuard(Operation operation, const std::string& collection,
   options->tenant_limits = &principal_.tenant_limits;
   if (tenant().has_value() && options->tenants.empty()) options->tenants = {*tenant()};
   *done = WithDenialAudit(collection, std::move(*done));
-  if constexpr (requires(T result) { result.explanations; }) {  // Searches and queries.
-    *done = [trace = options->trace, next = std::move(*done)](StatusOr<T> result) mutable {
-      trace->EndStage("merge");
-      next(std::move(result));
-    };
-  }
 }
 
 // Auditing ------------------------------------------------------------------
@@ -250,6 +244,7 @@ template <typename T>
 Callback<T> Session::WithDenialAudit(std::string subject, Callback<T> done) {
   return [self = shared_from_this(), subject = std::move(subject),
           done = std::move(done)](StatusOr<T> result) mutable {
+    if constexpr (requires { result->explanations; }) self->trace_.EndStage("merge");
     self->RecordDenial(subject, result.status());
     if constexpr (requires { result->status; }) {
       if (result.ok()) self->RecordDenial(subject, result->status);
