@@ -7,9 +7,12 @@
 #include <utility>
 
 #include "base/budget.h"
+#include "base/random.h"
 
 namespace vectron::worker {
 namespace {
+
+using Hit = SearchQuery::Hit;
 
 // An exact search delays the reclamation of memory, and the closing of its shard.
 constexpr std::chrono::seconds kExactSearchTimeMax{10};
@@ -38,16 +41,23 @@ std::vector<double> WeightsOfRanks(uint32_t k, uint32_t shard_count) {
   return weights;
 }
 
-// Returns those of `ids` that exist and have not been written since `index`.
-StatusOr<absl::flat_hash_set<PointId>> UnchangedSince(const shard::Shard& shard,
-                                                      const std::vector<PointId>& ids,
-                                                      LogIndex index) {
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Record> records, shard.Get(ids, {}, {}));
+// Runs `query`, and leaves out the hits that have been written since `index`.
+StatusOr<std::vector<Hit>> SearchUnchanged(const shard::Shard& shard, const SearchQuery& query,
+                                           std::string_view tenant, LogIndex index) {
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<ScoredRecord> hits,
+                           shard.Search(query, {}, {.tenant = tenant, .is_background = true}));
+  std::vector<PointId> ids;
+  for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<Record> records, shard.Get(ids, {}, {}));
   absl::flat_hash_set<PointId> unchanged;
-  for (Record& record : records) {
-    if (record.version <= index.value()) unchanged.insert(std::move(record.id));
+  for (const Record& record : records) {
+    if (record.version <= index.value()) unchanged.insert(record.id);
   }
-  return unchanged;
+  std::vector<Hit> result;
+  for (const ScoredRecord& hit : hits) {
+    if (unchanged.contains(hit.record.id)) result.push_back({hit.score, hit.record.id});
+  }
+  return result;
 }
 
 prometheus::Family<prometheus::Counter>& AddRecallCounter(MetricsRegistry* registry,
@@ -59,7 +69,7 @@ prometheus::Family<prometheus::Counter>& AddRecallCounter(MetricsRegistry* regis
 
 RecallMonitor::RecallMonitor(Runtime* runtime, const ShardTable* table, MetricsRegistry* registry,
                              int cpu_percent)
-    : clock_(*runtime),
+    : runtime_(*runtime),
       table_(*table),
       cpu_percent_(cpu_percent),
       samples_(AddRecallCounter(registry, "vectron_recall_samples_total",
@@ -85,7 +95,10 @@ void RecallMonitor::Stop() {
 void RecallMonitor::Offer(ShardId shard, const SearchQuery& query, const shard::ReadLimits& limits,
                           LogIndex read_index, const std::vector<ScoredRecord>& hits) {
   if (!is_due_.load(std::memory_order_relaxed) || !IsApproximateFirstPage(query)) return;
-  if (!is_due_.exchange(false)) return;
+  // Reservoir sampling (Vitter's Algorithm R). The first search after a pause would not do: it is
+  // never the second one of a request or of a burst.
+  const uint64_t count = ++offer_count_;
+  if (Random(seed_ + count).Below(count) != 0) return;
   Sample sample{shard, query, std::string(limits.tenant), limits.shard_count, read_index};
   for (const ScoredRecord& hit : hits) sample.hits.push_back(hit.record.id);
   MutexLock lock(mutex_);
@@ -93,56 +106,59 @@ void RecallMonitor::Offer(ShardId shard, const SearchQuery& query, const shard::
 }
 
 void RecallMonitor::Run() {
+  is_due_ = false;
+  offer_count_ = 0;
+  seed_ = runtime_.NewSeed();
   std::optional<Sample> sample;
   {
     MutexLock lock(mutex_);
     sample.swap(sample_);
   }
   if (const HostedShardPtr hosted = sample.has_value() ? table_.Find(sample->shard) : nullptr) {
-    const TimePoint begin = clock_.Now();
+    const TimePoint begin = runtime_.Now();
     Budget budget(
-        {.clock = &clock_, .deadline = begin + kExactSearchTimeMax, .cancelled = &is_stopping_});
+        {.clock = &runtime_, .deadline = begin + kExactSearchTimeMax, .cancelled = &is_stopping_});
     const StatusOr<Score> score =
         RunWithBudget(&budget, [&] { return Evaluate(*hosted->shard, *std::move(sample)); });
     if (score.ok() && score->expected > 0) Report(hosted->collection->name, *score);
     // The elapsed time is an upper bound of the CPU time, so a busy node takes fewer samples.
-    pause_end_ = begin + (clock_.Now() - begin) * 100 / cpu_percent_;
+    pause_end_ = begin + (runtime_.Now() - begin) * 100 / cpu_percent_;
   }
-  is_due_ = clock_.Now() >= pause_end_;
+  is_due_ = runtime_.Now() >= pause_end_;
 }
 
 StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard, Sample sample) {
-  const uint32_t k = sample.query.k++;  // One more hit shows whether there is a tie at the end.
+  const uint32_t k = sample.query.k;
   sample.query.params.set_exact(true);
   sample.query.params.clear_skip_rescoring();
-  VECTRON_ASSIGN_OR_RETURN(
-      std::vector<ScoredRecord> exact,
-      shard.Search(sample.query, {}, {.tenant = sample.tenant, .is_background = true}));
-
-  // Leave out the points that have been written since the search, on both sides.
-  std::vector<PointId> exact_ids;
-  for (const ScoredRecord& hit : exact) exact_ids.push_back(hit.record.id);
-  VECTRON_ASSIGN_OR_RETURN(const auto findable,
-                           UnchangedSince(shard, exact_ids, sample.read_index));
-  VECTRON_ASSIGN_OR_RETURN(const auto found, UnchangedSince(shard, sample.hits, sample.read_index));
-  std::erase_if(exact, [&](const ScoredRecord& hit) { return !findable.contains(hit.record.id); });
+  const auto search = [&] {
+    return SearchUnchanged(shard, sample.query, sample.tenant, sample.read_index);
+  };
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact, search());
+  // The scores that the client received may be approximate.
+  sample.query.filter = HasIdFilter(sample.hits);
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found, search());
+  // A hit that has been written since may rightly have taken the place of an exact one.
   const size_t changed_count = sample.hits.size() - found.size();
   const size_t count = std::min(exact.size(), k - std::min<size_t>(k, changed_count));
 
   const std::vector<double> weights = WeightsOfRanks(k, sample.shard_count);
   Score score;
   for (size_t rank = 0; rank < count; ++rank) {
-    const bool is_found = found.contains(exact[rank].record.id);
-    // The search may have returned another point with the same score instead.
-    if (!is_found && count < exact.size() && exact[rank].score == exact[count].score) continue;
     score.expected += weights[rank];
-    if (is_found) score.found += weights[rank];
+    // Any point with the same score is as good, but can stand in only once.
+    const auto match = std::find_if(found.begin(), found.end(), [&](const Hit& hit) {
+      return hit.score == exact[rank].score || hit.id == exact[rank].id;
+    });
+    if (match == found.end()) continue;
+    found.erase(match);
+    score.found += weights[rank];
   }
   return score;
 }
 
 void RecallMonitor::Report(std::string_view collection, Score score) {
-  series_.Update(collection, clock_.Now(), [&](const std::string& label, Series* series) {
+  series_.Update(collection, runtime_.Now(), [&](const std::string& label, Series* series) {
     if (series->samples == nullptr) {
       *series = {AddOwned(&samples_, {{"collection", label}}),
                  AddOwned(&expected_, {{"collection", label}}),

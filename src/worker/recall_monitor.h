@@ -13,8 +13,8 @@
 
 namespace vectron::worker {
 
-// Measures the recall of clients' searches by repeating a sample of them exactly (ADR 84). It takes
-// at most one sample a second, and then pauses for as long as its CPU budget requires.
+// Measures the recall of clients' searches by repeating a sample of them exactly (ADR 84). It draws
+// one of a second's searches at random, and then pauses for as long as its CPU budget requires.
 //
 // Thread-safe. The exact searches run on its own thread, at background priority.
 class RecallMonitor {
@@ -24,7 +24,7 @@ class RecallMonitor {
                 int cpu_percent);
   ~RecallMonitor() { Stop(); }
 
-  // Reports a search that has found `hits` at `read_index`. Cheap unless a sample is due.
+  // Reports a search that has found `hits` at `read_index`. Most calls only count it.
   void Offer(ShardId shard, const SearchQuery& query, const shard::ReadLimits& limits,
              LogIndex read_index, const std::vector<ScoredRecord>& hits);
 
@@ -56,7 +56,7 @@ class RecallMonitor {
   static StatusOr<Score> Evaluate(const shard::Shard& shard, Sample sample);
   void Report(std::string_view collection, Score score);
 
-  const Clock& clock_;
+  Runtime& runtime_;
   const ShardTable& table_;
   const int cpu_percent_;
   prometheus::Family<prometheus::Counter>& samples_;
@@ -65,6 +65,8 @@ class RecallMonitor {
   CollectionMetrics<Series> series_;
 
   std::atomic<bool> is_due_{false};
+  std::atomic<uint64_t> offer_count_{0};  // The number of candidates for the next sample.
+  std::atomic<uint64_t> seed_{0};
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;
   std::optional<Sample> sample_ ABSL_GUARDED_BY(mutex_);

@@ -1,6 +1,7 @@
 """Request ids, JSON logs, request metrics, stages, the slow-request log, traces and live recall."""
 
 import base64
+import collections
 import contextlib
 import http.server
 import json
@@ -244,11 +245,13 @@ def recall_counters(server):
     return {name: float(values.get(name, 0)) for name in ("samples", "found_hits", "expected_hits")}
 
 
-def test_live_recall_matches_an_independent_exact_search(make_server):
+@pytest.mark.parametrize("copies", [1, 15])
+def test_live_recall_matches_an_independent_exact_search(make_server, copies):
     server = make_server("--recall-cpu-percent=100").start()
     rng = np.random.default_rng(1)
-    rows, query = rng.normal(size=(2000, 96)), rng.normal(size=96)
-    nearest = set(np.argsort(-rows @ query)[:20])
+    rows, query = rng.normal(size=(2000 // copies, 96)), rng.normal(size=96)
+    scores, rows = np.tile(rows @ query, copies), np.tile(rows, (copies, 1))
+    nearest = collections.Counter(np.sort(scores)[-20:])
     vectors = {"size": 96, "distance": "Dot", "on_disk": True}
     settings = {"vectors": vectors, "quantization_config": {"binary": {}}}
     server.call("PUT", "/collections/shoes", settings)
@@ -259,7 +262,8 @@ def test_live_recall_matches_an_independent_exact_search(make_server):
     def true_recall(**quantization):
         params = {"quantization": quantization}
         body = {"query": query.tolist(), "limit": 20, "params": params}
-        return len(nearest & {hit["id"] for hit in server.call("POST", QUERY, body)["points"]}) / 20
+        hits = server.call("POST", QUERY, body)["points"]
+        return (nearest & collections.Counter(scores[hit["id"]] for hit in hits)).total() / 20
 
     def counters():
         values = recall_counters(server)
@@ -277,6 +281,19 @@ def test_live_recall_matches_an_independent_exact_search(make_server):
     wait_until(lambda: is_reported(rescore=False), "a sample with low recall")
     assert true_recall(ignore=True) > true_recall(rescore=False)
     wait_until(lambda: is_reported(ignore=True), "a sample with high recall")
+
+
+def test_live_recall_samples_a_search_that_always_follows_another(make_server):
+    server = make_server("--recall-cpu-percent=100").start()
+    create_shoes(Caller(server, None))
+    searches = [{"query": [1, 0], "limit": limit} for limit in (1, 2, 2, 2)]
+
+    def has_sampled_a_later_search():
+        server.call("POST", f"{QUERY}/batch", {"searches": searches})
+        counters = recall_counters(server)
+        return counters["expected_hits"] > counters["samples"] + 1
+
+    wait_until(has_sampled_a_later_search, "a sample of a later search", interval_s=0.2)
 
 
 def test_live_recall_expects_of_a_shard_only_its_part_of_the_hits(make_server):
