@@ -31,13 +31,15 @@ def test_settings_become_flags():
     resources = render(
         '--set-json=settings={"connections-max":1000000,"label":["a=1","b=2"],"index-threads":9}',
         "--set=combined.settings.index-threads=7",
+        "--set-json=combined.settings.trace-sample-ratio=0.25",
     )
     args = resources["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["args"]
-    assert args[-4:] == [
+    assert args[-5:] == [
         "--connections-max=1000000",
         "--index-threads=7",
         "--label=a=1",
         "--label=b=2",
+        "--trace-sample-ratio=0.25",
     ]
 
 

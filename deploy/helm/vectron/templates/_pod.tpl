@@ -76,7 +76,8 @@ spec:
         {{- end }}
         {{- range $flag, $value := mergeOverwrite (deepCopy .root.Values.settings) ($values.settings | default dict) }}
         {{- range kindIs "slice" $value | ternary $value (list $value) }}
-        - {{ printf "--%s=%v" $flag (kindIs "float64" . | ternary (int64 .) .) | quote }}
+        {{- /* Helm would print 1000000 as 1e+06. */}}
+        - {{ printf "--%s=%v" $flag (kindIs "float64" . | ternary (toJson .) .) | quote }}
         {{- end }}
         {{- end }}
       env:
