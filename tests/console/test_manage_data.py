@@ -94,9 +94,9 @@ def test_the_search_box_says_what_a_collection_lacks(page, create_collection):
 def test_the_quick_filter_finds_the_matches_or_reports_an_error(page, create_collection):
     points = points_with(
         {"section": "games", "priority": "optional", "zip": "10115", "size": 1.5},
-        {"section": "games", "priority": "extra", "zip": 10115, "at": "2025-06-01T00:00:00Z"},
+        {"section": "games", "priority": "extra", "zip": 10115, "at": "2025-06-01T10:00:00Z"},
         {"section": "rock and roll", "priority": "optional", "size": 30, "zip": None},
-        {"section": "g++", "a": {"b": True}},
+        {"section": "g++", "a": {"b": True}, "first name": "Ann", "id": 1},
     )
     create_collection("packages", points)
     page.goto("/dashboard#/collections/packages/points")
@@ -110,6 +110,12 @@ def test_the_quick_filter_finds_the_matches_or_reports_an_error(page, create_col
         "at < 2026-01-01": [2],
         "zip = null": [3],
         "a.b = true": [4],
+        "at = 2025-06-01": [2],
+        "id = 1": [1, 4],
+        "at <= 2025-06-01": [2],
+        "ID = 3 or at > 2025-06-01": [3],
+        "'first name' = Ann": [4],
+        "section = [games]": "has “[games]”",
         "section = rock and roll": "ends without one of",
         "section = games priority = extra": "has “priority” in place of “and” or “or”",
         "section = games, priority = extra": "has “,”",
@@ -164,6 +170,17 @@ def test_editing_and_deleting_a_point_touch_nothing_else(page, call, create_coll
     assert payloads() == {"ann": original}
 
 
+def test_editing_keeps_floats_that_look_like_integers(page, call, create_collection):
+    create_collection("map", points_with({"place": {"lat": 52.0, "page": 1}}))
+    page.goto("/dashboard#/collections/map/points")
+    button(page, "1").click()
+    button(page, "Edit").click()
+    text = page.get_by_label("Payload").input_value().replace('"page": 1', '"page": 3.0')
+    expect(submit(page, "Save", text=text)).to_have_count(0)
+    payload = call("GET", "/collections/map/points/1")["payload"]
+    assert repr(payload) == "{'place': {'lat': 52.0, 'page': 3.0}}"
+
+
 def test_create_and_delete_a_payload_index(page, call, create_collection):
     create_collection("shop", points_with({"price": {"net": 1}}))
     page.goto("/dashboard#/collections/shop")
@@ -194,6 +211,12 @@ def test_an_alias_is_moved_only_on_request(page, call, create_collection):
         assert call("GET", "/aliases")["aliases"] == [
             {"alias_name": "live", "collection_name": name}
         ]
+    page.goto("/dashboard#/collections/live")
+    expect(page.get_by_role("heading", name="live")).to_be_visible()
+    button(page, "Drop collection").click()
+    expect(submit(page, "Drop", typed="live").get_by_role("alert")).to_contain_text("is an alias")
+    page.keyboard.press("Escape")
+    page.goto("/dashboard#/collections/v2")
     button(page, "Delete alias live").click()
     expect(submit(page, "Delete")).to_have_count(0)
     assert call("GET", "/aliases")["aliases"] == []

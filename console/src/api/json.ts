@@ -18,6 +18,14 @@ export function parseJson(text: string): unknown {
   return JSON.parse(text, /(?<![.\d])\d{16}/.test(text) ? reviveBigInt : undefined);
 }
 
+/** Like `parseJson`, but `toJson` then writes 52.0 as it was, not as the integer 52. */
+export const parseForWriting = (text: string): unknown =>
+  JSON.parse(text, (key, value, context?: { source?: string }) =>
+    Number.isInteger(value) && context?.source?.match(/[.e]/i)
+      ? JSON.rawJSON(context.source)
+      : reviveBigInt(key, value, context),
+  );
+
 export function toJson(value: unknown, indent?: number): string {
   const replace = (_key: string, each: unknown) =>
     typeof each === "bigint" ? JSON.rawJSON(String(each)) : each;

@@ -11,7 +11,7 @@ import {
 } from "@mantine/core";
 import { useLocation } from "wouter";
 
-import { collectionPath, send } from "../api/client";
+import { collectionPath, request } from "../api/client";
 import { toJson } from "../api/json";
 import type { Collection, CollectionProps } from "../api/types";
 import { vectorFields } from "../api/vectors";
@@ -52,7 +52,9 @@ function DropButton({ name, collection }: CollectionProps) {
   const [, navigate] = useLocation();
   async function action({ typed }: Record<string, string>) {
     if (typed !== name) throw new Error("That is not the name of this collection.");
-    await send("DELETE", collectionPath(name));
+    const { result: isDropped } = await request<boolean>("DELETE", collectionPath(name));
+    if (!isDropped)
+      throw new Error(`Nothing was dropped: ${name} is an alias, or is already gone.`);
     navigate("/collections");
   }
   const fields = (

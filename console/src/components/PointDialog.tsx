@@ -3,9 +3,9 @@ import { modals } from "@mantine/modals";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 
-import { collectionPath, request, send } from "../api/client";
-import { parseObject, toJson } from "../api/json";
-import type { Point } from "../api/types";
+import { collectionPath, send } from "../api/client";
+import { parseForWriting, parseObject, toJson } from "../api/json";
+import type { Envelope, Point } from "../api/types";
 import { truncate } from "../format";
 import { ActionForm } from "./ActionForm";
 import { Empty, QueryResult } from "./states";
@@ -37,7 +37,8 @@ function PointDetails({ collection, point }: { collection: string; point: Point 
     });
   // Sends only the changes, so that it keeps what others have written to the other fields.
   async function save({ text }: Record<string, string>) {
-    const changes = changedFields(payload, parseObject(text, "The payload"));
+    parseObject(text, "The payload");
+    const changes = changedFields(payload, parseForWriting(text) as typeof payload);
     if (Object.keys(changes).length > 0) await write("payload", { payload: changes });
   }
 
@@ -92,7 +93,10 @@ function PointDialog({
   const body = { ids: [id], shard_key, with_payload: true, with_vector: true };
   const query = useQuery({
     queryKey: ["point", collection, toJson(body)],
-    queryFn: () => request<Point[]>("POST", `${collectionPath(collection)}/points`, body),
+    queryFn: async () => {
+      const response = await send("POST", `${collectionPath(collection)}/points`, body);
+      return parseForWriting(await response.text()) as Envelope<Point[]>;
+    },
     gcTime: 0,
   });
   return (
