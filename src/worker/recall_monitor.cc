@@ -41,23 +41,24 @@ std::vector<double> WeightsOfRanks(uint32_t k, uint32_t shard_count) {
   return weights;
 }
 
-// Runs `query`, and leaves out the hits that have been written since `index`.
-StatusOr<std::vector<Hit>> SearchUnchanged(const shard::Shard& shard, const SearchQuery& query,
-                                           std::string_view tenant, LogIndex index) {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<ScoredRecord> hits,
-                           shard.Search(query, {}, {.tenant = tenant, .is_background = true}));
+std::vector<Hit> ToHits(const std::vector<ScoredRecord>& records) {
+  std::vector<Hit> hits;
+  for (const ScoredRecord& record : records) hits.push_back({record.score, record.record.id});
+  return hits;
+}
+
+// Returns the hits whose points exist and have not been written since `index`.
+StatusOr<std::vector<Hit>> UnchangedSince(const shard::Shard& shard, std::vector<Hit> hits,
+                                          LogIndex index) {
   std::vector<PointId> ids;
-  for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
+  for (const Hit& hit : hits) ids.push_back(hit.id);
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Record> records, shard.Get(ids, {}, {}));
   absl::flat_hash_set<PointId> unchanged;
   for (const Record& record : records) {
     if (record.version <= index.value()) unchanged.insert(record.id);
   }
-  std::vector<Hit> result;
-  for (const ScoredRecord& hit : hits) {
-    if (unchanged.contains(hit.record.id)) result.push_back({hit.score, hit.record.id});
-  }
-  return result;
+  std::erase_if(hits, [&](const Hit& hit) { return !unchanged.contains(hit.id); });
+  return hits;
 }
 
 prometheus::Family<prometheus::Counter>& AddRecallCounter(MetricsRegistry* registry,
@@ -100,7 +101,7 @@ void RecallMonitor::Offer(ShardId shard, const SearchQuery& query, const shard::
   const uint64_t count = ++offer_count_;
   if (Random(seed_ + count).Below(count) != 0) return;
   Sample sample{shard, query, std::string(limits.tenant), limits.shard_count, read_index};
-  for (const ScoredRecord& hit : hits) sample.hits.push_back(hit.record.id);
+  sample.hits = ToHits(hits);
   MutexLock lock(mutex_);
   sample_ = std::move(sample);
 }
@@ -131,13 +132,13 @@ StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard
   const uint32_t k = sample.query.k;
   sample.query.params.set_exact(true);
   sample.query.params.clear_skip_rescoring();
-  const auto search = [&] {
-    return SearchUnchanged(shard, sample.query, sample.tenant, sample.read_index);
-  };
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact, search());
-  // The scores that the client received may be approximate.
-  sample.query.filter = HasIdFilter(sample.hits);
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found, search());
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::vector<ScoredRecord> nearest,
+      shard.Search(sample.query, {}, {.tenant = sample.tenant, .is_background = true}));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact,
+                           UnchangedSince(shard, ToHits(nearest), sample.read_index));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found,
+                           UnchangedSince(shard, sample.hits, sample.read_index));
   // A hit that has been written since may rightly have taken the place of an exact one.
   const size_t changed_count = sample.hits.size() - found.size();
   const size_t count = std::min(exact.size(), k - std::min<size_t>(k, changed_count));
@@ -146,7 +147,9 @@ StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard
   Score score;
   for (size_t rank = 0; rank < count; ++rank) {
     score.expected += weights[rank];
-    // Any point with the same score is as good, but can stand in only once.
+    // Any point with the same score is as good, but can stand in only once. The id decides if the
+    // search has returned approximate scores. Do not recompute them with a filter of ids: a shard's
+    // first filter builds its payload indexes, and writes wait for that.
     const auto match = std::find_if(found.begin(), found.end(), [&](const Hit& hit) {
       return hit.score == exact[rank].score || hit.id == exact[rank].id;
     });

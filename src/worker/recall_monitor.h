@@ -38,7 +38,7 @@ class RecallMonitor {
     std::string tenant;
     uint32_t shard_count = 1;
     LogIndex read_index;
-    std::vector<PointId> hits = {};
+    std::vector<SearchQuery::Hit> hits = {};
   };
   // The number of exact nearest neighbors, and how many of them the search has found. Each counts
   // with the probability that it is among the results of the whole collection.
