@@ -105,7 +105,7 @@ void ClientChannel::PostConnect() {
 void ClientChannel::Connect() {
   if (is_closed_) return;
   options_.resolver->Refresh(&loop_.runtime(), host_port_.host);
-  attempt_ = ConnectAttempt{.lookup_deadline = loop_.Now() + options_.connection.connect_timeout};
+  attempt_ = ConnectAttempt{.started_at = loop_.Now()};
   AdvanceAttempt();
   if (!std::exchange(is_sweeping_, true)) SweepWaitingCalls();
 }
@@ -123,7 +123,8 @@ void ClientChannel::AdvanceAttempt() {
   // If there was no known address to dial, wait for the pending DNS lookup. If all known addresses
   // failed, fail this attempt without waiting, so that slow DNS does not delay failover to another
   // server. The next attempt will use the lookup's result.
-  if (errors.empty() && candidates.is_lookup_pending && now < attempt_->lookup_deadline) return;
+  const TimePoint lookup_deadline = attempt_->started_at + options_.connection.connect_timeout;
+  if (errors.empty() && candidates.is_lookup_pending && now < lookup_deadline) return;
   if (!candidates.lookup_status.ok()) errors.emplace_back(candidates.lookup_status.message());
   if (errors.empty()) errors.emplace_back("DNS lookup timed out");
   const std::string message = fmt::format("{}: {}", address(), fmt::join(errors, "; "));
@@ -225,13 +226,18 @@ void ClientChannel::SweepWaitingCalls() {
   AdvanceAttempt();
   const TimePoint now = loop_.Now();
   std::vector<std::pair<std::shared_ptr<ClientCall>, GrpcStatus>> expired;
+  Status failure;
   {
     MutexLock lock(mutex_);
     is_sweeping_ = is_connecting_;
+    const bool is_slow =
+        attempt_.has_value() && now - attempt_->started_at >= options_.reconnect_wait;
+    if (is_slow && options_.fail_fast_duration > Duration::zero()) failure = failure_;
   }
   if (!is_sweeping_) return;
   std::erase_if(waiting_calls_, [&](const std::shared_ptr<ClientCall>& call) {
     std::optional<GrpcStatus> cause = call->CheckExpired(now);
+    if (!cause.has_value() && !failure.ok()) cause = NotSent(failure).status;
     if (!cause.has_value()) return false;
     expired.emplace_back(call, *std::move(cause));
     return true;

@@ -36,8 +36,12 @@ struct ClientChannelOptions {
   ClientConnectionOptions connection;  // Includes the server address.
   // Calls normally wait for a connection attempt. For `fail_fast_duration` after a failed attempt
   // they fail immediately instead, while the channel reconnects at intervals of `retry_delay`.
+  // After that, and until an attempt succeeds, they wait at most `reconnect_wait`, because an
+  // attempt takes its whole timeout if the server hangs. A `fail_fast_duration` of 0 turns both
+  // rules off.
   std::chrono::milliseconds fail_fast_duration{1'000};
   std::chrono::milliseconds retry_delay{50};
+  std::chrono::milliseconds reconnect_wait{100};
   size_t waiting_calls_max = 4'096;
   std::shared_ptr<Resolver> resolver = std::make_shared<Resolver>();
   std::shared_ptr<const ClientHandshake> handshake = nullptr;  // If null, any server is accepted.
@@ -69,7 +73,7 @@ class ClientChannel final : public ClientConnection::Owner,
  private:
   using ConnectionPtr = std::shared_ptr<ClientConnection>;
   struct ConnectAttempt {
-    TimePoint lookup_deadline;
+    TimePoint started_at;
     TimePoint next_dial;
     std::set<std::string> dialed_ips;
     // Maps each connection that is still being established to its IP address.
@@ -101,8 +105,8 @@ class ClientChannel final : public ClientConnection::Owner,
   void EndAttempt();
   void CloseLater(const ConnectionPtr& connection);
   void OnFailed(const Status& cause);
-  // Runs periodically while connecting. Fails the waiting calls whose deadline has passed, and
-  // advances the connection attempt.
+  // Runs periodically while connecting. Fails the calls that have waited long enough, and advances
+  // the connection attempt.
   void SweepWaitingCalls();
 
   const ClientChannelOptions options_;

@@ -282,6 +282,23 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   }
 }
 
+TEST_F(ClientChannelTest, OccasionalCallsDoNotWaitForAServerThatStillHangs) {
+  TcpProxy proxy(PortOf(address_));
+  ClientChannelOptions options = OptionsWithLongTimeouts();
+  options.connection.keepalive_interval = milliseconds(50);
+  options.connection.keepalive_timeout = milliseconds(500);
+  options.fail_fast_duration = milliseconds(1);
+  const auto channel = MakeChannel(proxy.address(), options);
+  EXPECT_TRUE(Call(channel, "one").outcome.status.ok());
+  proxy.Stall();
+  EXPECT_FALSE(Call(channel, "two").outcome.status.ok());
+  SystemRuntime().SleepFor(2 * options.fail_fast_duration);
+  const CallResult later =
+      Call(channel, "three", {.deadline = SystemRuntime().Now() + seconds(20)});
+  EXPECT_EQ(later.outcome.status.code, absl::StatusCode::kUnavailable);
+  EXPECT_FALSE(later.outcome.maybe_processed);
+}
+
 // The server handles high-priority clients on a dedicated thread. The test
 // parameter is whether to use TLS.
 class HighPriorityClientTest : public ClientChannelTest,
