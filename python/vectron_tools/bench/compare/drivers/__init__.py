@@ -54,6 +54,7 @@ class Driver(abc.ABC):
     # Whether the system moves data to new nodes by itself. If not, it implements `move_replica`.
     rebalances_itself = True
     steps_before_growth = ()  # what an operator must have done, besides starting the new nodes
+    survives_pause = True  # If not, a paused node is replaced instead of resumed.
 
     def __init__(self, nodes, options):
         self.options = options

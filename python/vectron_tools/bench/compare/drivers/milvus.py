@@ -33,6 +33,7 @@ def _decode(method, serialized):
 
 class MilvusDriver(Driver):
     search_method = f"/{_SERVICE.full_name}/Search"
+    survives_pause = False  # A query node exits when it finds that its lease has expired.
 
     def _send(self, method, request, timeout_s):
         return _decode(method, self.rpc(f"/{_SERVICE.full_name}/{method}", request, timeout_s))

@@ -174,9 +174,11 @@ def _summarize(samples, fault_time, stable_s):
 def _heal(deployment, driver, fault, victim, timeout_s):
     """Brings `victim` back and returns whether the cluster became healthy again in time."""
     try:
-        if fault == "pause":
+        if fault == "pause" and driver.survives_pause:
             deployment.resume(victim)
         else:
+            if fault == "pause":
+                deployment.kill(victim)
             driver.deregister(victim, deployment.nodes("control"))
             deployment.restart(victim, timeout_s)
         return wait_for("the cluster to heal", driver.is_healthy, timeout_s)
