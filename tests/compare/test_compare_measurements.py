@@ -14,8 +14,8 @@ import pytest
 
 from vectron_tools import texmex
 from vectron_tools.bench import BenchError, RequestError, dataset, measures
-from vectron_tools.bench.compare import plan
-from vectron_tools.bench.compare.experiments import elasticity, faults, operations
+from vectron_tools.bench.compare import drivers, plan
+from vectron_tools.bench.compare.experiments import faults, operations
 from vectron_tools.bench.compare.results import Results, merge
 from vectron_tools.bench.load import Load, Sample, summarize
 from vectron_tools.bench.usage import CORES, Usage, generator_limited
@@ -111,6 +111,11 @@ def test_single_fast_request_does_not_end_recovery_early():
     assert faults.recovery_s(samples, fault_time=0.05, stable_s=2) == pytest.approx(1.85)
 
 
+def test_slow_requests_are_not_stalls_if_none_finished_before_the_fault():
+    samples = [Sample(t, t, t + latency_s) for t, latency_s in enumerate([0.9, 0.3, 5, 0.4])]
+    assert faults.disrupted(samples, fault_time=0.5) == [samples[2]]
+
+
 @pytest.mark.parametrize(("fault", "victim"), [("control", "c"), ("data", "b"), ("pause", "b")])
 def test_only_the_control_fault_hits_the_leader(fault, victim):
     deployment = types.SimpleNamespace(nodes=lambda role: ["a", "b", "c"])
@@ -153,7 +158,7 @@ def test_workload_detects_stale_reads_and_lost_writes():
 
 def test_an_operator_evens_out_five_nodes_with_three_moves():
     placement = {node: dict.fromkeys("xyz", 1) for node in "abc"} | {"d": {}, "e": {}}
-    moves = list(elasticity.plan_moves(placement))
+    moves = list(drivers.plan_moves(placement))
     for shard, source, target in moves:
         assert shard not in placement[target]
         placement[target][shard] = placement[source].pop(shard)

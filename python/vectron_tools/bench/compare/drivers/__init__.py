@@ -43,6 +43,19 @@ class Options:
     quantized: bool = False
 
 
+def plan_moves(placement):
+    """Yields the (shard, source, target) with which an operator evens out the replica counts."""
+    shards = {node: set(replicas) for node, replicas in sorted(placement.items())}
+    while True:
+        target, *_, source = sorted(shards, key=lambda node: len(shards[node]))
+        if len(shards[source]) - len(shards[target]) <= 1:
+            return
+        shard = min(shards[source] - shards[target])
+        shards[source].remove(shard)
+        shards[target].add(shard)
+        yield shard, source, target
+
+
 class Driver(abc.ABC):
     """Sends requests to its nodes round-robin, without retries; failures raise RequestError.
 
@@ -51,7 +64,7 @@ class Driver(abc.ABC):
     """
 
     search_method = None  # "/package.Service/Method"
-    # Whether the system moves data to new nodes by itself. If not, it implements `move_replica`.
+    # Whether the system moves data to new nodes by itself. If not, `rebalance` is called.
     rebalances_itself = True
     steps_before_growth = ()  # what an operator must have done, besides starting the new nodes
     survives_pause = True  # If not, a paused node is replaced instead of resumed.
@@ -176,6 +189,13 @@ class Driver(abc.ABC):
         Returns None while a replica is known to be moving. A system that does not rebalance itself
         must also list its empty nodes.
         """
+
+    def rebalance(self, placement):
+        """Evens out `placement` as an operator would, one move at a time. Returns the steps."""
+        moves = list(plan_moves(placement))
+        for move in moves:
+            self.move_replica(*move)
+        return ["move a replica"] * len(moves)
 
     def move_replica(self, shard, source, target):
         """Moves a replica between two nodes of `placement`, and returns when it has arrived."""

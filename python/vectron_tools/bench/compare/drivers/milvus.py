@@ -34,6 +34,8 @@ def _decode(method, serialized):
 class MilvusDriver(Driver):
     search_method = f"/{_SERVICE.full_name}/Search"
     survives_pause = False  # A query node exits when it finds that its lease has expired.
+    # In this version, a collection with several replicas is never balanced (Milvus issue 30982).
+    rebalances_itself = False
 
     def _send(self, method, request, timeout_s):
         return _decode(method, self.rpc(f"/{_SERVICE.full_name}/{method}", request, timeout_s))
@@ -175,14 +177,33 @@ class MilvusDriver(Driver):
         replicas = self._call("GetReplicas", with_shard_nodes=True).replicas
         leaders = sum(len(replica.shard_replicas) for replica in replicas)
         # Each replica has one leader per shard, and there are as many shards as replicas.
-        return leaders == self.options.replicas**2 and self.is_cluster_formed()
+        if leaders != self.options.replicas**2 or not self.is_cluster_formed():
+            return False
+        # A restarted query node leads its shards before it has loaded their segments.
+        segments = self._call("GetQuerySegmentInfo").infos
+        return all(len(segment.nodeIds) >= self.options.replicas for segment in segments)
 
     def placement(self):
-        placement = collections.defaultdict(dict)
+        replicas = self._call("GetReplicas").replicas
+        placement = collections.defaultdict(dict, {n: {} for r in replicas for n in r.node_ids})
         for segment in self._call("GetQuerySegmentInfo").infos:
             for node in segment.nodeIds:
                 placement[node][segment.segmentID] = segment.num_rows
         return placement
+
+    def rebalance(self, placement):
+        """Moves about half of a replica's vectors to the node that has joined it."""
+        pairs = [r.node_ids for r in self._call("GetReplicas").replicas if len(r.node_ids) == 2]
+        for pair in pairs:
+            target, source = sorted(pair, key=lambda node: len(placement[node]))
+            segments = sorted(placement[source], key=placement[source].get, reverse=True)
+            self._call(
+                "LoadBalance",
+                src_nodeID=source,
+                dst_nodeIDs=[target],
+                sealed_segmentIDs=segments[1::2],
+            )
+        return ["move segments"] * len(pairs)
 
     def deregister(self, node, control_nodes):
         """Deletes a killed query node's session from etcd.

@@ -12,30 +12,14 @@ KINDS = ("write", "search", "read")
 _SEARCH_CLIENTS = 8
 
 
-def plan_moves(placement):
-    """Yields the (shard, source, target) with which an operator evens out the replica counts."""
-    shards = {node: set(replicas) for node, replicas in sorted(placement.items())}
-    while True:
-        target, *_, source = sorted(shards, key=lambda node: len(shards[node]))
-        if len(shards[source]) - len(shards[target]) <= 1:
-            return
-        shard = min(shards[source] - shards[target])
-        shards[source].remove(shard)
-        shards[target].add(shard)
-        yield shard, source, target
-
-
 def _move_replicas(driver, node_count):
-    """Does an operator's work, one move at a time, and returns its steps."""
+    """Does an operator's work, and returns its steps."""
 
     def complete_placement():
         placement = driver.placement()
         return placement if placement and len(placement) == node_count else None
 
-    moves = list(plan_moves(wait_for("the new nodes to join", complete_placement)))
-    for move in moves:
-        driver.move_replica(*move)
-    return ["move a replica"] * len(moves)
+    return driver.rebalance(wait_for("the new nodes to join", complete_placement))
 
 
 def _wait_until_settled(driver, old_nodes, settle_s):

@@ -29,10 +29,12 @@ _STALL_FACTOR = 4
 def disrupted(samples, fault_time):
     """Returns the requests that failed or took far longer than the pre-fault median latency.
 
-    A system that stalls requests during an outage is as unavailable as one that rejects them.
+    A system that stalls requests during an outage is as unavailable as one that rejects them. If
+    no request finished before the fault, the fastest later one takes the place of the median.
     """
     before = [s.latency_s for s in samples if s.finished < fault_time and not s.error]
-    limit_s = max(_STALL_S_MIN, _STALL_FACTOR * statistics.median(before or [0]))
+    fastest_s = min((s.latency_s for s in samples if not s.error), default=0)
+    limit_s = max(_STALL_S_MIN, _STALL_FACTOR * statistics.median(before or [fastest_s]))
     return [s for s in samples if s.error or s.latency_s > limit_s]
 
 
