@@ -120,6 +120,17 @@ def test_summary_has_both_topologies_and_only_the_dates_of_its_rows(finished_run
     assert f"Measured on {document['date']}" in summary and "1999" not in summary
 
 
+def test_summary_counts_the_disrupted_time_of_the_worst_data_requests(finished_run):
+    document = copy.deepcopy(finished_run[1])
+    document["settings"]["fault_rate"] = 20
+    for cell in report.cells.successful_cells(document, "faults"):
+        for kind, count in {"write": 3, "search": 5, "read": 4, "schema": 9}.items():
+            cell["result"]["kinds"][kind]["disrupted"] = count
+    assert "stalled requests, data node paused (100 vectors) | 0.25" in report.sections.summary(
+        document
+    )
+
+
 def test_qdrant_driver_works_with_vectrons_qdrant_apis(binary, server, tmp_path):
     address = f"--address=qdrant={server.http_address},{server.grpc_address}"
     document = compare(binary, tmp_path, address, "--systems=qdrant", "--experiments=search")

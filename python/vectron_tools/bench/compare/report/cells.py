@@ -76,6 +76,15 @@ def recovery_s(cell, *kinds):
     return math.inf if None in times else max(times)
 
 
+def disruption_s(cell, rate, *kinds):
+    """Returns for how long the worst of the given kinds of request failed or stalled.
+
+    Each is sent `rate` times a second. Unlike the recovery time, this does not count the healthy
+    time between the fault and a later stall.
+    """
+    return max(cell["result"]["kinds"][kind]["disrupted"] for kind in kinds) / rate
+
+
 def searches_per_cpu_s(run):
     """Returns successful searches per second of server CPU time; None for remote servers.
 

@@ -8,7 +8,8 @@ import statistics
 from dataclasses import dataclass
 
 from ..plan import REFERENCE_LOAD
-from .cells import fault, group_by, nodes, recovery_s, scale, successful_cells, system
+from ..results import run_of
+from .cells import disruption_s, fault, group_by, nodes, recovery_s, scale, successful_cells, system
 
 
 @dataclass(frozen=True)
@@ -99,17 +100,24 @@ def _faults(document):
     for group in group_by(cells, lambda c: (scale(c), fault(c), system(c))).values():
         cell, runs = group[0], [cell["result"] for cell in group]
         prefix = fault(cell).capitalize()
-        for title, kinds, headline in (
-            ("reads and writes", ("write", "search", "read"), f"Seconds to recover, {fault(cell)}"),
-            ("schema changes", ("schema",), None),
-        ):
+        data_kinds, rate = (
+            ("write", "search", "read"),
+            run_of(document, cell)["settings"]["fault_rate"],
+        )
+        yield Metric(
+            f"{prefix}: median seconds of disruption ({scale(cell)})",
+            cell,
+            statistics.median(disruption_s(c, rate, *data_kinds) for c in group),
+            runs,
+            f"Seconds of failed or stalled requests, {fault(cell)}",
+        )
+        for title, kinds in (("reads and writes", data_kinds), ("schema changes", ("schema",))):
             median = statistics.median(recovery_s(c, *kinds) for c in group)
             yield Metric(
                 f"{prefix}: median seconds until {title} recover ({scale(cell)})",
                 cell,
                 median,
                 runs,
-                headline,
             )
         for field in ("stale_reads", "lost_writes"):
             yield Metric(
