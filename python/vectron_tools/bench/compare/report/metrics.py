@@ -11,6 +11,8 @@ from ..plan import REFERENCE_LOAD
 from ..results import run_of
 from .cells import disruption_s, fault, group_by, nodes, recovery_s, scale, successful_cells, system
 
+_DATA_KINDS = ("write", "search", "read")
+
 
 @dataclass(frozen=True)
 class Metric:
@@ -100,18 +102,15 @@ def _faults(document):
     for group in group_by(cells, lambda c: (scale(c), fault(c), system(c))).values():
         cell, runs = group[0], [cell["result"] for cell in group]
         prefix = fault(cell).capitalize()
-        data_kinds, rate = (
-            ("write", "search", "read"),
-            run_of(document, cell)["settings"]["fault_rate"],
-        )
+        rate = run_of(document, cell)["settings"]["fault_rate"]
         yield Metric(
             f"{prefix}: median seconds of disruption ({scale(cell)})",
             cell,
-            statistics.median(disruption_s(c, rate, *data_kinds) for c in group),
+            statistics.median(disruption_s(c, rate, *_DATA_KINDS) for c in group),
             runs,
             f"Seconds of failed or stalled requests, {fault(cell)}",
         )
-        for title, kinds in (("reads and writes", data_kinds), ("schema changes", ("schema",))):
+        for title, kinds in (("reads and writes", _DATA_KINDS), ("schema changes", ("schema",))):
             median = statistics.median(recovery_s(c, *kinds) for c in group)
             yield Metric(
                 f"{prefix}: median seconds until {title} recover ({scale(cell)})",
