@@ -234,9 +234,11 @@ void AddReplay(CLI::App* bench, int* exit_code) {
   command->add_option("--method", options->method, "/package.Service/Method")->required();
   command->add_option("--input", options->input_path, "file of requests; see replay.h")->required();
   command->add_option("--out", options->output_path, "file for the responses")->required();
-  command->add_option("--clients", options->client_count, "number of concurrent connections")
+  command->add_option("--clients", options->client_count, "most calls in flight")
       ->check(CLI::Range(1, 1024))
       ->capture_default_str();
+  command->add_option("--rate", options->rate, "calls per second (default: a closed loop)")
+      ->check(CLI::Range(0.001, 1e6));
   command->add_option("--count", options->call_count, "number of calls to make")
       ->check(CLI::Range(1, 100'000'000))
       ->required();

@@ -18,10 +18,12 @@ namespace vectron::bench {
 namespace {
 
 constexpr std::chrono::seconds kReplayTimeout{10};
+constexpr std::chrono::seconds kReplayQueueTimeout{2};
 
 struct ReplayedCall {
-  TimePoint begin;
+  TimePoint due;
   TimePoint end;
+  Duration send_lag{};
   absl::StatusCode code = absl::StatusCode::kOk;
   std::string content;  // The response or the error message.
 };
@@ -46,8 +48,9 @@ Status WriteCalls(const std::vector<ReplayedCall>& calls, const std::string& pat
     file.write(reinterpret_cast<const char*>(&value), sizeof(value));
   };
   for (const ReplayedCall& call : calls) {
-    for (const TimePoint time : {call.begin, call.end})
-      put(int64_t{time.time_since_epoch() / std::chrono::nanoseconds(1)});
+    for (const Duration time :
+         {call.due.time_since_epoch(), call.end.time_since_epoch(), call.send_lag})
+      put(int64_t{time / std::chrono::nanoseconds(1)});
     put(static_cast<uint32_t>(call.code));
     put(static_cast<uint32_t>(call.content.size()));
     file << call.content;
@@ -56,7 +59,7 @@ Status WriteCalls(const std::vector<ReplayedCall>& calls, const std::string& pat
   return file.good() ? OkStatus() : Internal("cannot write " + path);
 }
 
-// Keeps one call in flight on each channel. Its state belongs to the loop's thread.
+// Each client makes one call at a time. Its state belongs to the loop's thread.
 class Replayer {
  public:
   Replayer(const ReplayOptions& options, std::vector<std::string> requests)
@@ -64,7 +67,9 @@ class Replayer {
 
   StatusOr<std::vector<ReplayedCall>> Run() {
     VECTRON_ASSIGN_OR_RETURN(loop_, net::EventLoop::Start(&SystemRuntime(), {.name = "replay"}));
-    std::vector<std::shared_ptr<net::ClientChannel>> channels(options_.client_count);
+    // An open loop shares connections, so that opening them does not show in its tail latency.
+    std::vector<std::shared_ptr<net::ClientChannel>> channels(
+        options_.rate > 0 ? options_.servers.size() : options_.client_count);
     for (size_t i = 0; i < channels.size(); ++i) {
       // Few pings: an overloaded server may answer them late, which closes the connection.
       net::ClientChannelOptions channel{
@@ -74,7 +79,8 @@ class Replayer {
       VECTRON_ASSIGN_OR_RETURN(channels[i], net::ClientChannel::Make(channel, loop_.get()));
     }
     std::future<void> done = done_.get_future();
-    for (const auto& channel : channels) PostNext(channel.get());
+    start_ = loop_->Now();
+    for (int i = 0; i < options_.client_count; ++i) PostNext(channels[i % channels.size()].get());
     done.wait();
     loop_->Stop();
     return std::move(calls_);
@@ -84,30 +90,54 @@ class Replayer {
   // Posts, because a call that fails at once would otherwise recurse.
   void PostNext(net::ClientChannel* channel) {
     loop_->Post([this, channel] {
-      if (started_count_ < calls_.size()) Start(channel, started_count_++);
+      if (started_count_ < calls_.size()) Schedule(channel, started_count_++);
     });
+  }
+
+  void Schedule(net::ClientChannel* channel, size_t index) {
+    ReplayedCall* const call = &calls_[index];
+    const TimePoint now = loop_->Now();
+    call->due = options_.rate > 0 ? start_ + OffsetOf(index) : now;
+    if (now - call->due > kReplayQueueTimeout)
+      return End(channel, call, absl::StatusCode::kDeadlineExceeded, "no client was free");
+    if (call->due <= now) return Start(channel, index);
+    loop_->PostAfter(call->due - now, [this, channel, call, index] {
+      call->send_lag = loop_->Now() - call->due;
+      Start(channel, index);
+    });
+  }
+
+  Duration OffsetOf(size_t index) const {
+    const std::chrono::duration<double> offset(static_cast<double>(index) / options_.rate);
+    return std::chrono::duration_cast<Duration>(offset);
   }
 
   void Start(net::ClientChannel* channel, size_t index) {
     ReplayedCall* const call = &calls_[index];
-    call->begin = SystemRuntime().Now();
     channel->Start(std::make_shared<net::UnaryClientCall>(
         net::ClientCall::Options{.method = options_.method,
-                                 .deadline = call->begin + kReplayTimeout,
+                                 .deadline = loop_->Now() + kReplayTimeout,
                                  .timeout = kReplayTimeout},
         requests_[index % requests_.size()],
         [this, channel, call](const net::CallOutcome& outcome, std::string response) {
-          call->end = SystemRuntime().Now();
-          call->code = outcome.status.code;
-          call->content = outcome.status.ok() ? std::move(response) : outcome.status.message;
-          if (++ended_count_ == calls_.size()) return done_.set_value();
-          PostNext(channel);
+          End(channel, call, outcome.status.code,
+              outcome.status.ok() ? std::move(response) : outcome.status.message);
         }));
+  }
+
+  void End(net::ClientChannel* channel, ReplayedCall* call, absl::StatusCode code,
+           std::string content) {
+    call->end = loop_->Now();
+    call->code = code;
+    call->content = std::move(content);
+    if (++ended_count_ == calls_.size()) return done_.set_value();
+    PostNext(channel);
   }
 
   const ReplayOptions& options_;
   const std::vector<std::string> requests_;
   std::vector<ReplayedCall> calls_;
+  TimePoint start_;
   size_t started_count_ = 0;
   size_t ended_count_ = 0;
   std::promise<void> done_;

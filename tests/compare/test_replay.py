@@ -17,6 +17,8 @@ def reversing_server():
     def reverse(request, context):
         if not request:
             context.abort(grpc.StatusCode.INVALID_ARGUMENT, "nothing to reverse")
+        if request == b"slow":
+            time.sleep(1)
         return request[::-1]
 
     methods = {"Reverse": grpc.unary_unary_rpc_method_handler(reverse)}
@@ -28,8 +30,8 @@ def reversing_server():
     server.stop(None)
 
 
-def run(binary, address, requests, count):
-    options = {"clients": 3, "count": count, "measurement": contextlib.nullcontext()}
+def run(binary, address, requests, count, **options):
+    options = {"clients": 3, "count": count, "measurement": contextlib.nullcontext()} | options
     return replay(bench_binary(binary), [address], "/test.Text/Reverse", requests, **options)
 
 
@@ -39,6 +41,19 @@ def test_records_each_response_or_error_with_its_times(binary, reversing_server)
     expected = [b"cba", "gRPC status 3: nothing to reverse", b"\xff\0" * 50_000]
     assert [sample.error or sample.response for sample in samples] == expected * 3
     assert all(started < s.scheduled < s.finished < time.monotonic() for s in samples)
+
+
+def test_an_open_loop_sends_no_call_before_it_is_due(binary, reversing_server):
+    samples = run(binary, reversing_server, [b"abc"], 10, rate=20)
+    offsets = [sample.scheduled - samples[0].scheduled for sample in samples]
+    assert offsets == pytest.approx([i / 20 for i in range(10)], abs=1e-4)
+    assert all(s.response == b"cba" and s.finished > s.scheduled + s.send_lag_s for s in samples)
+
+
+def test_an_open_loop_counts_the_wait_for_a_free_client(binary, reversing_server):
+    samples = run(binary, reversing_server, [b"slow"], 6, rate=100, clients=1)
+    assert samples[1].latency_s > 1.9
+    assert samples[-1].error == "gRPC status 4: no client was free"
 
 
 def test_calls_to_a_missing_server_fail(binary):

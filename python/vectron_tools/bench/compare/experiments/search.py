@@ -5,12 +5,10 @@ import functools
 import math
 
 from vectron_tools.bench import BenchError, K, RequestError
-from vectron_tools.bench.load import Load, summarize
+from vectron_tools.bench.load import summarize
 from vectron_tools.bench.measures import smallest_ef
 from vectron_tools.bench.replay import replay
 from vectron_tools.bench.usage import Usage
-
-from ..util import run_with_progress
 
 RATES = (100, 500, 1000)
 RECALL_TARGETS = (0.95, 0.99)
@@ -18,7 +16,6 @@ _CURVE_EFS = (10, 16, 32, 64, 128, 256)
 _EF_MAX = 2048
 _CLOSED_LOOP_CLIENTS = 8
 _OPEN_LOOP_CLIENTS = 64
-_REQUEST_TIMEOUT_S = 10
 _REQUESTS_MAX = 10_000
 _SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first estimate of each ef
 
@@ -36,7 +33,7 @@ def _decode(driver, sample):
 def measure(deployment, driver, data, cell, profile, vectron_bench):
     """Searches the loaded collection. Recall and latency come from the same responses.
 
-    `vectron_bench` is the path of the program that runs the closed loops.
+    `vectron_bench` is the path of the program that sends the searches.
     """
     if cell.topology == "single":
         query_count, seconds = profile.queries, profile.rate_seconds
@@ -54,25 +51,16 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
     def run(ef, count, rate=None):
         requests = prepare(ef)
         usage = Usage(deployment.pids(), children=True)
-        if rate:
-            load = Load(
-                lambda index: driver.search(requests[index % total], _REQUEST_TIMEOUT_S),
-                _OPEN_LOOP_CLIENTS,
-                count,
-                rate,
-            )
-            with usage:
-                samples = run_with_progress(load, f"search, ef {ef or 'default'}")
-        else:
-            samples = replay(
-                vectron_bench,
-                [node.grpc for node in deployment.nodes("client")],
-                driver.search_method,
-                requests,
-                clients=_CLOSED_LOOP_CLIENTS,
-                count=count,
-                measurement=usage,
-            )
+        samples = replay(
+            vectron_bench,
+            [node.grpc for node in deployment.nodes("client")],
+            driver.search_method,
+            requests,
+            clients=_OPEN_LOOP_CLIENTS if rate else _CLOSED_LOOP_CLIENTS,
+            count=count,
+            rate=rate,
+            measurement=usage,
+        )
         samples = [_decode(driver, sample) for sample in samples]
         hit_counts = [
             len(truth[s.index % total].intersection(s.response)) for s in samples if not s.error
