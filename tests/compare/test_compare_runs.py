@@ -131,6 +131,15 @@ def test_summary_counts_the_disrupted_time_of_the_worst_data_requests(finished_r
     )
 
 
+def test_throughput_is_the_fastest_of_several_rounds(finished_run):
+    document = finished_run[1]
+    result = report.cells.successful_cells(document, "search")[0]["result"]
+    for run in (*result["curve"], *(runs["closed_loop"] for runs in result["settings"].values())):
+        assert len(set(run["qps_by_round"])) >= 3
+        assert run["qps"] == max(run["qps_by_round"])
+    assert "(slowest round " in report.sections.tables(document)
+
+
 def test_qdrant_driver_works_with_vectrons_qdrant_apis(binary, server, tmp_path):
     address = f"--address=qdrant={server.http_address},{server.grpc_address}"
     document = compare(binary, tmp_path, address, "--systems=qdrant", "--experiments=search")

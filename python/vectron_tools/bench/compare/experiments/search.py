@@ -2,6 +2,7 @@
 
 import dataclasses
 import functools
+import itertools
 import math
 
 from vectron_tools.bench import BenchError, K, RequestError
@@ -17,6 +18,8 @@ _EF_MAX = 2048
 _CLOSED_LOOP_CLIENTS = 8
 _OPEN_LOOP_CLIENTS = 64
 _REQUESTS_MAX = 10_000
+_ROUND_S_MAX = 5
+_ROUND_REQUESTS_MIN = 10 * _CLOSED_LOOP_CLIENTS
 _SAMPLE_QUERIES = 2_000  # for the warm-up, the recall/QPS curve and the first estimate of each ef
 
 
@@ -30,8 +33,14 @@ def _decode(driver, sample):
         return dataclasses.replace(sample, error=str(error))
 
 
+def _best_round(rounds, recall):
+    """Returns the fastest of the closed-loop runs of one ef, unless requests failed in another."""
+    best = max(rounds, key=lambda run: (run["failed"], run["qps"]))
+    return best | {"recall": recall, "qps_by_round": [run["qps"] for run in rounds]}
+
+
 def measure(deployment, driver, data, cell, profile, vectron_bench):
-    """Searches the loaded collection. Recall and latency come from the same responses.
+    """Searches the loaded collection in open and closed loops.
 
     `vectron_bench` is the path of the program that sends the searches.
     """
@@ -43,13 +52,16 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
     total = len(truth)
     sample_count = min(total, _SAMPLE_QUERIES)
 
-    @functools.lru_cache(maxsize=1)
-    def prepare(ef):
-        driver.set_ef(ef)
+    set_ef = functools.lru_cache(maxsize=1)(driver.set_ef)
+
+    @functools.cache
+    def encode(ef):
+        set_ef(ef)
         return [driver.encode_search(query) for query in data.queries[:total]]
 
     def run(ef, count, rate=None):
-        requests = prepare(ef)
+        set_ef(ef)
+        requests = encode(ef)
         usage = Usage(deployment.pids(), children=True)
         samples = replay(
             vectron_bench,
@@ -77,35 +89,40 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
     def one_pass(ef, count):
         return run(ef, count)
 
-    @functools.cache
-    def throughput(ef, count=total):
-        """Measures closed-loop throughput, repeating the queries if one pass is too short."""
-        passes = math.ceil(min(5, seconds / 2) / one_pass(ef, count)["seconds"])
-        return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
-
     def ef_for_recall(target):
         """Estimates ef on a sample, then raises it until recall on all queries reaches `target`."""
         ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target, ef_max=_EF_MAX)
-        while ef and throughput(ef)["recall"] < target:
+        while ef and one_pass(ef, total)["recall"] < target:
             ef = ef + ef // 10 if ef < _EF_MAX else None
         return ef
 
-    @functools.cache
-    def fixed_rate(ef, rate):
-        return run(ef, min(_REQUESTS_MAX, math.ceil(rate * seconds)), rate)
-
     driver.optimize()
     run(None, sample_count)  # warm-up
-    curve = [throughput(ef, sample_count) for ef in _CURVE_EFS]
     efs, unreached = {"default": None}, []
     for target in RECALL_TARGETS:
         if ef := ef_for_recall(target):
             efs[str(target)] = ef
         else:
             unreached.append(target)
-    settings = {
-        name: {"closed_loop": throughput(ef), "open_loop": [fixed_rate(ef, rate) for rate in RATES]}
-        for name, ef in efs.items()
-    }
+    passes = {ef: one_pass(ef, sample_count) for ef in _CURVE_EFS}
+    passes |= {ef: one_pass(ef, total) for ef in efs.values()}
+
+    # A shared machine's speed changes within seconds, so one long run for each ef would measure the
+    # moment. A round of short closed loops at every ef follows each fixed-rate run instead.
+    open_loops = {ef: [] for ef in efs.values()}
+    closed_loops = {ef: [] for ef in passes}
+    for rate, offered_ef in itertools.product(RATES, open_loops):
+        count = min(_REQUESTS_MAX, math.ceil(rate * seconds))
+        open_loops[offered_ef].append(run(offered_ef, count, rate))
+        for ef, first in passes.items():
+            count = math.ceil(first["qps"] * min(_ROUND_S_MAX, seconds / 10))
+            closed_loops[ef].append(run(ef, max(_ROUND_REQUESTS_MIN, count)))
     driver.set_ef(None)
-    return {"curve": curve, "settings": settings, "unreached": unreached}
+    best = {ef: _best_round(closed_loops[ef], passes[ef]["recall"]) for ef in passes}
+    return {
+        "curve": [best[ef] for ef in _CURVE_EFS],
+        "settings": {
+            name: {"closed_loop": best[ef], "open_loop": open_loops[ef]} for name, ef in efs.items()
+        },
+        "unreached": unreached,
+    }

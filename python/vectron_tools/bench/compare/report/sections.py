@@ -130,6 +130,12 @@ def _ingestion_rows(cells):
         }
 
 
+def _format_qps(run):
+    rounds = run.get("qps_by_round")
+    slowest = f" (slowest round {_format_number(min(rounds))})" if rounds else ""
+    return _format_number(run["qps"]) + slowest
+
+
 def _search_rows(cells):
     for cell in cells:
         for setting, runs in cell["result"]["settings"].items():
@@ -138,7 +144,7 @@ def _search_rows(cells):
                     "System": system(cell) + _footnote_marks(run),
                     "Setting": f"recall {setting}, ef {run['ef']}" if run["ef"] else setting,
                     "Offered QPS": _format_number(run["rate"]) if run["rate"] else "closed loop",
-                    "Achieved QPS": _format_number(run["qps"]),
+                    "Achieved QPS": _format_qps(run),
                     "p50, ms": _format_number(run["p50_ms"] or math.inf),
                     "p99, ms": _format_number(run["p99_ms"] or math.inf),
                     "Recall@10": f"{run['recall']:.3f}",
