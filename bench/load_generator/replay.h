@@ -21,8 +21,8 @@ struct ReplayOptions {
   std::string output_path;
   int client_count = 1;
   uint64_t call_count = 1;  // Call i sends request i modulo their number.
-  // With 0, the loop is closed: a call is due when a client is free. Otherwise it is open: this many
-  // calls are due each second, and one that has waited 2 s for a free client fails.
+  // With 0, the loop is closed: a call is due when a client is free. Otherwise it is open: this
+  // many calls are due each second, and one that has waited 2 s for a free client fails.
   double rate = 0;
 };
 

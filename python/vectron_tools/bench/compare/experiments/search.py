@@ -51,12 +51,10 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
     truth = [set(row) for row in data.truth(cell.size, query_count).tolist()]
     total = len(truth)
     sample_count = min(total, _SAMPLE_QUERIES)
-
-    set_ef = functools.lru_cache(maxsize=1)(driver.set_ef)
+    set_ef = functools.lru_cache(maxsize=1)(driver.set_ef)  # skips a repeated value
 
     @functools.cache
-    def encode(ef):
-        set_ef(ef)
+    def encode(_current_ef):
         return [driver.encode_search(query) for query in data.queries[:total]]
 
     def run(ef, count, rate=None):
