@@ -56,8 +56,7 @@ void RunClient(const LoadOptions& options, int client, TimePoint start,
     if (index >= count) return;
     TimePoint begin = SystemRuntime().Now();
     if (options.ops_per_second > 0) {
-      begin = start + std::chrono::duration_cast<Duration>(std::chrono::duration<double>(
-                          static_cast<double>(index) / options.ops_per_second));
+      begin = start + FromSeconds(static_cast<double>(index) / options.ops_per_second);
       if (begin >= end) return;
       SystemRuntime().SleepFor(begin - SystemRuntime().Now());
     } else if (begin >= end) {

@@ -13,6 +13,10 @@
 
 namespace vectron::bench {
 
+inline Duration FromSeconds(double seconds) {
+  return std::chrono::duration_cast<Duration>(std::chrono::duration<double>(seconds));
+}
+
 // Options of the load generator.
 struct LoadOptions {
   int client_count = 1;       // threads, each with at most one request in flight

@@ -10,6 +10,7 @@
 #include "cli/exit_codes.h"
 #include "ground_truth.h"
 #include "ingest.h"
+#include "load.h"
 #include "replay.h"
 #include "rpc_baseline.h"
 #include "search.h"
@@ -20,10 +21,6 @@ namespace {
 
 constexpr char kDefaultServer[] = "127.0.0.1:6334";
 constexpr char kDefaultCollection[] = "bench";
-
-Duration FromSeconds(double seconds) {
-  return std::chrono::duration_cast<Duration>(std::chrono::duration<double>(seconds));
-}
 
 void AddServerFlag(CLI::App* command, std::string* server) {
   *server = kDefaultServer;

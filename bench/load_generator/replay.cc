@@ -10,6 +10,7 @@
 
 #include "base/atomic_file.h"
 #include "base/runtime.h"
+#include "load.h"
 #include "net/event_loop.h"
 #include "net/grpc/client/client_channel.h"
 #include "net/grpc/client/unary_client_call.h"
@@ -59,7 +60,7 @@ Status WriteCalls(const std::vector<ReplayedCall>& calls, const std::string& pat
   return file.good() ? OkStatus() : Internal("cannot write " + path);
 }
 
-// Each client makes one call at a time. Its state belongs to the loop's thread.
+// Each client makes one call at a time. All state belongs to the loop's thread.
 class Replayer {
  public:
   Replayer(const ReplayOptions& options, std::vector<std::string> requests)
@@ -97,7 +98,8 @@ class Replayer {
   void Schedule(net::ClientChannel* channel, size_t index) {
     ReplayedCall* const call = &calls_[index];
     const TimePoint now = loop_->Now();
-    call->due = options_.rate > 0 ? start_ + OffsetOf(index) : now;
+    call->due =
+        options_.rate > 0 ? start_ + FromSeconds(static_cast<double>(index) / options_.rate) : now;
     if (now - call->due > kReplayQueueTimeout)
       return End(channel, call, absl::StatusCode::kDeadlineExceeded, "no client was free");
     if (call->due <= now) return Start(channel, index);
@@ -105,11 +107,6 @@ class Replayer {
       call->send_lag = loop_->Now() - call->due;
       Start(channel, index);
     });
-  }
-
-  Duration OffsetOf(size_t index) const {
-    const std::chrono::duration<double> offset(static_cast<double>(index) / options_.rate);
-    return std::chrono::duration_cast<Duration>(offset);
   }
 
   void Start(net::ClientChannel* channel, size_t index) {
