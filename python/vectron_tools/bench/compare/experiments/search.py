@@ -51,15 +51,17 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
     truth = [set(row) for row in data.truth(cell.size, query_count).tolist()]
     total = len(truth)
     sample_count = min(total, _SAMPLE_QUERIES)
-    set_ef = functools.lru_cache(maxsize=1)(driver.set_ef)  # skips a repeated value
+    requests_by_ef = {}
 
-    @functools.cache
-    def encode(_current_ef):
-        return [driver.encode_search(query) for query in data.queries[:total]]
+    @functools.lru_cache(maxsize=1)
+    def prepare(ef):
+        driver.set_ef(ef)
+        if ef not in requests_by_ef:
+            requests_by_ef[ef] = [driver.encode_search(query) for query in data.queries[:total]]
+        return requests_by_ef[ef]
 
     def run(ef, count, rate=None):
-        set_ef(ef)
-        requests = encode(ef)
+        requests = prepare(ef)
         usage = Usage(deployment.pids(), children=True)
         samples = replay(
             vectron_bench,
