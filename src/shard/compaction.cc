@@ -151,6 +151,7 @@ Status Compaction::PurgeStore() {
   // wait until they are deleted.
   VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListNonLiveFiles());
   return WaitUntil([&]() -> StatusOr<bool> {
+    MutexLock lock(state_->scrub_mutex);  // A deleted file stays on disk while a scrub reads it.
     VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListNonLiveFiles());
     std::erase_if(remaining, [&](const std::string& path) { return !unused.contains(path); });
     return remaining.empty();

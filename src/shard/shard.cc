@@ -1053,6 +1053,7 @@ StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   const storage::Database& database = state->store->database();
+  MutexLock lock(state->scrub_mutex);
   if (state->scrub == nullptr) {
     VECTRON_ASSIGN_OR_RETURN(state->scrub, storage::FileScrub::Begin(database));
   }

@@ -244,7 +244,7 @@ class Shard : public consensus::StateMachine {
   };
   // Verifies the checksums of roughly the next `bytes_max` bytes of the store's files. CORRUPTION
   // is recorded in CorruptionStatus(). After other errors, such as a temporarily unreadable file,
-  // the file is left to the next pass. Calls must not overlap.
+  // the file is left to the next pass.
   StatusOr<ScrubProgress> Scrub(uint64_t bytes_max);
   // Makes all applied entries durable in both the store and the index, so that the next Open has
   // nothing to replay. Call after the last Apply.

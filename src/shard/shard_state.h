@@ -156,8 +156,8 @@ struct ShardState {
   std::atomic<uint64_t> relocations_ended{0};
   // True if an entry applied since Open carried the descriptor.
   std::atomic<bool> is_descriptor_in_log{false};
-  // Progress of Shard::Scrub.
-  std::unique_ptr<storage::FileScrub> scrub;
+  Mutex scrub_mutex;  // Held while Shard::Scrub has a file open.
+  std::unique_ptr<storage::FileScrub> scrub ABSL_GUARDED_BY(scrub_mutex);
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
   GarbageStats published_garbage ABSL_GUARDED_BY(hash_mutex);

@@ -1,5 +1,6 @@
 #include "storage/file_scrub.h"
 
+#include <absl/cleanup/cleanup.h>
 #include <fmt/format.h>
 #include <rocksdb/env.h>
 #include <rocksdb/file_checksum.h>
@@ -39,6 +40,8 @@ FileScrub::FileScrub(const Database& database, std::vector<StoredFile> files)
 FileScrub::~FileScrub() = default;
 
 StatusOr<FileScrub::StepResult> FileScrub::Step(uint64_t bytes_max) {
+  // An open file would keep its disk space after a compaction has deleted it.
+  const absl::Cleanup close_file = [this] { file_.reset(); };
   StepResult step_result;
   while (next_ < files_.size() && step_result.read_bytes < bytes_max) {
     if (file_ == nullptr) {
@@ -47,6 +50,8 @@ StatusOr<FileScrub::StepResult> FileScrub::Step(uint64_t bytes_max) {
       if (!opened.ok()) return opened.status();
       if (*opened == nullptr) continue;
       file_ = *std::move(opened);
+    }
+    if (checksum_ == nullptr) {
       checksum_ = rocksdb::GetFileChecksumGenCrc32cFactory()->CreateFileChecksumGenerator(
           rocksdb::FileChecksumGenContext());
     }

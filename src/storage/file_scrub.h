@@ -33,7 +33,7 @@ class FileScrub {
   };
   // Verifies about `bytes_max` more bytes. A CORRUPTION error identifies the file and the location
   // in it. After any other error, such as a temporarily unreadable file, the next call continues
-  // with the next file.
+  // with the next file. No file stays open between calls.
   StatusOr<StepResult> Step(uint64_t bytes_max);
 
   // Returns the total size of the files that the scrub covers.

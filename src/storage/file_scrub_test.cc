@@ -5,6 +5,7 @@
 
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include "base/testing/temp_dir.h"
 
@@ -12,7 +13,9 @@ namespace vectron::storage {
 namespace {
 
 using ::testing::AllOf;
+using ::testing::EndsWith;
 using ::testing::HasSubstr;
+using ::testing::Not;
 namespace fs = std::filesystem;
 
 constexpr Family kMetaFamily = 0;
@@ -182,6 +185,34 @@ TEST_F(FileScrubTest, OpenRejectsMissingResizedOrCorruptFiles) {
       FlipByte(file.path, file.size_bytes - 3);
     }
     ASSERT_TRUE(TryOpen().ok());
+  }
+}
+
+TEST_F(FileScrubTest, ResumesWithinAFileButDoesNotKeepItOnDisk) {
+  const auto overwrite_large_value = [&] {
+    WriteBatch batch(*database_);
+    batch.Put(kVectorsFamily, KeyOf(0), std::string(3 << 20, 'x'));
+    ASSERT_TRUE(database_->Write(batch).ok());
+    ASSERT_TRUE(database_->Flush().ok());
+  };
+  overwrite_large_value();
+  for (const bool deletes_file : {false, true}) {
+    auto scrub = FileScrub::Begin(*database_);
+    ASSERT_TRUE(scrub.ok()) << scrub.status();
+    ASSERT_TRUE((*scrub)->Step(1 << 20).ok());  // Ends within the large value.
+    if (deletes_file) {
+      overwrite_large_value();
+      ASSERT_TRUE(database_->PurgeDeletedValues(kVectorsFamily, nullptr).ok());
+      // RocksDB may delete the files a moment after the compaction has returned.
+      while (!database_->ListNonLiveFiles()->empty()) std::this_thread::yield();
+    }
+    for (const auto& descriptor : fs::directory_iterator("/proc/self/fd")) {
+      std::error_code ignored;
+      EXPECT_THAT(fs::read_symlink(descriptor, ignored).string(), Not(EndsWith(".blob (deleted)")));
+    }
+    const auto rest = (*scrub)->Step(~uint64_t{0});
+    ASSERT_TRUE(rest.ok()) << rest.status();
+    EXPECT_TRUE(rest->is_pass_complete);
   }
 }
 
