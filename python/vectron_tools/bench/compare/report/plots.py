@@ -61,7 +61,15 @@ def _png(figure):
 
 
 def ingestion(cells):
-    scales = group_by(cells, scale)
+    """Plots a row for each scale and version of Vectron: the grid may mix runs."""
+
+    def workload(cell):
+        return scale(cell), clients_and_batch(cell)
+
+    versions = {
+        workload(c): f", {system_and_version(c)}" for c in cells if c["system"] == "vectron"
+    }
+    scales = group_by(cells, lambda cell: scale(cell) + versions.get(workload(cell), ""))
     figure, axes = _grid(len(scales), 2, 2.6)
     for row, (title, group) in zip(axes, scales.items()):
         loads, systems = list(group_by(group, clients_and_batch)), list(group_by(group, system))
@@ -70,9 +78,11 @@ def ingestion(cells):
             for cell in group:
                 center = loads.index(clients_and_batch(cell))
                 x = center - 0.4 + width * (systems.index(system(cell)) + 0.5)
-                panel.bar(x, cell["size"] / cell["result"][f"{phase}_s"], width, **_style(cell))
+                rate = cell["size"] / cell["result"][f"{phase}_s"]
+                panel.bar(x, rate, width, color=_COLOURS[cell["system"]], label=system(cell))
             panel.set_xticks(range(len(loads)), [x.replace("× ", "×\n") for x in loads], fontsize=8)
-            panel.set(title=f"{phase}: {title}", xlabel="clients × batch size", ylabel="vectors/s")
+            panel.set_title(f"{phase}: {title}", fontsize=10)
+            panel.set(xlabel="clients × batch size", ylabel="vectors/s")
             panel.yaxis.set_major_formatter("{x:,.0f}")
     return _png(figure)
 
