@@ -135,12 +135,17 @@ class VectronDriver(Driver):
         )
 
     def is_healthy(self):
+        """Also requires balanced leaders, or the next fault might hit a node that leads nothing."""
         status = self._call("ClusterStatus")
-        return not status.placement_error and all(
+        if status.placement_error or not all(
             group.HasField("leader_node_id")
             and sum(r.live and not r.lag for r in group.replicas) >= self.options.replicas
             for group in status.groups
-        )
+        ):
+            return False
+        leaders = [group.leader_node_id for group in status.groups if group.collection]
+        counts = [leaders.count(worker.node_id) for worker in status.workers]
+        return max(counts) - min(counts) <= 1
 
     def is_control_leader(self, node):
         """Returns whether `node` leads the Raft group that holds the cluster's metadata."""
