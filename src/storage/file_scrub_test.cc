@@ -5,8 +5,8 @@
 
 #include <filesystem>
 #include <fstream>
-#include <thread>
 
+#include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
 
 namespace vectron::storage {
@@ -204,7 +204,7 @@ TEST_F(FileScrubTest, ResumesWithinAFileButDoesNotKeepItOnDisk) {
       overwrite_large_value();
       ASSERT_TRUE(database_->PurgeDeletedValues(kVectorsFamily, nullptr).ok());
       // RocksDB may delete the files a moment after the compaction has returned.
-      while (!database_->ListNonLiveFiles()->empty()) std::this_thread::yield();
+      ASSERT_TRUE(Eventually([&] { return database_->ListNonLiveFiles()->empty(); }));
     }
     for (const auto& descriptor : fs::directory_iterator("/proc/self/fd")) {
       std::error_code ignored;
