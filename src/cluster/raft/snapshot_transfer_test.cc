@@ -7,7 +7,9 @@
 
 #include "base/runtime.h"
 #include "base/sync_call.h"
+#include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
+#include "base/thread.h"
 #include "cluster/raft/testing/test_process.h"
 #include "net/testing/tcp_proxy.h"
 
@@ -69,15 +71,26 @@ TEST_F(SnapshotTransferTest, TransfersAllFiles) {
 
 TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
   Start();
-  proxy_.DropConnectionsAfter(300'000, 3);
+  const auto written_bytes = [&] {
+    std::error_code error;
+    const auto size = fs::file_size(two_.receiver.dir + "/1-snapshot/store/000001.sst", error);
+    return error ? 0 : size;
+  };
+  proxy_.StallAfter(600'000);
+  Thread breaker("breaker", ThreadPriority::kNormal, [&] {
+    // Chunks that the receiver has not yet written are lost with the stream, so let it catch up.
+    EXPECT_TRUE(Eventually([&] { return written_bytes() >= 550'000; }));
+    proxy_.DropConnections();
+    proxy_.Unstall();
+  });
   const Status status = Send(dir_);
+  breaker.Join();
   ASSERT_TRUE(status.ok()) << status;
   EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
   EXPECT_EQ(two_.receiver.snapshot_count(), 1u);
-  EXPECT_GE(proxy_.connection_count(), 4);
-  // Only the bytes that were in flight when a connection was dropped are sent again. If every
-  // attempt started from the beginning, the total would be 3 * 300,000 + 1,000,000 bytes.
-  EXPECT_LT(proxy_.sent_bytes(), 1'800'000u);
+  EXPECT_GE(proxy_.connection_count(), 2);
+  // Starting from the beginning would take 600,000 + 1,000,000 bytes.
+  EXPECT_LT(proxy_.sent_bytes(), 1'200'000u);
 }
 
 TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {

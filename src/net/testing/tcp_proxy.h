@@ -11,6 +11,7 @@
 #include <list>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/check.h"
@@ -21,8 +22,8 @@
 
 namespace vectron::testing {
 
-// A loopback TCP proxy for fault injection. It can stall traffic, close all connections, or close
-// them after a given number of bytes. Thread-safe.
+// A loopback TCP proxy for fault injection. It can stall traffic or close all connections, at once
+// or after a given number of bytes. Thread-safe.
 class TcpProxy {
  public:
   explicit TcpProxy(uint16_t to_port) : to_port_(to_port) {
@@ -55,14 +56,13 @@ class TcpProxy {
   void DropConnections() {
     RunOnProxyThread([this] { connections_.clear(); });
   }
-  // Closes all connections each time another `bytes` bytes have been forwarded to the server. Does
-  // so at most `times` times.
-  void DropConnectionsAfter(size_t bytes, int times = 1) {
-    RunOnProxyThread([this, bytes, times] {
-      drop_after_bytes_ = bytes;
-      bytes_left_ = bytes;
-      drops_left_ = times;
-    });
+  // These take effect once another `bytes` bytes, and up to 16 KiB more per connection, have been
+  // forwarded to the server.
+  void StallAfter(size_t bytes) {
+    RunAfter(bytes, [this] { is_stalled_ = true; });
+  }
+  void DropConnectionsAfter(size_t bytes) {
+    RunAfter(bytes, [this] { connections_.clear(); });
   }
   // Totals so far: accepted connections and bytes forwarded to the server.
   int connection_count() const { return connection_count_; }
@@ -82,6 +82,13 @@ class TcpProxy {
     while (pending_action_ != nullptr) done_.Wait(mutex_);
   }
 
+  void RunAfter(size_t bytes, std::function<void()> fault) {
+    RunOnProxyThread([&] {
+      fault_at_bytes_ = sent_bytes_ + bytes;
+      fault_ = std::move(fault);
+    });
+  }
+
   void Run() {
     while (!stop_requested_) {
       std::vector<pollfd> polled = {{wake_.get(), POLLIN, 0}, {listener_.get(), POLLIN, 0}};
@@ -99,8 +106,7 @@ class TcpProxy {
             (polled[i + 1].revents == 0 || Forward(connection->server, connection->client, false));
         connection = keep_open ? std::next(connection) : connections_.erase(connection);
       }
-      if (drop_requested_) connections_.clear();
-      drop_requested_ = false;
+      if (fault_ != nullptr && sent_bytes_ >= fault_at_bytes_) std::exchange(fault_, nullptr)();
       if (polled[1].revents != 0) Accept();
       if (polled[0].revents != 0) {
         eventfd_t ignored = 0;
@@ -124,17 +130,8 @@ class TcpProxy {
 
   bool Forward(const net::OwnedFd& from, const net::OwnedFd& to, bool is_to_server) {
     char buffer[16 << 10];
-    ssize_t bytes_read = recv(from.get(), buffer, sizeof(buffer), 0);
+    const ssize_t bytes_read = recv(from.get(), buffer, sizeof(buffer), 0);
     if (bytes_read <= 0) return false;
-    if (is_to_server && drops_left_ > 0) {
-      if (static_cast<size_t>(bytes_read) >= bytes_left_) {
-        bytes_read = static_cast<ssize_t>(bytes_left_);
-        drop_requested_ = true;
-        --drops_left_;
-        bytes_left_ += drop_after_bytes_;
-      }
-      bytes_left_ -= static_cast<size_t>(bytes_read);
-    }
     if (is_to_server) sent_bytes_ += static_cast<size_t>(bytes_read);
     return send(to.get(), buffer, static_cast<size_t>(bytes_read), MSG_NOSIGNAL) == bytes_read;
   }
@@ -154,10 +151,8 @@ class TcpProxy {
   std::list<ProxiedConnection> connections_;
   bool is_stalled_ = false;
   bool stop_requested_ = false;
-  bool drop_requested_ = false;
-  size_t drop_after_bytes_ = 0;
-  size_t bytes_left_ = 0;
-  int drops_left_ = 0;
+  std::function<void()> fault_;
+  size_t fault_at_bytes_ = 0;
   std::unique_ptr<Thread> thread_;
 };
 
