@@ -76,21 +76,25 @@ TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
     const auto size = fs::file_size(two_.receiver.dir + "/1-snapshot/store/000001.sst", error);
     return error ? 0 : size;
   };
-  proxy_.StallAfter(600'000);
+  proxy_.StallAfter(300'000);
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
-    // Chunks that the receiver has not yet written are lost with the stream, so let it catch up.
-    EXPECT_TRUE(Eventually([&] { return written_bytes() >= 550'000; }));
-    proxy_.DropConnections();
-    proxy_.Unstall();
+    for (size_t breaks = 1; breaks <= 3; ++breaks) {
+      EXPECT_TRUE(Eventually([&] { return proxy_.is_stalled(); }));
+      // Chunks that the receiver has not yet written are lost with the stream, so let it catch up.
+      EXPECT_TRUE(Eventually([&] { return written_bytes() >= breaks * 250'000; }));
+      proxy_.DropConnections();
+      if (breaks < 3) proxy_.StallAfter(300'000);
+      proxy_.Unstall();
+    }
   });
   const Status status = Send(dir_);
   breaker.Join();
   ASSERT_TRUE(status.ok()) << status;
   EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
   EXPECT_EQ(two_.receiver.snapshot_count(), 1u);
-  EXPECT_GE(proxy_.connection_count(), 2);
-  // Starting from the beginning would take 600,000 + 1,000,000 bytes.
-  EXPECT_LT(proxy_.sent_bytes(), 1'200'000u);
+  EXPECT_GE(proxy_.connection_count(), 4);
+  // Starting from the beginning would take 3 * 300,000 + 1,000,000 bytes.
+  EXPECT_LT(proxy_.sent_bytes(), 1'300'000u);
 }
 
 TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {

@@ -64,6 +64,7 @@ class TcpProxy {
   void DropConnectionsAfter(size_t bytes) {
     RunAfter(bytes, [this] { connections_.clear(); });
   }
+  bool is_stalled() const { return is_stalled_; }
   // Totals so far: accepted connections and bytes forwarded to the server.
   int connection_count() const { return connection_count_; }
   size_t sent_bytes() const { return sent_bytes_; }
@@ -140,6 +141,7 @@ class TcpProxy {
   net::OwnedFd listener_;
   const net::OwnedFd wake_{eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
   std::string address_;
+  std::atomic<bool> is_stalled_{false};
   std::atomic<int> connection_count_{0};
   std::atomic<size_t> sent_bytes_{0};
 
@@ -149,7 +151,6 @@ class TcpProxy {
 
   // Accessed only by the proxy thread.
   std::list<ProxiedConnection> connections_;
-  bool is_stalled_ = false;
   bool stop_requested_ = false;
   std::function<void()> fault_;
   size_t fault_at_bytes_ = 0;
