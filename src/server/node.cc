@@ -11,6 +11,7 @@
 #include "api/qdrant_grpc/services.h"
 #include "api/rest/rest_api.h"
 #include "backup/backup_engine.h"
+#include "base/atomic_file.h"
 #include "base/cgroup.h"
 #include "base/logging.h"
 #include "base/sync_call.h"
@@ -293,10 +294,12 @@ Status Node::CheckRemovalAndSaveMap(const cluster::ClusterMapPtr& map) {
   return status;
 }
 
-// The log is created before the node is marked as bootstrapped, and always has a segment.
-Status Node::CheckLogExists() const {
+// A new node creates the directory of its shards, then the log, which always has a segment, and is
+// then marked as bootstrapped. So if one of them is missing while a later one exists, it was lost.
+Status Node::PrepareToOpenLog() const {
   VECTRON_ASSIGN_OR_RETURN(const bool has_log, dir_->HasLog());
-  if (has_log || !identity_.is_bootstrapped) return OkStatus();
+  if (has_log) return OkStatus();
+  if (!identity_.is_bootstrapped) return MakeDirectories(dir_->shards_path());
   return Corruption(fmt::format("{} is missing or has no log file", dir_->raft_path()));
 }
 
@@ -321,7 +324,7 @@ Status Node::PollOpenLog() {
   DiscoverPeers();
   const bool can_be_replaced = !log_damage_.ok() && FetchMap().ok();
   if (can_be_replaced || runtime_->Now() >= next_log_open_) {
-    log_damage_ = CheckLogExists();
+    log_damage_ = PrepareToOpenLog();
     if (log_damage_.ok()) log_damage_ = OpenHost();
     // Without a log, only a replica's directory shows that the replica has voted.
     std::error_code error;

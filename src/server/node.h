@@ -155,7 +155,7 @@ class Node {
 
   Status ListenAll();
   Status OpenBackups();
-  Status CheckLogExists() const;
+  Status PrepareToOpenLog() const;
   Status OpenHost();
   StatusOr<cluster::ClusterMapPtr> FetchMap();
   // Saves the cluster map to the data directory if it has changed.

@@ -187,6 +187,19 @@ def test_damaged_file_is_repaired_from_peers(make_scenario, role, kind, damage):
     scenario.check_repaired(victim)
 
 
+def test_log_damaged_after_an_interrupted_first_start_is_replaced(make_scenario):
+    scenario = make_scenario(3)
+    other, _, victim = scenario.cluster.nodes
+    scenario.write(other)
+    victim.wipe()
+    scenario.disks[victim].fail_syncs(".log")
+    with pytest.raises(vectron_process.ServerFailed):
+        victim.start()
+    damage_file(files_of_kind(victim.data_dir, "log")[0], "flipped", None)
+    victim.spawn()
+    scenario.check_repaired(victim)
+
+
 def start_and_verify(node):
     """Returns None if the node starts and has intact data, and otherwise its complaint."""
     try:

@@ -39,7 +39,10 @@ struct Identity {
   const std::vector<Peer>& known_nodes() const {
     return last_seen_nodes.empty() ? initial_members : last_seen_nodes;
   }
-  bool has_peers() const { return known_nodes().size() > 1; }
+  // A node that has joined a cluster knows no nodes until its first cluster map.
+  bool has_peers() const {
+    return known_nodes().empty() ? node != NodeId() : known_nodes().size() > 1;
+  }
 
   bool operator==(const Identity&) const = default;
 };
