@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <thread>
 
 #include "model/resharding.h"
 #include "model/write_codec.h"
@@ -167,6 +168,27 @@ TEST_F(ChangeFeedTest, NeitherASealedSourceNorAFillingTargetTakesWrites) {
   EXPECT_TRUE(IsSealed(Commit(*shard_, write).status()));
   FeedAll(*shard_, *targets[0]);
   EXPECT_TRUE(Commit(*targets[0], write).ok());
+}
+
+// A read whose read index precedes the last batch can run while that batch is applied.
+TEST_F(ChangeFeedTest, TargetServesOnlyOnceItHasIndexedTheLastBatch) {
+  const std::shared_ptr<Shard> target = OpenTarget({}, 1'000'000);
+  HandOver(*shard_, /*is_sealed=*/false);
+  FeedAll(*shard_, *target);
+  Random random(7);
+  std::vector<Point> points;
+  for (uint64_t id = 0; id < 5'000; ++id) points.push_back(MakePoint(PointId(id), &random));
+  ASSERT_TRUE(Upsert(points).ok());
+  HandOver(*shard_, /*is_sealed=*/true);
+  SearchQuery query;
+  query.params.set_exact(true);
+  query.k = static_cast<uint32_t>(points.size());
+  query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
+
+  const std::jthread feeder([&] { FeedAll(*shard_, *target); });
+  while (!target->CheckOwnsRange().ok() && !HasFailure()) std::this_thread::yield();
+  const size_t found_count = target->Search(query, {}).value().size();
+  EXPECT_EQ(found_count, shard_->Search(query, {}).value().size());
 }
 
 TEST_F(ChangeFeedTest, RetryAfterASplitIsNotAppliedAgain) {

@@ -201,7 +201,8 @@ Status Shard::CheckOwnsRange() const {
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
   if (state.is_sealed) return SealedError();
-  if (!state.is_filling) return OkStatus();
+  // A read's index may precede the last feed batch, so waiting for that index is not enough.
+  if (state.applied().value() >= state.filled_at) return OkStatus();
   return RecoveringError("the shard is waiting for the last writes of the shards that it replaces");
 }
 

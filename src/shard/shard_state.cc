@@ -137,7 +137,11 @@ void ShardState::Publish(const StoreState& state, std::span<const StateHash> new
   store_state = state;
   fence_by_name = state.fence.min_version_by_name;
   fence_by_alias = state.fence.min_version_by_alias;
-  is_filling = state.resharding.is_filling();
+  if (state.resharding.is_filling()) {
+    filled_at = kStillFilling;
+  } else if (filled_at == kStillFilling) {
+    filled_at = state.applied().value();
+  }
   is_sealed = state.resharding.handover().is_sealed();
   point_count.store(state.hash.point_count, std::memory_order_relaxed);
   store_visible_max.store(state.applied().value(), std::memory_order_release);

@@ -145,8 +145,10 @@ struct ShardState {
   std::atomic<uint64_t> fence_by_name{0};
   std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
-  // From StoreState::resharding.
-  std::atomic<bool> is_filling{false};
+  // From StoreState::resharding. A target serves once both its store and its indexes have the entry
+  // at `filled_at`, which is kStillFilling until the store has it.
+  static constexpr uint64_t kStillFilling = UINT64_MAX;
+  std::atomic<uint64_t> filled_at{0};
   std::atomic<bool> is_sealed{false};
   // Compaction moves vectors to other slots of the vector index in batches, without advancing the
   // log index. These two members count the batches that have begun and ended.
