@@ -49,13 +49,24 @@ class Database::Listener : public rocksdb::EventListener {
     changed_.NotifyAll();
   }
 
-  void OnCompactionCompleted(rocksdb::DB*, const rocksdb::CompactionJobInfo&) override {
+  void OnCompactionCompleted(rocksdb::DB*, const rocksdb::CompactionJobInfo& info) override {
+    if (info.status.ok()) is_compaction_failing_ = false;
     ++file_change_count_;
   }
   void OnTableFileDeleted(const rocksdb::TableFileDeletionInfo&) override { ++file_change_count_; }
   void OnBlobFileDeleted(const rocksdb::BlobFileDeletionInfo&) override { ++file_change_count_; }
 
-  void OnBackgroundError(rocksdb::BackgroundErrorReason, rocksdb::Status* status) override {
+  void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) override {
+    // RocksDB 7.8 would keep this as a soft error and continue to flush. But an atomic flush that
+    // ends during any error is neither recorded nor undone, and blocks all later ones. So dismiss
+    // the error. RocksDB tries an automatic compaction again after a second.
+    if (reason == rocksdb::BackgroundErrorReason::kCompaction && status->IsNoSpace()) {
+      if (!is_compaction_failing_.exchange(true)) {
+        VECTRON_LOG_WARN("database {}: there is not enough disk space for a compaction", dir_);
+      }
+      *status = rocksdb::Status::OK();
+      return;
+    }
     const Status error = FromRocksStatus(*status, dir_);
     VECTRON_LOG_ERROR("{}; writes are rejected until this is resolved",
                       std::string_view(error.message().data(), error.message().size()));
@@ -94,6 +105,7 @@ class Database::Listener : public rocksdb::EventListener {
   const std::string dir_;
   std::atomic<uint64_t> flush_count_{0};
   std::atomic<uint64_t> file_change_count_{0};
+  std::atomic<bool> is_compaction_failing_{false};
   mutable Mutex mutex_;
   CondVar changed_;
   Status error_ ABSL_GUARDED_BY(mutex_);

@@ -411,6 +411,21 @@ TEST_F(DatabaseTest, FlushesRequestedAfterAFailureDoNotBlockRecovery) {
   EXPECT_TRUE(Put(*db, kRecords, "after", "2").ok());
 }
 
+TEST_F(DatabaseTest, CompactionOnAFullDiskDoesNotBlockLaterFlushes) {
+  auto db = Open(Durability::kFlush);
+  // The files overlap, so that the compaction must write a new one.
+  ASSERT_TRUE(Put(*db, kRecords, "key", "1").ok() && db->CompactRange(kRecords, "", "").ok());
+  ASSERT_TRUE(Put(*db, kRecords, "key", "2").ok() && db->Flush().ok());
+  disk_.SetFull(true);
+  ASSERT_EQ(ReasonOf(db->CompactRange(kRecords, "", "")), Reason::kDiskFull);
+  ASSERT_TRUE(Put(*db, kRecords, "key", "3").ok());
+  disk_.SetFull(false);
+  db->Resume().IgnoreError();
+  ASSERT_EQ(db->Flush(), OkStatus());
+  EXPECT_EQ(Read(*db, kRecords, "key", {.durable_only = true}), "3");
+  EXPECT_EQ(db->CompactRange(kRecords, "", ""), OkStatus());
+}
+
 TEST_F(DatabaseTest, PurgeReclaimsBlobGarbage) {
   auto db = Open(Durability::kFlush);
   const auto write_all = [&](char fill) {
