@@ -419,6 +419,7 @@ TEST_F(DatabaseTest, CompactionOnAFullDiskDoesNotBlockLaterFlushes) {
   disk_.SetFull(true);
   ASSERT_EQ(ReasonOf(db->CompactRange(kRecords, "", "")), Reason::kDiskFull);
   ASSERT_TRUE(Put(*db, kRecords, "key", "3").ok());
+  Wait(200ms);  // RocksDB checks the free space at once, and then only every five seconds.
   disk_.SetFull(false);
   db->Resume().IgnoreError();
   ASSERT_EQ(db->Flush(), OkStatus());
