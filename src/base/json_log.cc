@@ -3,6 +3,7 @@
 #include <simdjson.h>
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/stdout_sinks.h>
+#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <memory>
@@ -50,7 +51,7 @@ void UseJsonLogFormat() {
 void LogRecord(std::string_view name, std::string_view object) {
   const std::shared_ptr<spdlog::logger> logger = spdlog::get(kRecordLogger);
   if (logger == nullptr) return VECTRON_LOG_INFO("{} {}", name, object);
-  logger->info(R"("message":"{}","record":{})", name, object);
+  logger->info(fmt::format(R"("message":"{}","record":{})", name, object));
 }
 
 std::string ToValidUtf8(std::string_view text) {

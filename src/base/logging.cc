@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <spdlog/sinks/stdout_color_sinks.h>
+#include <spdlog/spdlog.h>
 
 #include <array>
 #include <utility>
@@ -29,6 +30,15 @@ Status SetUpLogging(std::string_view level) {
   }
   return InvalidArgument(
       fmt::format("log level '{}' is not one of trace, debug, info, warn, error, off", level));
+}
+
+void internal::FormatAndLog(LogLevel level, fmt::string_view format, fmt::format_args args) {
+  constexpr std::array kSpdlogLevels = {spdlog::level::debug, spdlog::level::info,
+                                        spdlog::level::warn, spdlog::level::err};
+  const spdlog::level::level_enum spdlog_level = kSpdlogLevels[static_cast<size_t>(level)];
+  spdlog::logger* const logger = spdlog::default_logger_raw();
+  if (!logger->should_log(spdlog_level)) return;
+  logger->log(spdlog_level, spdlog::string_view_t(fmt::vformat(format, args)));
 }
 
 }  // namespace vectron

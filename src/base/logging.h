@@ -1,8 +1,7 @@
 #pragma once
 
-#include <spdlog/spdlog.h>
+#include <fmt/format.h>
 
-#include <string>
 #include <string_view>
 
 #include "base/error.h"
@@ -16,9 +15,24 @@ namespace vectron {
 // "warn", "error" or "off".
 Status SetUpLogging(std::string_view level);
 
+namespace internal {
+
+enum class LogLevel { kDebug, kInfo, kWarn, kError };
+
+// Not a template, because spdlog's templates compile all of fmt's formatter in each unit that logs.
+void FormatAndLog(LogLevel level, fmt::string_view format, fmt::format_args args);
+
+template <typename... Args>
+void Log(LogLevel level, fmt::format_string<Args...> format, Args&&... args) {
+  FormatAndLog(level, format, fmt::make_format_args(args...));
+}
+
+}  // namespace internal
 }  // namespace vectron
 
-#define VECTRON_LOG_DEBUG(...) ::spdlog::debug(__VA_ARGS__)
-#define VECTRON_LOG_INFO(...) ::spdlog::info(__VA_ARGS__)
-#define VECTRON_LOG_WARN(...) ::spdlog::warn(__VA_ARGS__)
-#define VECTRON_LOG_ERROR(...) ::spdlog::error(__VA_ARGS__)
+#define VECTRON_LOG_AT(level, ...) \
+  ::vectron::internal::Log(::vectron::internal::LogLevel::level, __VA_ARGS__)
+#define VECTRON_LOG_DEBUG(...) VECTRON_LOG_AT(kDebug, __VA_ARGS__)
+#define VECTRON_LOG_INFO(...) VECTRON_LOG_AT(kInfo, __VA_ARGS__)
+#define VECTRON_LOG_WARN(...) VECTRON_LOG_AT(kWarn, __VA_ARGS__)
+#define VECTRON_LOG_ERROR(...) VECTRON_LOG_AT(kError, __VA_ARGS__)
