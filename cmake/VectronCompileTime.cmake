@@ -20,7 +20,7 @@ if(VECTRON_COLD_CODE AND CMAKE_BUILD_TYPE STREQUAL "Debug")
   set(VECTRON_FLAGS_test_cold -O0)
 elseif(VECTRON_COLD_CODE AND CMAKE_BUILD_TYPE STREQUAL "Release")
   set(VECTRON_FLAGS_main_cold -O1)
-  set(VECTRON_FLAGS_test_hot -O1 -D_GLIBCXX_ASSERTIONS)
+  set(VECTRON_FLAGS_test_hot -Og -D_GLIBCXX_ASSERTIONS)
   set(VECTRON_FLAGS_test_cold -O0 -D_GLIBCXX_ASSERTIONS)
 endif()
 
@@ -60,14 +60,16 @@ set(pch_headers
     string_view thread tuple utility variant vector
     absl/container/flat_hash_map.h absl/container/flat_hash_set.h absl/functional/any_invocable.h
     absl/functional/function_ref.h absl/status/statusor.h
-    fmt/format.h spdlog/spdlog.h
+    fmt/format.h prometheus/registry.h roaring/roaring.hh simdjson.h
     # What protoc's output includes.
     google/protobuf/extension_set.h google/protobuf/generated_message_reflection.h
     google/protobuf/map_entry.h google/protobuf/map_field_inl.h google/protobuf/message.h)
-vectron_define_pch(main HEADERS ${pch_headers} DEPS spdlog::spdlog)
+# Their libraries, whose macros must be the same wherever a precompiled header is used.
+set(VECTRON_PCH_DEPS fmt::fmt simdjson::simdjson)
+vectron_define_pch(main HEADERS ${pch_headers} DEPS ${VECTRON_PCH_DEPS})
 if(VECTRON_BUILD_TESTS)
   vectron_define_pch(test HEADERS ${pch_headers} gmock/gmock.h gtest/gtest.h
-                     DEPS spdlog::spdlog GTest::gmock)
+                     DEPS ${VECTRON_PCH_DEPS} GTest::gmock)
 endif()
 
 # vectron_precompile(<target> [TEST] [COLD] SOURCES a.cc ...)
@@ -91,8 +93,7 @@ function(vectron_precompile target)
   set(header "${CMAKE_BINARY_DIR}/pch/${variant}/pch.h")
   set_source_files_properties(${ARG_SOURCES} PROPERTIES
     COMPILE_OPTIONS "${options};-include;${header}" OBJECT_DEPENDS "${header}.gch")
-  # gcc rejects a precompiled header that was built with different spdlog and fmt macros.
-  target_link_libraries(${target} PRIVATE spdlog::spdlog)
+  target_link_libraries(${target} PRIVATE ${VECTRON_PCH_DEPS})
   add_dependencies(${target} pch_${variant})
   # Tools that run the commands in compile_commands.json need the precompiled header to exist.
   add_dependencies(generated_sources pch_${variant})

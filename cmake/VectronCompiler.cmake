@@ -5,19 +5,15 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}")
 
 # Libraries and programs share precompiled headers, so they must agree on these two flags.
-# CMAKE_POSITION_INDEPENDENT_CODE would compile programs with -fPIE instead.
-add_compile_options(-fPIC -pthread)
-# With -fPIC, gcc otherwise assumes that any global function may be replaced at load time, and does
-# not inline it.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  add_compile_options(-fno-semantic-interposition)
-endif()
+# CMAKE_POSITION_INDEPENDENT_CODE would compile libraries with -fPIC instead.
+add_compile_options(-fPIE -pthread)
 
-# Release keeps CHECKs, which do not depend on NDEBUG, and enough debug information for stack
-# traces. The tests run on it. Debug has light optimization and libstdc++ assertions.
-set(CMAKE_CXX_FLAGS_RELEASE "-O3 -g1 -DNDEBUG")
+# Release keeps CHECKs, which do not depend on NDEBUG, and the tests run on it. Its stack traces have
+# function names but no lines, which would take a fifth of the compile time. Debug has light
+# optimization and libstdc++ assertions.
+set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1 -D_GLIBCXX_ASSERTIONS")
-set(CMAKE_C_FLAGS_RELEASE "-O3 -g1 -DNDEBUG")
+set(CMAKE_C_FLAGS_RELEASE "-O2 -DNDEBUG")
 set(CMAKE_C_FLAGS_DEBUG "-O1 -g1")
 
 find_program(CCACHE_PROGRAM ccache)
@@ -43,7 +39,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(vectron_flags INTERFACE -Wthread-safety -Werror=thread-safety)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # False positives from gcc 12 at -O3 in inlined std::string and std::vector code.
+  # False positives from gcc 12 in inlined std::string and std::vector code.
   target_compile_options(vectron_flags INTERFACE -Wno-restrict -Wno-array-bounds
                          -Wno-stringop-overflow -Wno-stringop-overread -Wno-maybe-uninitialized)
   # In a unity build gcc treats every source as a header and warns about its file-local types.

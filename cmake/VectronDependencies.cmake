@@ -7,6 +7,9 @@ find_package(spdlog REQUIRED)
 find_package(fmt REQUIRED)
 find_package(prometheus-cpp CONFIG REQUIRED)
 find_package(simdjson REQUIRED)
+# The library still selects its code for the CPU at run time. Only the header omits it.
+target_compile_definitions(simdjson::simdjson INTERFACE SIMDJSON_IMPLEMENTATION_ICELAKE=0
+                           SIMDJSON_IMPLEMENTATION_HASWELL=0 SIMDJSON_IMPLEMENTATION_WESTMERE=0)
 find_package(yaml-cpp REQUIRED)
 if(NOT TARGET yaml-cpp)  # version 0.8 renamed the target
   add_library(yaml-cpp ALIAS yaml-cpp::yaml-cpp)

@@ -4,8 +4,9 @@
 #   directory. The code is written to the build tree and compiled without Vectron's warning flags.
 #   Include paths mirror the .proto paths: "vectron/v1/vectron.pb.h".
 #
-#   COLD marks the listed files, or all if none is listed, as cold code, which is compiled with less
-#   optimization.
+#   Generated code is long and gains little from optimization, so all of it is compiled as cold code.
+#   COLD marks the listed files, or all if none is listed, as rarely used. Their messages get no
+#   parsers and serializers of their own, and use reflection instead.
 #
 #   FROM takes PROTOS from another directory. Their include paths then start with INTO.
 set(VECTRON_PROTO_OUT "${CMAKE_CURRENT_BINARY_DIR}/generated")
@@ -29,14 +30,14 @@ function(vectron_proto name)
   foreach(proto IN LISTS ARG_PROTOS)
     string(REGEX REPLACE "\\.proto$" "" stem "${proto}")
     set(outputs "${out}/${stem}.pb.cc" "${out}/${stem}.pb.h")
-    set(cold)
+    set(mode speed)
     if(proto IN_LIST ARG_COLD)
-      set(cold COLD)
+      set(mode code_size)
     endif()
-    vectron_precompile(${name} ${cold} SOURCES "${out}/${stem}.pb.cc")
+    vectron_precompile(${name} COLD SOURCES "${out}/${stem}.pb.cc")
     add_custom_command(
       OUTPUT ${outputs}
-      COMMAND protobuf::protoc "--proto_path=${from}" "--cpp_out=${out}" "${from}/${proto}"
+      COMMAND protobuf::protoc "--proto_path=${from}" "--cpp_out=${mode}:${out}" "${from}/${proto}"
       # Depend on all of the .proto files, because they may import each other.
       DEPENDS ${inputs} protobuf::protoc
       COMMENT "protoc ${proto}"
@@ -56,8 +57,7 @@ vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
 vectron_proto(vectron_proto_model PROTOS vectron/internal/payload_index.proto
                                          vectron/model/filter.proto
                                          vectron/model/search.proto
-                                         vectron/model/settings.proto
-              COLD vectron/model/settings.proto)
+                                         vectron/model/settings.proto)
 # The public API.
 vectron_proto(vectron_proto_v1 PROTOS vectron/v1/vectron.proto)
 # Its grpc++ stubs, for tests.
@@ -80,19 +80,18 @@ endif()
 vectron_proto(vectron_proto_qdrant FROM "${VECTRON_QDRANT_PROTO_DIR}" INTO qdrant
               PROTOS collections.proto collections_service.proto json_with_int.proto points.proto
                      points_service.proto qdrant.proto qdrant_common.proto snapshots_service.proto
-              COLD)
+              COLD collections.proto)
 target_compile_options(vectron_proto_qdrant PRIVATE -Wno-deprecated-declarations)
 # Internal messages that nodes persist.
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/backup.proto
                                             vectron/internal/placement.proto
                                             vectron/internal/shard.proto
               DEPS vectron_proto_model
-              COLD vectron/internal/backup.proto vectron/internal/placement.proto)
+              COLD vectron/internal/backup.proto)
 # The requests and responses that nodes exchange.
 vectron_proto(vectron_proto_peer PROTOS vectron/peer/placement.proto
                                         vectron/peer/raft.proto
                                         vectron/peer/worker.proto
-              COLD vectron/peer/placement.proto
               DEPS vectron_proto_internal vectron_proto_model vectron_proto_v1)
 # Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto

@@ -22,6 +22,7 @@ if(VECTRON_BUILD_TESTS AND NOT VECTRON_SANITIZE)
   list(TRANSFORM sources REPLACE ".+" "simulation/os/\\0.cc")
   add_library(simulated_os MODULE ${sources})
   target_link_libraries(simulated_os PRIVATE vectron_flags)
+  target_compile_options(simulated_os PRIVATE -fPIC)  # Overrides -fPIE.
   # The guards of static variables would call back into this library.
   target_compile_options(simulated_os PRIVATE -fno-threadsafe-statics)
   set_target_properties(simulated_os PROPERTIES LIBRARY_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")

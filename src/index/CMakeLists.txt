@@ -56,6 +56,9 @@ vectron_library(vectron_index
   DEPS vectron_model
   PRIVATE_DEPS roaring::roaring)
 
+# The index has loops that only -O3 vectorizes and unrolls.
+target_compile_options(vectron_index PRIVATE $<$<CONFIG:Release>:-O3>)
+
 # Each file of kernels is compiled for its own instruction set.
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   target_sources(vectron_index PRIVATE
