@@ -57,6 +57,7 @@ nav:
   - Guides:
       - guides/embedded.md
       - guides/writing-data.md
+      - guides/folders.md
       - guides/import-export.md
       - guides/embedding.md
       - guides/filtering.md

@@ -50,11 +50,15 @@ class Tool:
         assert result.code == 1, result
         return result.stderr
 
-    def kill_when(self, condition, command, *args):
-        """Runs the command in its own process, and sends SIGKILL once `condition()` holds."""
+    def start(self, command, *args, **options):
+        """Runs the command in its own process. `options` are those of Popen."""
         arguments = [sys.executable, "-m", "vectron", command, *self._flags, *args]
         env = vectron_process.environment({"PYTHONPATH": os.fspath(ROOT / "python")})
-        with subprocess.Popen(list(map(str, arguments)), env=env) as process:
+        return subprocess.Popen(list(map(str, arguments)), env=env, **options)
+
+    def kill_when(self, condition, command, *args):
+        """Runs the command in its own process, and sends SIGKILL once `condition()` holds."""
+        with self.start(command, *args) as process:
             try:
                 wait_until(lambda: process.poll() is not None or condition(), interval_s=0.01)
                 assert process.poll() is None

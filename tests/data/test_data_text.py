@@ -1,14 +1,21 @@
 """Imports text for the server to embed: folders of documents, and a column of a table."""
 
+import hashlib
 import json
+import os
+import shutil
+import subprocess
 import types
+import uuid
 
 import pytest
 from data_support import rest, rest_proxy, write_jsonl
+from document_files import pdf, word, write_files
 from qdrant_client import QdrantClient, models
 
 from vectron.data import TransferError, index_folder
 from vectron_tools import vectron_process
+from vectron_tools.polling import wait_until
 
 TOPICS = ["tides", "volcanoes", "glaciers"]
 
@@ -19,13 +26,13 @@ def embedding(text):
 
 @pytest.fixture(scope="module")
 def provider():
-    """An embedding provider that records its inputs, and rejects those that contain `poison`."""
-    state = types.SimpleNamespace(inputs=[], poison=None)
+    """An embedding provider that records its inputs, and fails for those that contain `poison`."""
+    state = types.SimpleNamespace(inputs=[], poison=None, status=400)
 
     def embed(request, _):
         texts = json.loads(request.body)["input"]
         if state.poison and any(state.poison in text for text in texts):
-            return 400, b'{"error": {"message": "poisoned"}}'
+            return state.status, b'{"error": {"message": "poisoned"}}'
         state.inputs += texts
         data = [{"index": n, "embedding": embedding(text)} for n, text in enumerate(texts)]
         return 200, json.dumps({"data": data}).encode()
@@ -96,7 +103,8 @@ def test_folder_is_searchable_and_follows_changes(client, notes, provider):
     (notes / "empty.md").write_text("Glaciers", encoding="utf-16")
     summary = index_folder(client, "notes", notes, chunk_size=40)
     assert (summary.written, summary.unchanged, summary.removed) == (2, 1, 2)
-    assert sorted(provider.inputs) == ["Glaciers", "Volcanoes erupt."]
+    assert sorted(provider.inputs) == ["Glaciers"] and summary.embedded == 1
+    assert best(client, "notes", "dense", "volcanoes", "org/topics")["path"] == "lava.txt"
     expected = [("empty.md", "Glaciers"), ("lava.txt", "Volcanoes erupt."), ORIGINAL[1]]
     assert chunks(client, "notes") == expected
 
@@ -106,7 +114,7 @@ def test_folder_is_searchable_and_follows_changes(client, notes, provider):
 
 def test_chunks_that_move_within_a_file_are_not_embedded_again(client, notes, provider, capsys):
     summary = index_folder(client, "moving", notes, model="org/topics", chunk_size=40)
-    assert summary.unsupported == 1 and "not indexed: 1 .png" in capsys.readouterr().err
+    assert summary.unsupported == 1 and "not indexed: photo.png" in capsys.readouterr().err
     provider.inputs.clear()
     new = "# Ice\n\nThe glaciers are melting."
     (notes / "sea.md").write_text(f"{new}\n\n{(notes / 'sea.md').read_text()}\n{new}")
@@ -115,6 +123,8 @@ def test_chunks_that_move_within_a_file_are_not_embedded_again(client, notes, pr
     payloads = [point.payload for point in client.scroll("moving")[0]]
     stored = sorted((p["chunk"], p["text"]) for p in payloads if p["path"] == "sea.md")
     assert stored == list(enumerate([new, ORIGINAL[1][1], ORIGINAL[2][1]]))
+    lines = {p["section"]: p["line"] for p in payloads if p["path"] == "sea.md"}
+    assert lines == {"Ice": 1, "Tides": 5, "Waves": 9}
 
 
 def test_files_are_not_stored_under_two_sources(client, notes, tmp_path):
@@ -143,20 +153,28 @@ def test_only_the_folders_own_points_are_removed(client, notes, tmp_path):
     client.upsert("shared", [models.PointStruct(id=1, vector={}, payload=copied)])
     for path in ("sea.md", "empty.md", "land/fire.txt"):
         (notes / path).unlink()
-    assert index_folder(client, "shared", notes).removed == 2
+    assert index_folder(client, "shared", notes, allow_mass_delete=True).removed == 3
     assert chunks(client, "shared") == [ORIGINAL[0], ("sea.md", "Another sea")]
 
 
-def test_unreadable_input_removes_nothing(client, notes):
+def test_unreadable_input_removes_nothing(client, notes, monkeypatch):
     options = {"chunk_size": 40, "source": "notes"}
     index_folder(client, "kept", notes, **options)
     with pytest.raises(TransferError, match="No such file"):
         index_folder(client, "kept", notes / "absent", **options)
     moved = notes.rename(notes.with_name("moved"))
-    (moved / "sea.md").write_bytes(b"caf\xe9")
-    with pytest.raises(TransferError, match="cannot read .*sea.md"):
-        index_folder(client, "kept", moved, **options)
-    assert index_folder(client, "kept", moved, skip_bad_files=True, **options).skipped == 1
+    (moved / "sea.md").write_bytes(bytes(100))
+    with pytest.raises(TransferError, match="cannot read sea.md"):
+        index_folder(client, "kept", moved, skip_bad_files=False, **options)
+
+    def scandir(path, original=os.scandir):  # Permissions do not stop root.
+        if path == moved / "land":
+            raise PermissionError(13, "Permission denied", path)
+        return original(path)
+
+    monkeypatch.setattr(os, "scandir", scandir)
+    summary = index_folder(client, "kept", moved, **options)
+    assert summary.skipped == 2 and summary.not_indexed["Permission denied"] == ["land/"]
     assert chunks(client, "kept") == ORIGINAL
 
 
@@ -168,11 +186,210 @@ def test_run_after_an_interruption_converges(tool, client, notes, provider, monk
         "\n\n".join(f"# {n}\n\nA new section, number {n}." for n in "1234")
     )
     monkeypatch.setattr(provider, "poison", "number 4")
-    assert "poisoned" in tool.fails(*arguments)
+    monkeypatch.setattr(provider, "status", 401)
+    assert "status 503" in tool.fails(*arguments, "--retry-seconds", 0)
     assert len(chunks(client, "resumed")) == 6
     (notes / "sea.md").write_text(before)
     assert tool.ok(*arguments)["removed"] == 3
     assert chunks(client, "resumed") == ORIGINAL
+
+
+def numbered_notes(folder, count, word="Note"):
+    return write_files(folder, {f"{n}.md": f"{word} number {n}." for n in range(count)})
+
+
+def test_every_format_is_stored_with_its_position(tool, client, tmp_path):
+    files = {
+        "README": "Read me.",
+        "a.html": "\n<h1>Pumps</h1>",
+        "a.pdf": pdf([[], ["Valves"]]),
+        "a.docx": word(lambda document: document.add_paragraph("Pipes")),
+        "a.py": f"\n\nKEY = '{'AKIA' + 'A' * 16}'",
+        "broken.pdf": "No PDF",
+        "tool": bytes(100),
+        "private.md": "Private",
+        ".gitignore": "private.md",
+    }
+    summary = tool.ok("import", "formats", write_files(tmp_path / "in", files))
+    assert [summary[key] for key in ("files", "skipped", "unsupported", "ignored")] == [5, 1, 1, 2]
+    assert summary["redacted"] == ["a.py"] and summary["not_indexed"] == {
+        "hidden": [".gitignore"],
+        "not a valid PDF file": ["broken.pdf"],
+        "ignored by Git": ["private.md"],
+        "binary": ["tool"],
+    }
+    payloads = [point.payload for point in client.scroll("formats")[0]]
+    assert {p["path"]: (p["text"], p.get("line"), p.get("page")) for p in payloads} == {
+        "README": ("Read me.", 1, None),
+        "a.html": ("Pumps", 2, None),
+        "a.pdf": ("Valves", None, 2),
+        "a.docx": ("Pipes", 1, None),
+        "a.py": ("KEY = '[redacted]'", 3, None),
+    }
+    (tmp_path / "in/.gitignore").write_text("private.md\na.py")
+    assert tool.ok("import", "formats", "in")["removed"] == 1
+    assert tool.ok("import", "named", "in/broken.pdf", "in/a.pdf")["files"] == 1
+    assert "no file could be indexed" in tool.fails("import", "named", "in/broken.pdf")
+
+
+def test_text_is_embedded_once_wherever_it_is(client, provider, tmp_path):
+    first = numbered_notes(tmp_path / "first/old", 70).parent
+    write_files(first, {"a.md": "Tides", "b.md": "Tides"})
+    index_folder(client, "reused", first, model="org/topics")
+    assert provider.inputs.count("Tides") == 1
+    provider.inputs.clear()
+    (first / "old").rename(first / "new")
+    assert index_folder(client, "reused", first).removed == 70
+    second = write_files(tmp_path / "second", {"c.md": "Tides"})
+    assert index_folder(client, "reused", second).written == 1
+    assert provider.inputs == []
+    points = client.scroll("reused", limit=100, with_vectors=True)[0]
+    assert len(points) == 73 and all(each.vector.keys() == {"dense", "bm25"} for each in points)
+
+
+def test_strict_mode_that_forbids_the_lookup_of_vectors(client, shared_server, notes, capsys):
+    index_folder(client, "strict", notes, model="org/topics")
+    limits = {"enabled": True, "condition_max_size": 1, "max_query_limit": 2}
+    rest(shared_server, "PATCH", "/collections/strict", {"strict_mode_config": limits})
+    assert index_folder(client, "strict", numbered_notes(notes, 3)).embedded == 3
+    assert "strict mode prevents" in capsys.readouterr().err
+
+
+def test_text_that_the_model_rejects_does_not_stop_the_run(client, notes, provider, monkeypatch):
+    index_folder(client, "rejected", notes, model="org/topics")
+    write_files(numbered_notes(notes, 5), {"land/fire.txt": "Too long"})
+    monkeypatch.setattr(provider, "poison", "Too long")
+    summary = index_folder(client, "rejected", notes)
+    assert (summary.written, summary.skipped, summary.removed) == (5, 1, 0)
+    [reason] = [why for why, paths in summary.not_indexed.items() if paths == ["land/fire.txt"]]
+    assert "poisoned" in reason and ORIGINAL[0] in chunks(client, "rejected")
+
+    monkeypatch.setattr(provider, "poison", "a")  # The model now rejects the simplest text too.
+    with pytest.raises(TransferError, match="poisoned"):
+        index_folder(client, "rejected", write_files(notes, {"land/fire.txt": "Lava"}))
+
+
+@pytest.mark.parametrize("accident", ["unmounted", "emptied", "ignored", "replaced"])
+def test_most_chunks_are_removed_only_on_request(tool, client, tmp_path, accident):
+    tool.ok("import", accident, numbered_notes(tmp_path / "larger", 30, "Other"))
+    folder = numbered_notes(tmp_path / "share", 12)
+    tool.ok("import", accident, folder)
+    before = chunks(client, accident)
+    if accident == "emptied":
+        write_files(folder, dict.fromkeys(os.listdir(folder), ""))
+    elif accident == "ignored":
+        write_files(folder, {".gitignore": "*"})
+    else:
+        shutil.rmtree(folder)
+        folder.mkdir()
+        numbered_notes(folder / "other", 20 * (accident == "replaced"), "Another")
+    assert "--allow-mass-delete" in tool.fails("import", accident, folder)
+    assert tool.ok("import", accident, folder, "--dry-run")["removed"] == 12
+    assert chunks(client, accident) == before
+    assert tool.ok("import", accident, folder, "--allow-mass-delete")["removed"] == 12
+
+
+def test_small_collection_is_protected_but_may_be_rewritten(client, tmp_path):
+    folder = numbered_notes(tmp_path / "small", 3)
+    index_folder(client, "small", folder)
+    assert index_folder(client, "small", numbered_notes(folder, 3, "Revised")).removed == 3
+    with pytest.raises(TransferError, match="would remove 2 of the 3 chunks"):
+        index_folder(client, "small", folder, include="0.md")
+
+
+def test_dry_run_predicts_the_run_and_changes_nothing(tool, client, notes, provider):
+    arguments = ["import", "dry", notes, "--model", "org/topics", "--exclude", "empty.md"]
+    for expected in ("sea.md: would write 2 of", "sea.md: would remove 2 of"):
+        before = client.collection_exists("dry") and chunks(client, "dry")
+        provider.inputs.clear()
+        preview = tool.run(*arguments, "--dry-run")
+        assert expected in preview.stderr and provider.inputs == []
+        assert before == (client.collection_exists("dry") and chunks(client, "dry"))
+        assert preview.summaries == [tool.ok(*arguments)]
+        if not before:
+            (notes / "sea.md").rename(notes / "ocean.md")
+
+
+def test_tenants_have_their_own_chunks(tool, client, notes):
+    for tenant in ("acme", 7):
+        assert tool.ok("import", "tenants", notes, "--tenant", tenant)["written"] == 3
+    write_files(notes, {"sea.md": f"\n{ORIGINAL[2][1]}"})
+    assert index_folder(client, "tenants", notes, tenant=7).removed == 1
+    for tenant, lines in (("acme", [1, 1, 5]), (7, [1, 2])):
+        points = client.scroll("tenants", shard_key_selector=tenant)[0]
+        assert sorted(point.payload["line"] for point in points) == lines
+    assert "has tenants" in tool.fails("import", "tenants", notes)
+    tool.ok("import", "no_tenants", notes)
+    assert "has no tenants" in tool.fails("import", "no_tenants", notes, "--tenant", "acme")
+
+
+def test_key_that_is_bound_to_a_tenant_needs_no_option(make_server, run, notes):
+    server = make_server("--api-key", "k" * 32).start()
+    admin = QdrantClient(server.http_url, headers={"api-key": "k" * 32}, check_compatibility=False)
+    index_folder(admin, "docs", notes, tenant="acme")
+    key = run(
+        *("admin", "keys", "create", "--name", "globex", "--write", "docs", "--tenant", "globex"),
+        *("--server", server.grpc_address, "--api-key", "k" * 32, "--json"),
+    )
+    headers = {"api-key": json.loads(key.stdout)["secret"]}
+    bound = QdrantClient(server.http_url, headers=headers, check_compatibility=False)
+    assert index_folder(bound, "docs", notes).written == 3
+    assert admin.count("docs").count == 6
+
+
+def test_chunks_from_release_1_0_are_taken_over(client, notes, provider):
+    index_folder(client, "old", write_files(notes.parent / "other", {"x.md": "X"}), model="other")
+    points = []
+    for path, text in [ORIGINAL[0], ("sea.md", (notes / "sea.md").read_text().strip())]:
+        digest = hashlib.sha256(json.dumps(["other", text]).encode()).hexdigest()[:32]
+        namespace = uuid.UUID("6f1d0c0e-5a0b-4c56-9d0e-7b3f2a81c4d9")
+        point_id = str(uuid.uuid5(namespace, json.dumps([str(notes), path, digest])))
+        payload = {"text": text, "source": str(notes), "path": path, "chunk": 0, "digest": digest}
+        points.append(models.PointStruct(id=point_id, vector={"dense": [1] * 4}, payload=payload))
+    client.upsert("old", points)
+    provider.inputs.clear()
+    index_folder(client, "old", notes)
+    assert provider.inputs == [text for _, text in ORIGINAL[1:]]
+    assert chunks(client, "old") == [*ORIGINAL, ("x.md", "X")]
+    assert all("line" in point.payload for point in client.scroll("old")[0])
+
+
+def test_watch_follows_changes_and_outlasts_a_missing_folder(tool, client, notes):
+    def is_stored(chunk):
+        return client.collection_exists("watched") and chunk in chunks(client, "watched")
+
+    with tool.start("import", "watched", notes, "--watch", stderr=subprocess.PIPE) as process:
+        try:
+            wait_until(lambda: is_stored(ORIGINAL[0]))
+            away = notes.rename(notes.with_name("away"))
+            assert any(b"cannot read" in line for line in process.stderr)
+            notes.mkdir()
+            assert any(b"--allow-mass-delete" in line for line in process.stderr)
+            write_files(away, {"land/fire.txt": "Lava flows."}).rename(notes)
+            wait_until(lambda: not is_stored(ORIGINAL[0]))
+            assert chunks(client, "watched") == [("land/fire.txt", "Lava flows."), *ORIGINAL[1:]]
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize(
+    ("files", "options", "kind"),
+    [
+        (["rows.jsonl", "README.md", "load.py", "paper.pdf"], [], "rows"),
+        (["ignored.jsonl", "README.md"], [], "rows"),
+        (["rows.jsonl", "a.md"], ["--exclude", "note"], "rows"),
+        (["rows.jsonl", "a.md"], ["--exclude", "tests/"], "documents"),
+        (["rows.jsonl", "a.md"], ["--include", "*.md"], "documents"),
+        (["ignored.jsonl", "a.md"], [], "documents"),
+        (["package.json", "a.js"], [], "documents"),
+        (["rows.jsonl", *(f"{n}.py" for n in range(6))], [], None),
+        (["rows.jsonl", *(f"{n}.md" for n in range(21))], [], "documents"),
+    ],
+)
+def test_kind_of_a_mixed_folder(tool, tmp_path, files, options, kind):
+    contents = dict.fromkeys(files, '{"vector": [1], "note": 1}') | {".gitignore": "ignored.*"}
+    result = tool.run("import", "mixed", write_files(tmp_path, contents), "--dry-run", *options)
+    assert (None if result.code else "documents" if result.summaries else "rows") == kind
 
 
 def test_command_tells_rows_from_documents(tool, client, notes):

@@ -99,9 +99,10 @@ def _add_load_options(parser):
     add(
         "--tenant",
         metavar="NAME",
-        help="column or payload field that names each point's tenant (default: a column shard_key)",
+        help="column or payload field that names each point's tenant (default: a column "
+        "shard_key); for documents, the tenant itself",
     )
-    add("--skip-bad-rows", action="store_true", help="log bad rows or files instead of stopping")
+    add("--skip-bad-rows", action="store_true", help="log bad rows instead of stopping")
     add("--restart", action="store_true", help="start over instead of resuming from the checkpoint")
     add(
         "--state-dir",
@@ -126,7 +127,6 @@ def _add_load_options(parser):
 
 def _add_row_options(group):
     add = group.add_argument
-    add("--dry-run", action="store_true", help="print what each column becomes, and stop")
     ids = group.add_mutually_exclusive_group().add_argument
     ids("--id", metavar="COLUMN", help="id column (default: id, or a named pandas index)")
     ids(
@@ -141,7 +141,6 @@ def _add_row_options(group):
     payload = group.add_mutually_exclusive_group().add_argument
     payload("--flatten", metavar="COLUMN", help="store this column's members as payload fields")
     payload("--no-flatten", action="store_true", help="store the column payload as one field")
-    add("--exclude", metavar="COLUMN", action="append", help="column to leave out; can be repeated")
     add(
         "--type",
         metavar="COLUMN=TYPE",
@@ -163,6 +162,25 @@ def _add_row_options(group):
     )
 
 
+def _add_document_options(group):
+    add = group.add_argument
+    add(
+        "--include",
+        metavar="PATTERN",
+        action="append",
+        help="index only the files that match, such as '*.md' or docs/; can be repeated",
+    )
+    add("--watch", action="store_true", help="keep running, and index files as they change")
+    add("--allow-mass-delete", action="store_true", help="allow removing most of a folder's chunks")
+    add(
+        "--chunk-size",
+        metavar="N",
+        type=_integer_in_range(1, 100_000),
+        help="maximum number of characters in a chunk (default: 1000 bytes)",
+    )
+    add("--source", metavar="NAME", help="identifies the folder (default: its absolute path)")
+
+
 def _parser():
     parser = argparse.ArgumentParser(
         prog="vectron",
@@ -177,8 +195,8 @@ def _parser():
         metavar="PATH",
         nargs="+",
         type=pathlib.Path,
-        help="Parquet, JSONL, CSV or NumPy files or directories of them, a folder of Markdown or "
-        "text files, or a directory written by the export command",
+        help="Parquet, JSONL, CSV or NumPy files or directories of them, a folder of documents "
+        "or source code, or a directory written by the export command",
     )
     command.add_argument(
         "--as",
@@ -191,16 +209,21 @@ def _parser():
         metavar="NAME",
         help="embedding model for documents and --text (default: the collection's, or only BM25)",
     )
+    command.add_argument(
+        "--dry-run",
+        action="store_true",
+        help="print what each column becomes, or which documents would change, and stop",
+    )
+    command.add_argument(
+        "--exclude",
+        metavar="COLUMN|PATTERN",
+        action="append",
+        help="column to leave out, or documents to leave out, as in .gitignore: '!PATTERN' brings "
+        "back ignored files; can be repeated",
+    )
     _add_load_options(command)
     _add_row_options(command.add_argument_group("rows"))
-    add = command.add_argument_group("documents").add_argument
-    add(
-        "--chunk-size",
-        metavar="N",
-        type=_integer_in_range(1, 100_000),
-        help="maximum number of characters in a chunk (default: 1000)",
-    )
-    add("--source", metavar="NAME", help="identifies the folder (default: its absolute path)")
+    _add_document_options(command.add_argument_group("documents"))
 
     command = _add_command(commands, "export", "Write a collection to a directory")
     command.add_argument("collection")

@@ -5,6 +5,7 @@ import dataclasses
 import functools
 import json
 import pathlib
+import re
 import sqlite3
 import urllib.parse
 
@@ -13,6 +14,7 @@ import msgspec
 from vectron.data import export, files, folder, qdrant, text
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
+from vectron.data.documents import Cause, listing
 from vectron.data.errors import TransferError, print_status
 from vectron.data.loader import Loader, LoadOptions
 from vectron.data.mapping import MappingOptions
@@ -22,12 +24,19 @@ from vectron.data.source import SourceWithTenants
 _BATCH_SIZE = 1000
 # Options by the inputs that they apply to. Giving one for another input is an error.
 _ROW_OPTIONS = (
-    *("dry_run", "id", "first_id", "allow_duplicate_ids", "vector", "text", "flatten"),
-    *("no_flatten", "exclude", "type", "non_finite_as_null", "distance", "payloads"),
+    *("id", "first_id", "allow_duplicate_ids", "vector", "text", "flatten"),
+    *("no_flatten", "type", "non_finite_as_null", "distance", "payloads"),
 )
 _LOAD_OPTIONS = ("restart", "state_dir", "parallel", "shards", "replication_factor", "no_verify")
-_LOAD_OPTIONS += ("tenant",)
-_DOCUMENT_OPTIONS = ("chunk_size", "source")
+_DOCUMENT_OPTIONS = ("chunk_size", "source", "include", "watch", "allow_mass_delete")
+# These only tell documents from rows. A folder of documents is read whatever its suffixes are.
+_NOTE_SUFFIXES = (".md", ".markdown", ".mdx", ".txt", ".text", ".rst")
+_DOCUMENT_SUFFIXES = frozenset(
+    ".pdf .docx .html .htm .py .js .ts .go .rs .java .kt .c .cc .cpp .cs .rb .php .swift".split()
+)
+_DATA_SET_EXTRAS_MAX = 5
+_DOCUMENTS_PER_STRAY_TABLE = 20  # A project often has a few data files for its tests.
+_LISTED_PATHS_MAX = 10
 
 
 def _endpoint(url, key, key_file, ca_cert):
@@ -199,37 +208,80 @@ def _import_rows(args, target):
         )
 
 
+def _print_folder_summary(summary, is_complete):
+    if not is_complete:
+        paths = {why: each[:_LISTED_PATHS_MAX] for why, each in summary.not_indexed.items()}
+        summary = dataclasses.replace(summary, not_indexed=paths)
+    print(json.dumps(dataclasses.asdict(summary)), flush=True)
+
+
 def _import_documents(args, target):
     _reject_options(args, _ROW_OPTIONS + _LOAD_OPTIONS, "documents")
     if args.source and len(args.paths) > 1:
         raise TransferError("--source requires exactly one folder")
-    for path in args.paths:
-        indexer = folder.FolderIndexer(
-            target.rest,
-            args.collection,
-            path,
-            source=args.source,
-            chunk_size=args.chunk_size or folder.CHUNK_SIZE,
-            skip_bad_files=args.skip_bad_rows,
-        )
-        indexer.prepare(args.model)
-        print_status(f"{len(indexer.files)} files in {path}: {text.describe(indexer.model)}")
-        summary = indexer.run(args.batch_size or folder.BATCH_SIZE)
-        print(json.dumps(dataclasses.asdict(summary)), flush=True)
+    if args.watch and args.dry_run:
+        raise TransferError("--watch cannot be combined with --dry-run")
+    options = folder.FolderOptions(
+        model=args.model,
+        source=args.source,
+        tenant=args.tenant,
+        include=tuple(args.include or ()),
+        exclude=tuple(args.exclude or ()),
+        chunk_size=args.chunk_size,
+        batch_size=args.batch_size or folder.BATCH_SIZE,
+        allow_mass_delete=args.allow_mass_delete,
+        dry_run=args.dry_run,
+    )
+    indexers = [
+        folder.FolderIndexer(target.rest, args.collection, path, options) for path in args.paths
+    ]
+    summaries = []
+    for path, indexer in zip(args.paths, indexers):
+        summaries.append(summary := indexer.run())
+        print_status(f"{path}: {text.describe(indexer.model)}")
+        _print_folder_summary(summary, args.dry_run)
+    if args.watch:
+        with contextlib.suppress(KeyboardInterrupt):
+            print_status("watching for changes. Press Ctrl-C to stop.")
+            for summary in folder.watch(indexers):
+                _print_folder_summary(summary, False)
+    elif not any(each.files or each.removed for each in summaries):
+        raise TransferError("no file could be indexed")
+
+
+def _files_below(paths, exclude=()):
+    """Returns the files of any type in the directories among `paths`, except ignored ones."""
+    found = []
+    for directory in filter(pathlib.Path.is_dir, paths):
+        listed = listing.list_folder(directory, exclude=exclude)
+        others = [path for path, skip in listed.skipped.items() if skip.cause is Cause.UNSUPPORTED]
+        found += (directory / path for path in [*(file.path for file in listed.files), *others])
+    return found
 
 
 def _input_kind(args):
     """Returns "rows" or "documents", or raises TransferError if the input could be either."""
     if args.kind or _given(args, _ROW_OPTIONS):
         return args.kind or "rows"
-    paths = args.paths
-    found = [file for path in paths if path.is_dir() for file in folder.list_files(path)]
-    named = [path for path in paths if not path.is_dir()]
-    tables = [*filter(files.is_data_file, found), *(p for p in named if not folder.is_document(p))]
-    # A data set often comes with a README or a license.
-    documents = [path for path in found if path.stem.upper() not in ("README", "LICENSE")]
-    documents = list(filter(folder.is_document, documents + named))
-    if tables and documents:
+    named = [path for path in args.paths if not path.is_dir()]
+    tables = [p for p in named if p.suffix.lower() not in {*_NOTE_SUFFIXES, *_DOCUMENT_SUFFIXES}]
+    has_patterns = any(re.search(r"[/*!]", each) for each in args.exclude or ())
+    if not tables and (has_patterns or _given(args, _DOCUMENT_OPTIONS)):
+        return "documents"
+    found = _files_below(args.paths)
+    # A data set often comes with a README, a license, and a few scripts or papers.
+    notes = [p for p in found if p.suffix.lower() in _NOTE_SUFFIXES]
+    notes = [p for p in notes if p.stem.upper() not in ("README", "LICENSE")]
+    others = [p for p in found if p.suffix.lower() in _DOCUMENT_SUFFIXES]
+    documents = notes + others * (len(others) > _DATA_SET_EXTRAS_MAX)
+    documents += (path for path in named if path not in tables)
+    if documents and args.model and not tables:  # For rows, --model would need --text.
+        return "documents"
+    # Git often ignores data files. They then count only if there are no documents.
+    tables += filter(files.is_data_file, found if documents else _files_below(args.paths, ["!*"]))
+    if tables and documents and not args.exclude:
+        if notes and not named and len(documents) > _DOCUMENTS_PER_STRAY_TABLE * len(tables):
+            return "documents"
         raise TransferError(
             f"the input has both rows ({tables[0]}) and documents ({documents[0]}). Choose with "
             "--as rows or --as documents."
@@ -247,7 +299,8 @@ def _import(args, target):
     if any(map(_is_export, args.paths)):
         if len(args.paths) > 1:
             raise TransferError("an export directory must be the only input")
-        _reject_options(args, (*_ROW_OPTIONS, *_DOCUMENT_OPTIONS, "model"), "an export directory")
+        others = (*_ROW_OPTIONS, *_DOCUMENT_OPTIONS, "model", "dry_run", "exclude")
+        _reject_options(args, others, "an export directory")
         _load(args, [(export.ExportSource.open(args.paths[0]), target.collection(args.collection))])
     elif _input_kind(args) == "rows":
         _import_rows(args, target)
