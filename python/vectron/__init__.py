@@ -32,7 +32,7 @@ def __getattr__(name):
     return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
 
 
-def open(path, *, settings=None, api_key=None, **client_options) -> "Client":
+def open(path, *, settings=None, api_key=None, startup_timeout=600, **client_options) -> "Client":
     """Returns a ready QdrantClient for the database in the directory `path`.
 
     Creates the directory if it is missing. Starts a server for it, or joins the one that already
@@ -45,6 +45,8 @@ def open(path, *, settings=None, api_key=None, **client_options) -> "Client":
             server is already running, they must be omitted or equal to its settings.
         api_key: needed only if `vectron serve` serves the directory and requires a key.
             The default is $VECTRON_API_KEY.
+        startup_timeout: how many seconds a server may work on recovering its data, or None for no
+            limit. A server that stops making progress is reported sooner.
         client_options: passed to QdrantClient, such as prefer_grpc=True.
 
     Raises:
@@ -52,4 +54,6 @@ def open(path, *, settings=None, api_key=None, **client_options) -> "Client":
     """
     from vectron.client import Client
 
-    return Client(path, settings=settings, api_key=api_key, **client_options)
+    return Client(
+        path, settings=settings, api_key=api_key, startup_timeout=startup_timeout, **client_options
+    )

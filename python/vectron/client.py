@@ -8,6 +8,7 @@ from qdrant_client.http.exceptions import ResponseHandlingException
 
 from vectron import embedded
 
+_CONNECTION_OPTIONS = {"settings", "api_key", "startup_timeout"}
 _DEFAULT_OPTIONS = {
     "cloud_inference": True,  # Sends text to the server instead of embedding it in this process.
     "check_compatibility": False,
@@ -40,15 +41,13 @@ class Client(QdrantClient):
         url, grpc_address, api_key, embeddings_url: for other clients; see `embedded.Connection`.
     """
 
-    def __init__(self, path, *, settings=None, api_key=None, **options):
-        self._connection = connection = embedded.connect(path, settings=settings, api_key=api_key)
-        self._reopen = functools.partial(
-            type(self), connection.path, settings=settings, api_key=api_key, **options
-        )
+    def __init__(self, path, **options):
+        own = {key: options.pop(key) for key in _CONNECTION_OPTIONS & options.keys()}
+        self._connection = connection = embedded.connect(path, **own)
+        self._reopen = functools.partial(type(self), connection.path, **own, **options)
         self.url = connection.url
         self.grpc_address = connection.grpc_address
         self.api_key = connection.api_key
-        self.embeddings_url = connection.embeddings_url
         options = _DEFAULT_OPTIONS | options
         if options.get("prefer_grpc"):
             grpc_options = options.get("grpc_options") or {}
@@ -63,6 +62,10 @@ class Client(QdrantClient):
             connection.close()
             raise
         self.http.client.add_middleware(functools.partial(_send_after_restart, connection))
+
+    @property
+    def embeddings_url(self):
+        return self._connection.embeddings_url
 
     def close(self, *args, **kwargs):
         """Closes the client. If it is the server's last client, waits until the server exits."""

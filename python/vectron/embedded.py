@@ -11,6 +11,7 @@ import json
 import logging
 import os
 import pathlib
+import re
 import socket
 import subprocess
 import sys
@@ -22,9 +23,12 @@ from vectron import binary, supervisor
 from vectron.errors import EmbeddedError
 
 MODEL_TIMEOUT_S = supervisor.MODEL_TIMEOUT_S
+STARTUP_TIMEOUT_S = 600
 
 # How long to keep trying when the directory has a server, but that server does not respond.
 _JOIN_TIMEOUT_S = 10
+# A supervisor sends a message every supervisor.PROGRESS_INTERVAL_S while a client waits for it.
+_SILENCE_TIMEOUT_S = 20
 _RETRY_INTERVAL_S = 0.05
 
 # These settings would make the server unreachable for its clients, or reachable for other users.
@@ -44,8 +48,6 @@ class Connection:
         url: the REST address, such as "http://127.0.0.1:41234".
         grpc_address: "HOST:PORT" of both gRPC APIs.
         api_key: the key for all three addresses, or None if the server needs none.
-        embeddings_url: the base URL of the local models' OpenAI-compatible API, or None if the
-            server is a `vectron serve` process.
     """
 
     def __init__(self, path, url, grpc_address, api_key, embeddings_url=None, lease=None):
@@ -53,9 +55,23 @@ class Connection:
         self.url = url
         self.grpc_address = grpc_address
         self.api_key = api_key
-        self.embeddings_url = embeddings_url
+        self._embeddings_url = embeddings_url
         self._supervisor = lease and lease.getpeername()
         self._release = lease and weakref.finalize(self, _release, lease, self._supervisor)
+
+    @property
+    def embeddings_url(self):
+        """The base URL of the local models' OpenAI-compatible API.
+
+        Raises EmbeddedError if the server is a `vectron serve` process. It is never None, which
+        would make an OpenAI client send its texts to OpenAI.
+        """
+        if self._embeddings_url is None:
+            raise EmbeddedError(
+                f"{self.path} is served by `vectron serve`, which has no local models. Run "
+                "`vectron serve-embeddings`, and use the URL that it prints"
+            )
+        return self._embeddings_url
 
     def wait_ready(self):
         """Waits while an embedded server restarts. Raises EmbeddedError if it will not return."""
@@ -63,7 +79,8 @@ class Connection:
             return
         if connection := _dial(self._supervisor):
             with connection:
-                if _request_lease(connection, self.path).get("ready", {}).get("url") == self.url:
+                reply = _request_lease(connection, self.path, STARTUP_TIMEOUT_S)
+                if reply.get("ready", {}).get("url") == self.url:
                     return
         raise EmbeddedError(
             f"the server of {self.path} has exited (see embedded.log there): open it again"
@@ -81,10 +98,10 @@ class Connection:
         self.close()
 
 
-def connect(path, *, settings=None, api_key=None):
+def connect(path, *, settings=None, api_key=None, startup_timeout=STARTUP_TIMEOUT_S):
     """Returns a Connection to the ready server of `path`. The arguments are as in `vectron.open`.
 
-    Waits for as long as the server needs to recover its data, and logs the progress.
+    Waits while the server recovers its data, and logs the progress.
     """
     path = os.fsdecode(path)
     # QdrantClient takes these in the same position. They must not become directories.
@@ -100,21 +117,26 @@ def connect(path, *, settings=None, api_key=None):
             raise EmbeddedError(f"embedded mode cannot set {reserved[0]}: use `vectron serve`")
     try:
         os.makedirs(path, mode=0o700, exist_ok=True)
-        return _connect(path, settings, api_key or os.environ.get("VECTRON_API_KEY"))
+        return _connect(
+            path, settings, api_key or os.environ.get("VECTRON_API_KEY"), startup_timeout
+        )
     except OSError as error:
         raise EmbeddedError(f"cannot open {path}: {error}") from error
 
 
-def _connect(path, settings, api_key):
+def _connect(path, settings, api_key, startup_timeout):
     deadline = None
     while True:
         lease = _dial(supervisor.socket_name(path))
         if lease is None:
             _check_owner(path)
+            _check_standalone(path)
             _start_supervisor(path, settings)
             lease = _dial(supervisor.socket_name(path))
         with contextlib.ExitStack() as cleanup:
-            reply = _request_lease(cleanup.enter_context(lease), path) if lease else {}
+            reply = {}
+            if lease:
+                reply = _request_lease(cleanup.enter_context(lease), path, startup_timeout)
             if "error" in reply:
                 raise EmbeddedError(f"cannot open {path}: {reply['error']}")
             if "ready" in reply:
@@ -144,15 +166,39 @@ def _dial(name):
     """Returns a socket that is connected to the supervisor `name`, or None if there is none."""
     with contextlib.ExitStack() as cleanup:
         connection = cleanup.enter_context(socket.socket(socket.AF_UNIX))
-        connection.settimeout(None)  # overrides socket.setdefaulttimeout()
+        connection.settimeout(_SILENCE_TIMEOUT_S)
         try:
             connection.connect(name)
         except ConnectionRefusedError:
             return None
-        if (user := supervisor.peer_user(connection)) != os.geteuid():
+        if (user := supervisor.peer_credentials(connection).user) != os.geteuid():
             raise PermissionError(f"user {user} has taken the socket @{name[1:].decode()}")
         cleanup.pop_all()
         return connection
+
+
+def _is_served(path):
+    """Whether a server has locked the directory."""
+    try:
+        with open(os.path.join(path, "LOCK"), "rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except (BlockingIOError, FileNotFoundError) as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+def _check_standalone(path):
+    """Raises EmbeddedError if a new server would be one node of several, and wait for the others."""
+    identity = pathlib.Path(path, "identity")  # src/server/membership/identity.cc
+    content = identity.read_bytes() if identity.is_file() else b""
+    nodes = re.findall(rb"\nlast-seen ", content) or re.findall(rb"\ninitial-member ", content)
+    if len(nodes) > 1 and not _is_served(path):
+        raise EmbeddedError(
+            f"cannot open {path}: it belongs to a cluster of {len(nodes)} nodes, and embedded mode "
+            "runs only one. Start the nodes with `vectron serve`. You can then open this "
+            "directory, or copy a collection to a new one with `vectron export` and "
+            "`vectron import --data-dir`"
+        )
 
 
 def _check_owner(path):
@@ -160,12 +206,10 @@ def _check_owner(path):
 
     This happens under sudo. A server that is already running can be joined, whoever owns it.
     """
-    lock_path = os.path.join(path, "LOCK")
-    with contextlib.suppress(FileNotFoundError, BlockingIOError):
-        if (owner := os.stat(lock_path).st_uid) == os.geteuid():
+    with contextlib.suppress(FileNotFoundError):
+        owner = os.stat(os.path.join(path, "LOCK")).st_uid
+        if owner == os.geteuid() or _is_served(path):
             return
-        with open(lock_path, "rb") as lock:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
         # Some network and removable file systems give every new file the same owner.
         with tempfile.TemporaryFile(dir=path) as probe:
             if os.fstat(probe.fileno()).st_uid != owner:
@@ -183,25 +227,47 @@ def _start_supervisor(path, settings):
         "python_path": [os.path.abspath(entry) for entry in sys.path],
     }
     # In its own session, it does not get the signals for a terminal's job or a notebook's kernel.
-    launcher = subprocess.run(
-        [sys.executable, "-I", "-S", supervisor.__file__, path],
-        input=json.dumps(options),
-        capture_output=True,
-        text=True,
-        start_new_session=True,
-    )
-    if launcher.stdout.encode() != supervisor.LISTENING:
-        raise EmbeddedError(f"cannot start a server for {path}:\n{launcher.stderr}")
+    try:
+        launcher = subprocess.run(
+            [sys.executable, "-I", "-S", supervisor.__file__, path],
+            input=json.dumps(options).encode(),
+            capture_output=True,
+            start_new_session=True,
+            timeout=_SILENCE_TIMEOUT_S,
+        )
+    except subprocess.TimeoutExpired as error:
+        launcher = error  # It may have succeeded: a fork of this process keeps its pipes open.
+    if launcher.stdout != supervisor.LISTENING:
+        reason = (launcher.stderr or b"").decode(errors="replace")
+        raise EmbeddedError(
+            f"cannot start a server for {path}:\n{reason or f'{sys.executable} did not start it'}"
+        )
 
 
-def _request_lease(connection, path):
-    """Returns the supervisor's final reply, or {} if the supervisor exits first."""
-    with contextlib.suppress(ConnectionError), connection.makefile("rb") as replies:
-        connection.send(supervisor.LEASE, socket.MSG_NOSIGNAL)
-        for reply in map(json.loads, replies):
-            if "progress" not in reply:
-                return reply
-            _log.warning("waiting for the server of %s: %s", path, reply["progress"])
+def _request_lease(connection, path, timeout_s):
+    """Returns the supervisor's final reply, or {} if the supervisor exits first.
+
+    Raises EmbeddedError if it falls silent, or still reports progress after `timeout_s`.
+    """
+    started = time.monotonic()
+    try:
+        with contextlib.suppress(ConnectionError), connection.makefile("rb") as replies:
+            connection.send(supervisor.LEASE, socket.MSG_NOSIGNAL)
+            for reply in map(json.loads, replies):
+                if "progress" not in reply:
+                    return reply
+                if timeout_s is not None and time.monotonic() - started > timeout_s:
+                    raise EmbeddedError(
+                        f"the server of {path} is not ready after {timeout_s} s. If it has much "
+                        f"data to recover, raise startup_timeout. It reports: {reply['progress']}"
+                    )
+                _log.warning("waiting for the server of %s: %s", path, reply["progress"])
+    except TimeoutError:
+        pid = supervisor.peer_credentials(connection).pid
+        raise EmbeddedError(
+            f"the supervisor of {path} (pid {pid}) has not responded for {_SILENCE_TIMEOUT_S} s. "
+            "If it is suspended, resume it. Otherwise kill it, and open the directory again"
+        ) from None
     return {}
 
 
@@ -212,7 +278,8 @@ def _release(lease, name):
         if connection := _dial(name):
             with connection:
                 connection.send(supervisor.AWAIT_EXIT, socket.MSG_NOSIGNAL)
-                connection.recv(1)
+                while connection.recv(4096):
+                    pass
 
 
 def _join_standalone_server(path, settings, api_key):

@@ -14,6 +14,9 @@ The protocol:
 5. After closing its lease, a client connects again and sends AWAIT_EXIT. The supervisor closes that
    connection at once if it has other leases, and otherwise by exiting.
 
+No wait is unbounded. A waiting client gets {"progress"} at regular intervals, and gives up on a
+silent supervisor. The supervisor gives up on a server that is neither ready nor working.
+
 This file runs as a script without site-packages, so that it starts quickly. It has one thread.
 """
 
@@ -39,6 +42,7 @@ AWAIT_EXIT = b"W"
 # What this script prints once it, or another supervisor, has the directory's socket.
 LISTENING = b"listening\n"
 
+PROGRESS_INTERVAL_S = 5
 # The first request for a local model downloads it.
 MODEL_TIMEOUT_S = 600
 
@@ -47,8 +51,12 @@ _DEFAULT_SETTINGS = {"disk-reserve-bytes": "32MiB"}
 
 _TICK_S = 0.1
 _FIRST_LEASE_TIMEOUT_S = 10
-_PROGRESS_INTERVAL_S = 5
 _STOP_TIMEOUT_S = 300
+# A starting server is idle during a progress interval in which it uses less than this CPU time and
+# transfers fewer bytes than this. After this many idle intervals in a row, it is stalled.
+_IDLE_CPU_S = 0.25
+_IDLE_IO_BYTES = 1 << 20
+_IDLE_INTERVALS_MAX = 4
 # The supervisor gives up when the server crashes this often within the window.
 _CRASH_COUNT_MAX = 5
 _CRASH_WINDOW_S = 60
@@ -63,10 +71,27 @@ def socket_name(path):
     return b"\0vectron/%d/%d/%d" % (os.geteuid(), status.st_dev, status.st_ino)
 
 
-def peer_user(connection):
-    """Returns the user id of the process at the other end of a Unix socket."""
+Credentials = collections.namedtuple("Credentials", "pid user group")
+
+
+def peer_credentials(connection):
+    """Returns the Credentials of the process at the other end of a Unix socket."""
     ucred = struct.Struct("iII")
-    return ucred.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, ucred.size))[1]
+    return Credentials(
+        *ucred.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, ucred.size))
+    )
+
+
+def _work_done(pid):
+    """Returns the CPU time of a process in seconds, and the bytes that it has read and written."""
+    cpu_s = io_bytes = 0
+    with contextlib.suppress(OSError):  # A kernel may lack I/O accounting.
+        with open(f"/proc/{pid}/stat") as file:
+            cpu_s = sum(map(int, file.read().rpartition(")")[2].split()[11:13]))
+            cpu_s /= os.sysconf("SC_CLK_TCK")
+        with open(f"/proc/{pid}/io") as file:
+            io_bytes = sum(int(line.split()[1]) for line in file)
+    return cpu_s, io_bytes
 
 
 def _spawn(command, stdin_json, **options):
@@ -91,6 +116,12 @@ def _spawn(command, stdin_json, **options):
         child.stdin.write(json.dumps(stdin_json, ensure_ascii=False).encode())
     child.stdin = None
     return child
+
+
+def _send(connections, reply):
+    for connection in connections:
+        with contextlib.suppress(OSError):
+            connection.sendall(json.dumps(reply).encode() + b"\n")
 
 
 class Log:
@@ -176,18 +207,37 @@ class Server:
         self._lock_path = os.path.join(path, "LOCK")
         self._lock_fd = None
         self._crash_times = collections.deque(maxlen=_CRASH_COUNT_MAX)
+        self._is_stopping = False
         self.failure = None
         self._start()
 
     def _start(self):
         self.addresses = None
         self._startup_output = b""
+        self._work, self._idle_count = (0, 0), 0
         # Variables such as VECTRON_PEERS are meant for other servers.
         env = {name: value for name, value in os.environ.items() if not name.startswith("VECTRON_")}
         self._process = _spawn(self._command, self._settings, env=env, umask=0o077)
         self._selector.register(self._process.stdout, selectors.EVENT_READ, self._read_output)
 
-    def last_lines(self, count):
+    @property
+    def is_running(self):
+        return self._process.returncode is None
+
+    def check_progress(self):
+        """Returns what the unready server is doing. Call it once in each progress interval."""
+        if self._is_stopping:
+            return "its previous run is stopping"
+        before, self._work = self._work, _work_done(self._process.pid)
+        cpu_s, io_bytes = (now - then for now, then in zip(self._work, before))
+        is_idle = cpu_s < _IDLE_CPU_S and io_bytes < _IDLE_IO_BYTES
+        self._idle_count = self._idle_count + 1 if is_idle else 0
+        if self._idle_count >= _IDLE_INTERVALS_MAX:
+            problem = "the server is not ready, and has stopped making progress"
+            self.failure = {"error": f"{problem}:\n{self._last_lines(10)}"}
+        return self._last_lines(1)
+
+    def _last_lines(self, count):
         return "\n".join(self._startup_output.decode(errors="replace").splitlines()[-count:])
 
     def _read_output(self):
@@ -195,7 +245,7 @@ class Server:
         if not output:
             return self._handle_exit()
         self._log.append(output)
-        if self.addresses is not None:
+        if self.addresses is not None or self._is_stopping:
             return
         self._startup_output = self._startup_output[-(1 << 16) :] + output
         if banner := _READY_BANNER.search(self._startup_output):
@@ -208,6 +258,8 @@ class Server:
         self._selector.unregister(self._process.stdout)
         self._process.stdout.close()
         code = self._process.wait()
+        if self._is_stopping:
+            return
         ending = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
         self._crash_times.append(time.monotonic())
         is_crash_loop = (
@@ -217,7 +269,7 @@ class Server:
         if self.addresses is None and code == _EXIT_DIRECTORY_IN_USE:
             self.failure = {"in_use": True}
         elif self.addresses is None:
-            self.failure = {"error": f"the server {ending}:\n{self.last_lines(10)}"}
+            self.failure = {"error": f"the server {ending}:\n{self._last_lines(10)}"}
         elif code == 0 or is_crash_loop or self.has_lost_directory():
             self._log.append(f"The server {ending}, and is not restarted.\n".encode())
             self.failure = {}  # A client that is waiting starts another supervisor.
@@ -234,14 +286,15 @@ class Server:
         except OSError as error:
             return error.errno in (errno.ENOENT, errno.ENOTDIR)
 
-    def stop(self):
-        if self._process.returncode is not None:
-            return
-        # A graceful stop writes files by path, and the path may now belong to another database.
-        if not self.has_lost_directory():
-            self._process.terminate()
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._log.append(self._process.communicate(timeout=_STOP_TIMEOUT_S)[0])
+    def begin_stop(self):
+        # A server that is not ready may not react to a signal, and has no writes to finish. A
+        # graceful stop writes files by path, and the path may now belong to another database.
+        is_graceful = self.addresses is not None and not self.has_lost_directory()
+        self._is_stopping, self.addresses = True, None
+        self._process.send_signal(signal.SIGTERM if is_graceful else signal.SIGKILL)
+        self._process.send_signal(signal.SIGCONT)
+
+    def kill(self):
         self._process.kill()
         self._process.wait()
 
@@ -257,7 +310,7 @@ class Supervisor:
         self._awaiting_server = set()  # the leases that have not had their final reply
         self._awaiting_exit = []
         self._first_lease_deadline = time.monotonic() + _FIRST_LEASE_TIMEOUT_S
-        self._next_progress = time.monotonic() + _PROGRESS_INTERVAL_S
+        self._next_progress = time.monotonic() + PROGRESS_INTERVAL_S
         self._is_terminated = False
         self._selector = selectors.DefaultSelector()
         self._selector.register(listener, selectors.EVENT_READ, self._accept)
@@ -279,13 +332,17 @@ class Supervisor:
         signal.signal(signal.SIGTERM, lambda *_: setattr(self, "_is_terminated", True))
         try:
             while self._should_run():
-                self._reply()
-                for key, _ in self._selector.select(_TICK_S):
-                    key.data()
+                while self._awaiting_exit:
+                    self._awaiting_exit.pop().close()
+                self._handle_events()
             if self._server.failure:
-                self._send_to_waiting(self._server.failure)
+                _send(self._awaiting_server, self._server.failure)
+            self._server.begin_stop()
+            deadline = time.monotonic() + _STOP_TIMEOUT_S
+            while self._server.is_running and time.monotonic() < deadline:
+                self._handle_events()
         finally:
-            self._server.stop()
+            self._server.kill()
             self._models.stop()
             # Free the name before the clients notice the exit and try to connect again.
             self._listener.close()
@@ -301,7 +358,7 @@ class Supervisor:
     def _accept(self):
         with contextlib.suppress(OSError):
             connection, _ = self._listener.accept()
-            if peer_user(connection) != os.geteuid():
+            if peer_credentials(connection).user != os.geteuid():
                 return connection.close()
             connection.setblocking(False)
             handler = functools.partial(self._read_request, connection)
@@ -324,9 +381,12 @@ class Supervisor:
         else:
             connection.close()
 
+    def _handle_events(self):
+        self._reply()
+        for key, _ in self._selector.select(_TICK_S):
+            key.data()
+
     def _reply(self):
-        while self._awaiting_exit:
-            self._awaiting_exit.pop().close()
         if self._server.addresses is not None:
             rest, grpc = self._server.addresses
             ready = {
@@ -335,17 +395,13 @@ class Supervisor:
                 "api_key": self._api_key,
                 "embeddings_url": self._models.url,
             }
-            self._send_to_waiting({"ready": ready, "settings": self._settings})
+            _send(self._awaiting_server, {"ready": ready, "settings": self._settings})
             self._awaiting_server.clear()
-            self._next_progress = time.monotonic() + _PROGRESS_INTERVAL_S
+            self._next_progress = time.monotonic() + PROGRESS_INTERVAL_S
         elif time.monotonic() > self._next_progress:
-            self._send_to_waiting({"progress": self._server.last_lines(1)})
-            self._next_progress = time.monotonic() + _PROGRESS_INTERVAL_S
-
-    def _send_to_waiting(self, reply):
-        for connection in self._awaiting_server:
-            with contextlib.suppress(OSError):
-                connection.sendall(json.dumps(reply).encode() + b"\n")
+            waiting = [*self._awaiting_server, *self._awaiting_exit]
+            _send(waiting, {"progress": self._server.check_progress()})
+            self._next_progress = time.monotonic() + PROGRESS_INTERVAL_S
 
 
 def main(path):
@@ -360,12 +416,13 @@ def main(path):
             raise
         os.write(sys.stdout.fileno(), LISTENING)
         return
-    listener.listen(socket.SOMAXCONN)
-    listener.setblocking(False)
     # The client waits for this parent. The child is then nobody's child, so it neither becomes the
     # client's zombie nor is killed with the client's descendants.
     if os.fork() != 0:
         os._exit(0)
+    # Clients see the pid of the process that makes this call.
+    listener.listen(socket.SOMAXCONN)
+    listener.setblocking(False)
     # Undo what the client may have changed, and allow one descriptor for each of many clients.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_SETMASK, [])

@@ -20,6 +20,7 @@ from qdrant_client.http.exceptions import UnexpectedResponse
 
 import vectron
 from vectron import embedded, supervisor
+from vectron_tools import local_cluster
 from vectron_tools.polling import wait_until
 
 NOBODY = 65534
@@ -305,11 +306,61 @@ def test_vectron_serve_takes_over_the_directory_and_open_joins_it(data, make_ser
         vectron.open(data)
     with vectron.open(data, api_key=key) as client:
         assert client.url == server.http_url
+        # With None as its URL, an OpenAI client would send its texts to OpenAI.
+        with pytest.raises(vectron.EmbeddedError, match="vectron serve-embeddings"):
+            _ = client.embeddings_url
         add(client, 1)
     assert server.http("POST", "/collections/c/points/count", {})[1]["result"]["count"] == 2
     assert server.stop() == 0
     with vectron.open(data) as client:
         assert client.count("c").count == 2
+
+
+def test_a_node_of_a_cluster_is_joined_but_not_started(binary, tmp_path):
+    with local_cluster.temporary(binary, tmp_path / "cluster", print, node_count=2) as cluster:
+        node = cluster.nodes[0]
+        with embedded.connect(node.data_dir) as connection:
+            assert connection.url == node.http_url
+        for each in cluster.nodes:
+            each.kill9()
+        with pytest.raises(vectron.EmbeddedError, match="belongs to a cluster of 2 nodes"):
+            vectron.open(node.data_dir)
+
+
+def test_a_server_that_never_becomes_ready_is_reported(tmp_path, monkeypatch):
+    """One server waits for nothing. The other keeps reading, as in a long recovery."""
+    script = tmp_path / "server"
+    script.write_text(
+        '#!/bin/sh\necho "$3 is starting"\n'
+        "case $3 in *idle) exec sleep 600;; esac\n"
+        "while head -c 2000000 /dev/zero >/dev/null; do sleep 0.1; done\n"
+    )
+    script.chmod(0o755)
+    monkeypatch.setenv("VECTRON_BINARY", str(script))
+    hasty = tmp_path / "supervisor.py"
+    source = pathlib.Path(supervisor.__file__).read_text()
+    hasty.write_text(source.replace("PROGRESS_INTERVAL_S = 5", "PROGRESS_INTERVAL_S = 1"))
+    monkeypatch.setattr(supervisor, "__file__", str(hasty))
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        idle = pool.submit(vectron.open, tmp_path / "idle")
+        busy = pool.submit(vectron.open, tmp_path / "busy", startup_timeout=6)
+    assert "stopped making progress" in str(idle.exception())
+    assert "idle is starting" in str(idle.exception())
+    assert "not ready after 6 s" in str(busy.exception())
+
+
+def test_a_suspended_supervisor_blocks_neither_open_nor_close(data, monkeypatch):
+    connection = embedded.connect(data)
+    process = server_of(data).parent()
+    monkeypatch.setattr(embedded, "_SILENCE_TIMEOUT_S", 0.2)
+    process.suspend()
+    try:
+        with pytest.raises(vectron.EmbeddedError, match=f"pid {process.pid}.* not responded"):
+            vectron.open(data)
+        connection.close()
+    finally:
+        process.resume()
+    wait_until(lambda: has_exited(process), "the exit")
 
 
 def test_a_small_disk_takes_writes_and_a_full_one_serves_reads(tmp_path):
