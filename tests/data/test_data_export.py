@@ -7,7 +7,10 @@ import grpc
 import numpy as np
 import pyarrow.parquet as pq
 import pytest
-from data_support import block_after, grpc_proxy, rest
+from data_support import Tool, block_after, grpc_proxy, rest
+
+from vectron_tools import local_cluster
+from vectron_tools.polling import wait_until
 
 # Negative zero, the smallest subnormal, and both signs of a float32 that changes if its shortest
 # decimal form is parsed as a float64 and then rounded to float32.
@@ -207,3 +210,19 @@ def test_export_detects_a_concurrent_write(tool, shared_server):
     with grpc_proxy(shared_server.grpc_address, write_after_scroll) as address:
         assert "1 points instead of 0" in tool.fails("export", "live", "out", "--grpc", address)
     assert tool.ok("export", "live", "out", "--no-verify")["written"] == 0
+
+
+def test_copies_from_a_single_node_are_replicated_in_a_cluster(
+    tool, shared_server, binary, tmp_path
+):
+    rest(shared_server, "PUT", "/collections/laptop", {"vectors": {"size": 1, "distance": "Dot"}})
+    tool.ok("export", "laptop", "out")
+    with local_cluster.temporary(binary, tmp_path / "cluster", print) as cluster:
+        node = cluster.nodes[0]
+        wait_until(lambda: len(rest(node, "GET", "/cluster/status")["nodes"]) == 3)
+        assert "has 3 replicas" in Tool(node).run("import", "imported", "out").stderr
+        Tool(node).ok("migrate", shared_server.http_url, "laptop", "--rename", "migrated")
+        Tool(node).ok("import", "single", "out", "--replication-factor", 1)
+        for name, factor in {"imported": 3, "migrated": 3, "single": 1}.items():
+            params = rest(node, "GET", f"/collections/{name}")["config"]["params"]
+            assert params["replication_factor"] == factor

@@ -156,7 +156,27 @@ class Collection:
         )
 
     def create(self, settings, config_overrides):
-        config = settings.config | config_overrides
+        config = dict(settings.config)
+        # A single node has one replica for lack of others, and Qdrant has one by default. The
+        # server's default replicates the collection as soon as there are enough workers.
+        if (source_factor := config.get("replication_factor")) == 1:
+            del config["replication_factor"]
+        self._create(settings, config | config_overrides)
+        if "replication_factor" in config_overrides:
+            return
+        factor = self._describe().config.replication_factor
+        if source_factor == 1 < factor:
+            print_status(
+                f"{self.name} has {factor} replicas, the default of this cluster, instead of the "
+                "source's 1. --replication-factor sets another number."
+            )
+        elif source_factor == 2:
+            print_status(
+                f"warning: {self.name} has 2 replicas like its source, but needs 3 to survive a "
+                f"failure. Run `vectron admin replication --collection {self.name} --factor 3`."
+            )
+
+    def _create(self, settings, config):
         if settings.rest_config:
             _create_over_rest(self._rest, self.name, settings.rest_config, config)
             self._set_index_settings(settings.vector_configs)
