@@ -87,7 +87,7 @@ def write_datasets(path):
         (write, suffix)
         for write in (write_pandas, write_polars, write_duckdb, write_datasets)
         for suffix in ("parquet", "jsonl", "csv")
-        if (write, suffix) != (write_datasets, "csv")  # See test_printed_numpy_arrays_are_refused.
+        if (write, suffix) != (write_datasets, "csv")  # See test_printed_vectors.
     ],
 )
 def test_stored_points_have_the_written_values(load, tmp_path, write, suffix):
@@ -101,10 +101,131 @@ def test_stored_points_have_the_written_values(load, tmp_path, write, suffix):
     }
 
 
-def test_printed_numpy_arrays_are_refused(tool, tmp_path):
-    """These CSV cells have no commas, and fewer digits than the vectors had."""
-    datasets.Dataset.from_dict(COLUMNS).to_csv(tmp_path / "in.csv")
-    assert "written as JSON" in tool.fails("import", "printed", "in.csv", "--vector", "embedding")
+# NumPy prints these with all of their digits, and on several lines.
+MATRIX = np.float32([np.arange(-20, 20) / 4, np.arange(40) * 1024 + 0.5])
+
+
+def vectors_of(points):
+    return [point["vector"] for point in points.values()]
+
+
+@pytest.mark.parametrize(
+    ("suffix", "show"),
+    [
+        ("csv", str),
+        ("csv", repr),
+        ("csv", lambda row: str(list(row))),
+        ("csv", lambda row: "{" + ",".join(map(str, row)) + "}"),
+        ("csv", lambda row: "c(" + ", ".join(map(str, row)) + ")"),
+        ("parquet", str),
+        ("jsonl", repr),
+    ],
+)
+def test_printed_vectors(load, tmp_path, suffix, show):
+    frame = pd.DataFrame({"embedding": [*map(show, MATRIX), None], "n": 1})
+    frame.to_csv("in.csv", na_rep="nan")
+    frame.to_parquet("in.parquet")
+    frame.to_json("in.jsonl", orient="records", lines=True)
+    assert vectors_of(load(f"in.{suffix}")) == [*MATRIX.tolist(), {}]
+
+
+def test_printed_matrix_is_a_multivector(load):
+    datasets.Dataset.from_dict(COLUMNS).to_csv("flat.csv")
+    pd.DataFrame({"embedding": [MATRIX, MATRIX[:1]]}).to_csv("in.csv")
+    assert vectors_of(load("in.csv")) == [MATRIX.tolist(), MATRIX[:1].tolist()]
+    load.name += "flat"
+    points = load("flat.csv")
+    assert np.allclose([points[key]["vector"] for key in IDS], VECTORS)
+
+
+def test_abbreviated_vectors_are_refused(tool):
+    pd.DataFrame({"embedding": [np.ones(1536)]}).to_csv("in.csv")
+    assert "'...' in place of some components" in tool.fails("import", "abbreviated", "in.csv")
+
+
+@pytest.mark.parametrize(
+    ("name", "write"),
+    [
+        ("in.csv", lambda frame, path: frame.to_csv(path)),
+        ("in.csv", lambda frame, path: frame.add_prefix("e").sort_index(axis=1).to_csv(path)),
+        ("in.parquet", lambda frame, path: frame.add_prefix("dim_").to_parquet(path)),
+        ("in.jsonl", lambda frame, path: frame.to_json(path, orient="records", lines=True)),
+        ("in.csv", lambda frame, path: np.savetxt(path, frame)),
+        ("in.tsv", lambda frame, path: np.savetxt(path, frame, delimiter="\t")),
+    ],
+)
+def test_one_column_per_dimension(load, name, write):
+    write(pd.DataFrame(MATRIX), name)
+    assert load(name) == {n: {"vector": v, "payload": {}} for n, v in enumerate(MATRIX.tolist())}
+
+
+def test_rows_with_missing_dimensions(load, tool, tmp_path):
+    (tmp_path / "in.csv").write_text("V1,V2,n\n0.5,1.10,1\nNA,NA,2\n0.5,,3\n0.5,x,4\n")
+    assert "row 3: 'V2' has no value" in tool.fails("import", load.name, "in.csv")
+    assert load("in.csv", "--skip-bad-rows") == {
+        0: {"vector": np.float32([0.5, 1.1]).tolist(), "payload": {"n": 1}},
+        1: {"vector": {}, "payload": {"n": 2}},
+    }
+
+
+@pytest.mark.parametrize(
+    ("content", "error", "flags", "vector"),
+    [
+        ("q1,q2\n0.5,1.5", "as in --vector q1..q2", "--vector q1..q2", [0.5, 1.5]),
+        ("7,0.5,1.5", "as in --vector 0..2", "--id 0 --vector 1..2", [0.5, 1.5]),
+        ("x,y,z\n1,2,3", "x (integer)", "--vector x..z", [1, 2, 3]),
+        ("x0,x1,x3\n1,2,3", "FIRST..LAST", "--vector x0..x1", [1, 2]),
+        (
+            "v0,v1,d0,d1\n1,2,3,4",
+            "(v0..v1, d0..d1)",
+            "--vector a=v0..v1 --vector b=d0..d1",
+            {"a": [1, 2], "b": [3, 4]},
+        ),
+    ],
+)
+def test_unclear_dimensions_must_be_named(load, tool, tmp_path, content, error, flags, vector):
+    (tmp_path / "in.csv").write_text(content)
+    assert error in tool.fails("import", load.name, "in.csv")
+    assert vectors_of(load("in.csv", *flags.split())) == [vector]
+
+
+@pytest.mark.parametrize(
+    ("cells", "flags", "values"),
+    [
+        *(([5, marker], "", [5, None]) for marker in ("NA", "null", "NULL", "\\N", '"N/A"')),
+        (["0.5", "None"], "", [0.5, None]),
+        (["TRUE", "NA"], "", [True, None]),
+        (['"[""a""]"', "null"], "", [["a"], None]),
+        (["DE", "NA", "\\N"], "", ["DE", "NA", None]),
+        (["DE", "NA", '"NA"'], "--null NA", ["DE", None, "NA"]),
+        ([5, "?"], "--null ?", [5, None]),
+        ([5, "NA"], "--type x=string", ["5", "NA"]),
+        (["t", "f", ""], "", [True, False, None]),
+        (["f"], "--type x=boolean", [False]),
+        (["m", "f"], "", ["m", "f"]),
+        (['"{a,NULL,1}"', "{b}", "{}"], "", [["a", None, "1"], ["b"], []]),
+        (['"{""a, \\""b\\"""",""NULL"",é}"'], "", [['a, "b"', "NULL", "é"]]),
+        (['"{{1,2},{3,4.5}}"', "{7}"], "", [[[1, 2], [3, 4.5]], [7]]),
+        (["{name}", "{city}"], "", ["{name}", "{city}"]),
+        (["{}", '"{""a"": 1}"'], "", [{}, {"a": 1}]),
+    ],
+)
+def test_csv_values_of_databases_and_r(load, tmp_path, cells, flags, values):
+    (tmp_path / "in.csv").write_text("vector,x\n" + "".join(f"[1.5],{cell}\n" for cell in cells))
+    stored = [point["payload"]["x"] for point in load("in.csv", *flags.split()).values()]
+    assert json.dumps(stored) == json.dumps(values)  # Unlike ==, this tells True from 1.
+
+
+def test_markers_among_strings(load, tool, tmp_path):
+    (tmp_path / "r.csv").write_text('"id","vector","x"\n1,"c(1.5)","NA"\n2,NA,NA\n')
+    assert load("r.csv") == {
+        1: {"vector": [1.5], "payload": {"x": "NA"}},
+        2: {"vector": {}, "payload": {"x": None}},
+    }
+    (tmp_path / "in.csv").write_text("vector,x,y\n[1.5],NA,f\n[1.5],DE,f\n")
+    assert "y: looks like boolean, but every value is f" in tool.fails("import", "no", "in.csv")
+    mapping = tool.run("import", "no", "in.csv", "--exclude", "y", "--dry-run").stderr
+    assert "warning: NA in 'x' is stored as a string" in mapping
 
 
 def frame_with_ids(ids):

@@ -26,6 +26,9 @@ from vectron.data.table import Text
 
 _decode_exactly = json.JSONDecoder(parse_float=decimal.Decimal).decode
 _FRACTION = re.compile(r"\.(\d+)")
+_ARRAY_ELEMENT = re.compile(r'"((?:[^"\\]|\\.)*)"|([^{},]+)', re.DOTALL)
+# A number that is not part of a word, such as float32, or of an argument, such as shape=(2,).
+_PRINTED_NUMBER = re.compile(r"\w+=(?:\(.*?\)|\S+)|[a-z_][\w.]*|([-+]?[\d.]+(?:[eE][-+]?\d+)?)")
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
@@ -96,7 +99,8 @@ def _jsonl_rows(file):
 def _csv_rows(file):
     lines = (line.decode(errors="replace") for line in read_lines(file.path))
     rows = csv.reader(lines, delimiter=file.delimiter)
-    next(rows)
+    if file.header_row_count:
+        next(rows)
     return (dict(zip(file.names, map(Text, row))) or None for row in rows)
 
 
@@ -138,11 +142,28 @@ def _parse_nanoseconds(stored):
 def _same_text(cell, stored):
     if stored is None:
         return not cell or not math.isfinite(float(cell))
-    if isinstance(stored, str | bool):
-        return cell == stored or (isinstance(stored, bool) and cell.lower() == str(stored).lower())
+    if isinstance(stored, bool):
+        return cell.lower() in (("true", "t") if stored else ("false", "f"))
+    if isinstance(stored, str):
+        return cell == stored
+    if isinstance(stored, list) and cell.startswith("{"):
+        return _same_array(cell, stored)
     if isinstance(stored, list | dict) or cell.startswith('"'):
         return _same(json.loads(cell), stored)
     return decimal.Decimal(cell) == stored
+
+
+def _leaves(value):
+    return [leaf for each in value for leaf in _leaves(each)] if type(value) is list else [value]
+
+
+def _same_array(cell, stored):
+    """Compares the elements of a PostgreSQL array, in order."""
+    for (quoted, bare), leaf in zip(_ARRAY_ELEMENT.findall(cell), _leaves(stored), strict=True):
+        element = bare or re.sub(r"(?s)\\(.)", r"\1", quoted)
+        if not (leaf is None if bare == "NULL" else _same_text(element, leaf)):
+            return False
+    return True
 
 
 def _same(cell, stored):
@@ -212,6 +233,24 @@ def _embedded_json(cell):
     return None if isinstance(cell, float) and not math.isfinite(cell) else cell
 
 
+def _vector_cell(cell):
+    """Like _embedded_json, but also finds the numbers of a printed list or list of lists."""
+    if isinstance(cell, str) and cell.strip().lower() == "nan":
+        return None
+    try:
+        return _embedded_json(cell)
+    except ValueError:
+        cell = json.loads(cell) if cell.startswith('"') else cell
+    parts = (filter(None, _PRINTED_NUMBER.findall(part)) for part in re.split(r"[]}]", cell))
+    rows = [row for part in parts if (row := list(map(float, part)))]
+    return rows if re.search(r"[\[{]\s*[\[{]", cell) else rows[0]
+
+
+def _range_cell(cells):
+    numbers = np.array([math.nan if cell in (None, "") else float(cell) for cell in cells])
+    return None if np.isnan(numbers).all() else numbers
+
+
 class Row(NamedTuple):
     """The cells of one row, and the Mapping that says where each must be found."""
 
@@ -225,9 +264,10 @@ class Row(NamedTuple):
 
     def difference(self, stored, datatypes):
         """Returns how the Point `stored` differs from the row, or None."""
+        row = self._with_nulls(stored.payload) if self.mapping.nulls else self
         for problem, check in (
-            ("has different vectors", lambda: self._has_vectors(stored.vectors, datatypes)),
-            ("has a different payload", lambda: self._has_payload(stored.payload)),
+            ("has different vectors", lambda: row._has_vectors(stored.vectors, datatypes)),
+            ("has a different payload", lambda: row._has_payload(stored.payload)),
         ):
             try:
                 is_same = check()
@@ -237,10 +277,22 @@ class Row(NamedTuple):
                 return f"{problem} in the collection"
         return None
 
+    def _with_nulls(self, payload):
+        """Replaces markers such as NA. This reading lacks the quotes that make one a string."""
+        cells, stored = dict(self.cells), json.loads(payload or "{}")
+        for name, markers in self.mapping.nulls.items():
+            if type(cell := cells.get(name)) is Text and {cell, f'"{cell}"'}.intersection(markers):
+                if self.mapping.types[name] != "string" or stored.get(name) is None:
+                    cells[name] = None
+        return self._replace(cells=cells)
+
     def _has_vectors(self, stored, datatypes):
         mapping, expected = self.mapping, {}
         for column, field in mapping.vectors.items():
-            cell = _embedded_json(self.cells.get(column))
+            if column in mapping.ranges:
+                cell = _range_cell(map(self.cells.get, mapping.ranges[column]))
+            else:
+                cell = _vector_cell(self.cells.get(column))
             cell = dict(cell) if isinstance(cell, _MapEntries) else cell
             is_one = not isinstance(cell, dict) or {"indices", "type"} & cell.keys()
             expected |= {field: cell} if is_one else cell

@@ -9,7 +9,7 @@ import pathlib
 import sys
 import urllib.parse
 
-_TEXT_TYPES = ("string", "integer", "number", "boolean", "json")
+_TEXT_TYPES = ("string", "integer", "number", "boolean", "json", "string[]", "number[]")
 
 
 def _integer_in_range(low, high):
@@ -136,7 +136,12 @@ def _add_row_options(group):
         help="number the rows from N (default without an id column: 0)",
     )
     add("--allow-duplicate-ids", action="store_true", help="keep the last row with each id")
-    add("--vector", metavar="[NAME=]COLUMN", action="append", help="vector column; can be repeated")
+    add(
+        "--vector",
+        metavar="[NAME=]COLUMN",
+        action="append",
+        help="vector column, or FIRST..LAST for one column per dimension; can be repeated",
+    )
     add("--text", metavar="COLUMN", help="column from which to compute dense and BM25 vectors")
     payload = group.add_mutually_exclusive_group().add_argument
     payload("--flatten", metavar="COLUMN", help="store this column's members as payload fields")
@@ -147,6 +152,13 @@ def _add_row_options(group):
         type=_column_type,
         action="append",
         help=f"type of a CSV or partition column: {', '.join(_TEXT_TYPES)}; can be repeated",
+    )
+    add(
+        "--null",
+        metavar="TEXT",
+        action="append",
+        help="CSV cell that is null in every column; can be repeated (default: NA, null and the "
+        "like, except among strings)",
     )
     add("--non-finite-as-null", action="store_true", help="store NaN and infinity as null")
     add(

@@ -25,7 +25,7 @@ _BATCH_SIZE = 1000
 # Options by the inputs that they apply to. Giving one for another input is an error.
 _ROW_OPTIONS = (
     *("id", "first_id", "allow_duplicate_ids", "vector", "text", "flatten"),
-    *("no_flatten", "type", "non_finite_as_null", "distance", "payloads"),
+    *("no_flatten", "type", "null", "non_finite_as_null", "distance", "payloads"),
 )
 _LOAD_OPTIONS = ("restart", "state_dir", "parallel", "shards", "replication_factor", "no_verify")
 _DOCUMENT_OPTIONS = ("chunk_size", "source", "include", "watch", "allow_mass_delete")
@@ -192,6 +192,7 @@ def _import_rows(args, target):
         excluded=tuple(args.exclude or []),
         types=dict(args.type or []),
         non_finite_as_null=args.non_finite_as_null,
+        nulls=args.null and tuple(args.null),
     )
     source = files.FileSource(paths, options, args.distance or "Cosine", args.payloads)
     collection = None if args.dry_run else target.collection(args.collection)

@@ -1,4 +1,4 @@
-"""CSV and TSV files in UTF-8, with a header row."""
+"""CSV and TSV files in UTF-8."""
 
 import collections
 import csv
@@ -9,17 +9,22 @@ from vectron.data.errors import TransferError, progress
 from vectron.data.jsonl import read_lines
 from vectron.data.points import BadRow
 from vectron.data.table import (
+    ARRAY_TYPES,
     UNNAMED_INDEX,
     Column,
     Content,
     Table,
     Text,
+    cell_type,
     classify_json,
     classify_string,
     is_unusual_number,
     text_type,
 )
 
+# How R, pandas, spreadsheets and databases write a missing value.
+NULL_MARKERS = ("NA", "N/A", "n/a", "#N/A", "<NA>", "null", "NULL", "None", "\\N")
+_PLAIN_FRACTION = re.compile(r"-?(?:0|[1-9][0-9]*)\.([0-9]*[1-9])")
 _CELL_CHARACTERS_MAX = 64 << 20
 _SPARK_FILE_NAME = re.compile(r"part-\d+-.*[-.]c\d{3}\.csv(\.gz)?")
 _BACKSLASH_ESCAPE = re.compile(r'\\["\\]')
@@ -34,10 +39,22 @@ def _cell(value, written):
     return cell
 
 
+def _as_written(cell):
+    return f'"{cell}"' if cell.is_quoted else str(cell)
+
+
+def _is_data(cells):
+    """Whether the first row of a file holds numbers, as numpy.savetxt writes, rather than names."""
+    types = {text_type(cell or "") for cell in cells}
+    return "number" in types and types <= {"number", "integer"}
+
+
 class _ColumnSurvey:
     """Collects what the cells of one column reveal about its type."""
 
-    def __init__(self):
+    def __init__(self, null_markers):
+        self._null_markers = null_markers
+        self._markers = set()
         self.content = Content.NOTHING
         self.unquoted_types, self._quoted_types = set(), set()
         self._has_empty_string = False
@@ -45,22 +62,30 @@ class _ColumnSurvey:
         self._scales = set()  # the lengths of the fractions. None stands for an exponent.
 
     def add(self, cell):
-        cell_type = text_type(cell)
+        # A shortcut for files with a column for each dimension.
+        if "number" in self.unquoted_types and not cell.is_quoted:
+            if plain := _PLAIN_FRACTION.fullmatch(cell):
+                self._scales.add(len(plain[1]))
+                return
+        if cell and cell in self._null_markers:
+            self._markers.add(_as_written(cell))
+            return
+        found = cell_type(cell)
         if cell:
-            (self._quoted_types if cell.is_quoted else self.unquoted_types).add(cell_type)
+            (self._quoted_types if cell.is_quoted else self.unquoted_types).add(found)
         else:
             self._has_empty_string = True
-        if cell_type == "number":
+        if found == "number":
             self._scales.add(None if "e" in cell.lower() else len(cell.partition(".")[2]))
             if not self._unusual_number and is_unusual_number(cell):
                 self._unusual_number = cell
         if self.content < Content.FLOATS:
-            classify = classify_json if cell_type in ("json", "integer") else classify_string
+            classify = classify_json if found in ("json", "{}", "integer") else classify_string
             self.content = max(self.content, classify(cell.encode()))
 
-    def column(self, quotes_mark_strings):
-        # JSON needs quotes for its commas, so they say nothing about it.
-        scalars = self._quoted_types - {"json"}
+    def column(self, quotes_mark_strings, markers_are_null):
+        # JSON and arrays need quotes for their commas, so those say nothing about them.
+        scalars = self._quoted_types - {"json", *ARRAY_TYPES}
         types, doubt = self.unquoted_types | self._quoted_types, ""
         if (scalars and quotes_mark_strings) or (self._has_empty_string and not types):
             types = {"string"}
@@ -71,18 +96,31 @@ class _ColumnSurvey:
         elif self._unusual_number and (len(self._scales) > 1 or None in self._scales):
             # Padding to one length throughout the column, as in prices, is not unusual.
             doubt = f"it has {self._unusual_number}, which may be a version or a code"
-        return Column("text", self.content, text_types=frozenset(types), doubt=doubt)
+        bare = {marker for marker in self._markers if not marker.startswith('"')}
+        return Column(
+            "text",
+            max(self.content, Content.OTHER) if self._markers else self.content,
+            text_types=frozenset(types | {"marker"} if self._markers else types),
+            doubt=doubt,
+            markers=frozenset(self._markers),
+            nulls=frozenset(bare if markers_are_null else bare & {"\\N"}),
+        )
 
 
 class CsvFile(Table):
-    """Cells are Text. An empty cell is null unless it is quoted, as DuckDB and polars write it."""
+    """Cells are Text. An empty cell is null unless it is quoted, as DuckDB and polars write it.
 
-    def __init__(self, path):
+    `nulls` are the texts that the user has declared to be missing values, or None.
+    """
+
+    def __init__(self, path, nulls=None):
         self.path = path
         self._is_from_spark = bool(_SPARK_FILE_NAME.fullmatch(path.name))
         first_line = next(read_lines(path), b"")
         if path.name.lower().removesuffix(".gz").endswith(".tsv"):
             self.delimiter = "\t"
+        elif _is_data(first_line.decode(errors="replace").rstrip("\r\n").split(" ")):
+            self.delimiter = " "
         else:
             self.delimiter = ";" if b";" in first_line and b"," not in first_line else ","
         self._written_cell = re.compile(
@@ -91,6 +129,11 @@ class CsvFile(Table):
         header = next(self._rows(), [])
         if type(header) is BadRow:
             raise TransferError(f"{path}: cannot read the header: {header.reason}")
+        self.header_row_count = 0 if _is_data(header) else 1
+        # R quotes every string, including the names, so that a bare NA is not one.
+        quotes_all_strings = all(name is not None and name.is_quoted for name in header)
+        if not self.header_row_count:
+            header = map(str, range(len(header)))
         # pandas leaves the header of an unnamed index empty.
         self.names = [
             str(name or (UNNAMED_INDEX if i == 0 else "")) for i, name in enumerate(header)
@@ -98,10 +141,11 @@ class CsvFile(Table):
         for name, count in collections.Counter(self.names).items():
             if count > 1:
                 raise TransferError(f"{path}: the header has the name '{name}' {count} times")
-        self._survey()
+        self._survey(nulls or NULL_MARKERS, markers_are_null=bool(nulls) or quotes_all_strings)
 
     def records(self, selection, start=0):
-        for cells in itertools.islice(self._rows(), 1 + start, None):
+        nulls = selection.nulls if selection else {}
+        for cells in itertools.islice(self._rows(), self.header_row_count + start, None):
             if type(cells) is BadRow or not cells:
                 yield cells or None
             elif len(cells) != len(self.names):
@@ -109,7 +153,11 @@ class CsvFile(Table):
                     f"the row has {len(cells)} cells, but the header has {len(self.names)}"
                 )
             else:
-                yield dict(zip(self.names, cells))
+                record = dict(zip(self.names, cells))
+                for name, markers in nulls.items():
+                    if record.get(name) and _as_written(record[name]) in markers:
+                        record[name] = None
+                yield record
 
     def _rows(self):
         """Yields a list of cells or a BadRow for each row, starting with the header."""
@@ -165,8 +213,8 @@ class CsvFile(Table):
                 "not. Write Parquet or JSON, or write with escape='\"' and rename the files."
             )
 
-    def _survey(self):
-        surveys = {name: _ColumnSurvey() for name in self.names}
+    def _survey(self, null_markers, markers_are_null):
+        surveys = {name: _ColumnSurvey(null_markers) for name in self.names}
         self.row_count, has_default_index = 0, UNNAMED_INDEX in surveys
         for record in progress(f"reading {self.path}", items=self.records(None)):
             for name, cell in record.items() if type(record) is dict else ():
@@ -179,4 +227,7 @@ class CsvFile(Table):
         if has_default_index:
             surveys[UNNAMED_INDEX].content = Content.NOTHING
         quotes_mark_strings = any(each.unquoted_types for each in surveys.values())
-        self.columns = {name: each.column(quotes_mark_strings) for name, each in surveys.items()}
+        self.columns = {
+            name: each.column(quotes_mark_strings, markers_are_null)
+            for name, each in surveys.items()
+        }

@@ -99,7 +99,7 @@ def find_files(paths):
     return found
 
 
-def _open_table(path, companion=None):
+def _open_table(path, nulls, companion=None):
     path.stat()  # Report a missing file as such, whatever its extension.
     match file_format(path):
         case "parquet":
@@ -109,9 +109,9 @@ def _open_table(path, companion=None):
         case "jsonl":
             return JsonlFile(path)
         case "csv":
-            return CsvFile(path)
+            return CsvFile(path, nulls)
         case "npy":
-            return NumpyFile({"vector": path}, companion and _open_table(companion))
+            return NumpyFile({"vector": path}, companion and _open_table(companion, nulls))
         case "arrow":
             raise TransferError(
                 f"{path}: Arrow files are not supported. Convert them to Parquet, for example with "
@@ -169,7 +169,7 @@ class FileSource(Source):
             (os.fsencode(path.resolve()), path.stat().st_size, path.stat().st_mtime_ns)
             for path in filter(None, [*paths, companion])
         ]
-        tables = (PartitionedTable(_open_table(path, companion)) for path in paths)
+        tables = (PartitionedTable(_open_table(path, options.nulls, companion)) for path in paths)
         self._tables = [table for table in tables if table.row_count]
         self.row_count = sum(table.row_count for table in self._tables)
         if not self.row_count:
@@ -212,6 +212,7 @@ class FileSource(Source):
                 for name in self._guessed:
                     found = _STORED_TYPES.get(type(stored.get(name)), "json")
                     guess = self.mapping.types[name].replace("integer", "number")
+                    guess = "json" if guess.endswith("[]") else guess
                     if stored.get(name) is not None and found != guess:
                         doubts[name] = f"the collection has {found} values"
         require_stated_types(self.mapping, doubts)
@@ -270,10 +271,14 @@ class FileSource(Source):
 
     def _require_same_layout(self):
         mapping = self.mapping
-        inputs = [*mapping.vectors, *filter(None, [mapping.text])]
-        for table, names in itertools.product(
-            self._tables, ([mapping.id], [mapping.tenant], inputs)
-        ):
+        components = [name for names in mapping.ranges.values() for name in names]
+        inputs = [
+            *(name for name in mapping.vectors if name not in mapping.ranges),
+            *components,
+            *filter(None, [mapping.text]),
+        ]
+        required = ([mapping.id], [mapping.tenant], inputs, *([name] for name in components))
+        for table, names in itertools.product(self._tables, required):
             if any(names) and not any(name in table.columns for name in names):
                 raise TransferError(
                     f"{table.path} has no column '{names[0]}', unlike the other files. Import it "
@@ -282,7 +287,9 @@ class FileSource(Source):
 
     def _ids(self):
         """Yields (id as text, index of the file, row) for each row that has a valid id."""
-        selection = Selection({self.mapping.id, self.mapping.tenant} - {None})
+        selection = Selection(
+            {self.mapping.id, self.mapping.tenant} - {None}, nulls=self.mapping.nulls
+        )
         has_warned = False
         for index, table in enumerate(self._tables):
             for row, record in enumerate(table.records(selection), 1):

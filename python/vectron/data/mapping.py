@@ -4,21 +4,24 @@ One Mapping covers all rows of all files, so a row's neighbors never change its 
 columns allow more than one reading, `resolve` refuses and names the options that decide.
 """
 
+import collections
 import dataclasses
 import functools
+import math
 import re
 import reprlib
 import shlex
 
 import msgspec
 
-from vectron.data import points, table, text
+from vectron.data import dimensions, points, printed, table, text
 from vectron.data.errors import TransferError
 from vectron.data.points import BadRow, Document, MultiVector, Point
 from vectron.data.table import (
     PAYLOAD_COLUMN,
     TENANT_COLUMN,
     UNNAMED_INDEX,
+    Column,
     Content,
     Selection,
     Text,
@@ -28,6 +31,8 @@ _CONVENTIONAL_VECTOR_NAME = re.compile(r"_*(vector|embedding|vec|emb)s?", re.IGN
 _VECTOR_NAME = re.compile(r"vector|embed|(?<![a-z])(vec|emb)s?(?![a-z])", re.IGNORECASE)
 _ID_NAME = re.compile(r"_*(id|uuid)_*", re.IGNORECASE)
 _UNNAMED_INDEXES = (UNNAMED_INDEX, "__null_dask_index__")
+_INTEGER_LISTS = (Content.INTEGERS, Content.PRINTED_INTEGERS)
+_PRINTED_LISTS = (Content.PRINTED_INTEGERS, Content.PRINTED_FLOATS)
 _LISTED_COLUMNS_MAX = 100
 _encode_json = msgspec.json.Encoder(decimal_format="number").encode
 
@@ -47,6 +52,7 @@ class MappingOptions:
     excluded: tuple[str, ...] = ()
     types: dict[str, str] = dataclasses.field(default_factory=dict)  # as in Mapping
     non_finite_as_null: bool = False
+    nulls: tuple[str, ...] | None = None  # the CSV cells that are null. None leaves it to the file.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,12 +67,16 @@ class Mapping:
     types: dict[str, str] = dataclasses.field(default_factory=dict)  # of the columns with Text
     non_finite_as_null: bool = False
     tenant: str | None = None  # the column that names each row's tenant
+    # The keys of `vectors` that are not columns but ranges, each with one column per dimension.
+    ranges: dict[str, tuple[str, ...]] = dataclasses.field(default_factory=dict)
+    nulls: dict[str, tuple[str, ...]] = dataclasses.field(default_factory=dict)  # as in Selection
 
     @functools.cached_property
     def selection(self):
         columns = {self.id, self.tenant, self.text, self.flattened, *self.vectors, *self.fields}
-        columns -= {None}
-        return Selection(columns, set(self.vectors), self.non_finite_as_null)
+        columns = columns.union(*self.ranges.values()) - {None, *self.ranges}
+        vectors = self.vectors.keys() - self.ranges
+        return Selection(columns, vectors, self.non_finite_as_null, self.nulls)
 
     def points(self, file, first_position, start=0):
         """Skips `start` rows of a Table, then yields a Point, a BadRow or None for each row.
@@ -100,6 +110,7 @@ class Mapping:
 
     def describe(self, columns):
         """Returns a table that shows the user what becomes of each of `columns`."""
+        columns = _join_ranges(columns, self.ranges)
         rows = [("column", "type", "stored as")]
         if self.id is None:
             rows.append(("(row number)", "", f"id, from {self.first_id}"))
@@ -116,6 +127,12 @@ class Mapping:
         for name in names:
             if columns[name].is_positional and name in self.selection.columns:
                 lines.append(f"warning: {_positional_risk(name)}")
+            kept = columns[name].markers.difference(self.nulls.get(name, ()))
+            if name in self._field_set and (bare := sorted(m for m in kept if m[0] != '"')):
+                lines.append(
+                    f"warning: {bare[0]} in '{name}' is stored as a string. If it means a missing "
+                    f"value, pass --null {shlex.quote(bare[0])}."
+                )
         return "\n".join(lines)
 
     def _describe_use(self, name, column):
@@ -124,12 +141,16 @@ class Mapping:
             is_rounded = column.is_rounded or column.type in ("JSON", "text")
             field = f"vector '{self.vectors[name]}'" if self.vectors[name] else "vector"
             uses.append(field + (", rounded to float32" if is_rounded else ""))
+            if column.content == Content.PRINTED_FLOATS:
+                uses.append("only the printed digits")
         if name == self.text:
             uses.append(text.describe(self.model))
         if name == self.flattened:
             uses.append("one payload field per member")
         if name in self._field_set:
             uses.append(f"payload field, {column.note}" if column.note else "payload field")
+        if uses and name in self.nulls:
+            uses.append(f"{' or '.join(self.nulls[name])} means missing")
         return "; ".join(uses) or "left out"
 
     @functools.cached_property
@@ -148,10 +169,12 @@ class Mapping:
         vectors = {}
         for column, field in self.vectors.items():
             value = record.get(column)
-            if type(value) in (bytes, MultiVector):
+            if column in self.ranges:
+                found = points.parse_vectors(_components(record, self.ranges[column]), field)
+            elif type(value) in (bytes, MultiVector):
                 found = {field: value}
             else:
-                found = points.parse_vectors(_decoded(self._typed(column, value)), field)
+                found = points.parse_vectors(_vector_value(column, value), field)
             for name in vectors.keys() & found:
                 raise ValueError(f"two columns have a vector for the field '{name}'")
             vectors |= found
@@ -199,6 +222,46 @@ def _decoded(value):
     if type(decoded) is dict:
         points.decode_object(bytes(value))  # Rejects a repeated key.
     return decoded
+
+
+def _vector_value(column, value):
+    """Returns a cell of a vector column as the lists and dicts that JSON would give."""
+    if not isinstance(value := _decoded(value), str):
+        return value
+    if value.strip().lower() in ("", "nan"):  # pandas has NaN for a missing array.
+        return None
+    try:
+        if value.lstrip().startswith('{"'):
+            return _decoded(msgspec.Raw(value.encode()))
+        return printed.parse_numbers(value)
+    except points.ROW_ERRORS as error:
+        raise ValueError(f"'{column}': {error}") from None
+
+
+def _components(record, names):
+    """Returns the numbers in the columns `names`, or None if all are missing or NaN."""
+    numbers = []
+    for name in names:
+        value = _decoded(record.get(name))
+        try:
+            if type(value) in (bool, str):
+                raise TypeError
+            numbers.append(math.nan if value in (None, "") else float(value))
+        except (TypeError, ValueError):
+            raise ValueError(f"'{name}' is {reprlib.repr(value)}, but must be a number") from None
+    missing = [name for name, number in zip(names, numbers) if math.isnan(number)]
+    if 0 < len(missing) < len(names):
+        raise ValueError(f"'{missing[0]}' has no value, but other components of the vector do")
+    return None if missing else numbers
+
+
+def _join_ranges(columns, ranges):
+    """Returns `columns` with one Column in place of the members of each of `ranges`."""
+    members = set().union(*ranges.values())
+    return {name: column for name, column in columns.items() if name not in members} | {
+        name: Column(f"{len(names)} columns", Content.FLOATS, is_rounded=True)
+        for name, names in ranges.items()
+    }
 
 
 def _listed(names):
@@ -258,7 +321,7 @@ def _is_clear_vector(name, contents):
         return content != Content.SPARSE or Content.FLOATS not in lists.values()
     # A list of integers is more often tokens or labels, and a column such as `embedding` that has
     # no lists probably holds the vectors in a form that cannot be read.
-    if content == Content.INTEGERS or any(map(_CONVENTIONAL_VECTOR_NAME.fullmatch, others)):
+    if content in _INTEGER_LISTS or any(map(_CONVENTIONAL_VECTOR_NAME.fullmatch, others)):
         return False
     if _VECTOR_NAME.search(name):
         return {*lists.values()} <= {Content.INTEGERS}
@@ -267,26 +330,44 @@ def _is_clear_vector(name, contents):
 
 def _has_lists(name, content):
     """Whether a column may hold vectors. In the REST API's format, `vector` may be an object."""
-    return name == "vector" if content == Content.OBJECT else content >= Content.PRINTED_NUMBERS
+    return name == "vector" if content == Content.OBJECT else content > Content.OTHER
 
 
 def _choose_vectors(options, columns):
+    """Returns Mapping.vectors and Mapping.ranges."""
     contents = {name: column.content for name, column in columns.items()}
-    candidates = [name for name in columns if _has_lists(name, contents[name])]
-    readable = [name for name in candidates if contents[name] != Content.PRINTED_NUMBERS]
-    named = list(filter(_VECTOR_NAME.search, readable))
+    lists = [name for name in columns if _has_lists(name, contents[name])]
+    typed = [name for name in lists if contents[name] not in _PRINTED_LISTS]
+    named = list(filter(_VECTOR_NAME.search, typed))
     if options.text is not None and not named:
-        return {}
-    if len(likely := named or readable) == 1 and _is_clear_vector(likely[0], contents):
-        return {likely[0]: ""}
-    if len(candidates) > 1:
+        return {}, {}
+    ranges = dimensions.find_ranges(columns)
+    likely = named or typed or list(filter(_VECTOR_NAME.search, lists)) or lists
+    if len(likely) == 1 and _is_clear_vector(likely[0], contents):
+        if _VECTOR_NAME.search(likely[0]) or not any(map(dimensions.is_long, ranges.values())):
+            return {likely[0]: ""}, {}
+    wide = {
+        name: each for name, each in ranges.items() if dimensions.is_likely_vector(each, columns)
+    }
+    if len(wide) == 1 and not lists:
+        return dict.fromkeys(wide, ""), wide
+    if len(candidates := [*lists, *ranges]) > 1:
         raise TransferError(
             f"several columns could be vectors ({_listed(candidates)}). Choose with --vector."
         )
-    types = _listed(f"{name} ({column.type})" for name, column in columns.items())
+    if ranges:
+        raise TransferError(
+            "no column holds vectors. If each dimension has its own column, name them, as in "
+            f"--vector {shlex.quote(candidates[0])}. To embed a column of text, pass --text."
+        )
+    types = _listed(
+        f"{name} ({table.common_text_type(each.text_types) if each.text_types else each.type})"
+        for name, each in columns.items()
+    )
     raise TransferError(
-        "no column clearly holds vectors. Name one with --vector, or a column of text to embed "
-        f"with --text. The unused columns are: {types or 'none'}"
+        "no column clearly holds vectors. Name one with --vector, the columns of its dimensions "
+        "with --vector FIRST..LAST, or a column of text to embed with --text. The unused columns "
+        f"are: {types or 'none'}"
     )
 
 
@@ -312,24 +393,25 @@ def _choose_payload(options, columns):
     return PAYLOAD_COLUMN, []
 
 
-def _check_options(options, columns):
-    roles = [options.id, options.tenant, *options.vectors, options.flatten]
+def _check_options(options, columns, ranges):
+    roles = [options.id, options.tenant, options.flatten]
+    roles += (each for name in options.vectors for each in ranges.get(name, [name]))
     roles += dict.fromkeys(options.excluded)
-    roles = [name for name in roles if name is not None]
+    roles = collections.Counter(name for name in roles if name is not None)
     for name in (*roles, options.text, *options.types):
         if name is not None and name not in columns:
             raise TransferError(f"there is no column '{name}'. The columns are: {_listed(columns)}")
-        if roles.count(name) > 1:
+        if roles[name] > 1:
             raise TransferError(f"the options give the column '{name}' two different uses")
     for name in options.types:
         if not columns[name].text_types and columns[name].content > Content.NOTHING:
             raise TransferError(f"--type is for CSV and partition columns, but '{name}' is neither")
-    for name in options.vectors:
-        if Content.NOTHING < columns[name].content < Content.OBJECT:
+    for name in options.vectors.keys() - ranges:
+        if Content.NOTHING < columns[name].content <= Content.OTHER:
             raise TransferError(
                 f"the column '{name}' has the type {columns[name].type}, but a vector must be a "
-                "list of numbers, a list of such lists, or a struct of 'indices' and 'values'. In "
-                "a CSV file, it must be written as JSON."
+                "list of numbers, a list of such lists, or a struct of 'indices' and 'values'. "
+                "If each dimension has its own column, pass --vector FIRST..LAST."
             )
 
 
@@ -358,10 +440,27 @@ def guessed_columns(mapping, options, columns):
     ]
 
 
+def _doubt(column):
+    if (letters := column.text_types - {"marker"}) in ({"t"}, {"f"}):
+        return f"every value is {min(letters)}, which may be a letter"
+    return column.doubt
+
+
+def _null_cells(columns, types):
+    """Returns Mapping.nulls. Among strings, a marker such as NA may be a value too."""
+    nulls = {}
+    for name, column in columns.items():
+        if markers := column.nulls if types.get(name) == "string" else column.markers:
+            nulls[name] = tuple(sorted(markers))
+    return nulls
+
+
 def resolve(options, columns, declared_vectors=None):
     """Returns the Mapping for `columns`, a dict from name to Column, or raises TransferError."""
-    _check_options(options, columns)
-    taken = {*options.excluded, *options.vectors}
+    ranges = {name: dimensions.select(name, columns) for name in options.vectors}
+    ranges = {name: names for name, names in ranges.items() if names}
+    _check_options(options, columns, ranges)
+    taken = {*options.excluded, *options.vectors}.union(*ranges.values())
     free = {name: column for name, column in columns.items() if name not in taken}
     has_tenants = TENANT_COLUMN in free and free[TENANT_COLUMN].content > Content.NOTHING
     tenant = options.tenant or (TENANT_COLUMN if has_tenants else None)
@@ -377,11 +476,12 @@ def resolve(options, columns, declared_vectors=None):
         vectors = {column: field for field, column in declared_vectors.items() if column in free}
     else:
         others = {name: free[name] for name in free if name not in (options.text, options.flatten)}
-        vectors = _choose_vectors(options, others)
+        vectors, ranges = _choose_vectors(options, others)
+    free = _join_ranges(free, ranges)
     # A sparse vector field must have a name.
+    sparse = {name for name, column in columns.items() if column.content == Content.SPARSE}
     vectors = {
-        name: name if not field and columns[name].content == Content.SPARSE else field
-        for name, field in vectors.items()
+        name: name if not field and name in sparse else field for name, field in vectors.items()
     }
     if options.text is not None:
         for field in {text.DENSE, text.BM25} & {*vectors.values()}:
@@ -392,7 +492,9 @@ def resolve(options, columns, declared_vectors=None):
         for name, column in columns.items()
         if column.text_types
     }
+    types |= {name: "number" for names in ranges.values() for name in names if name in types}
     types |= {name: "string" for name in (options.text, tenant) if name in types}
+    types |= options.types
     mapping = Mapping(
         id=id_column,
         vectors=vectors,
@@ -401,9 +503,11 @@ def resolve(options, columns, declared_vectors=None):
         first_id=options.first_id or 0,
         text=options.text,
         model=options.model,
-        types=types | options.types,
+        types=types,
         non_finite_as_null=options.non_finite_as_null,
         tenant=tenant,
+        ranges=ranges,
+        nulls=_null_cells(columns, types),
     )
     for name, column in columns.items():
         if column.problem and name in mapping.selection.columns:
@@ -412,9 +516,9 @@ def resolve(options, columns, declared_vectors=None):
                 f"--exclude {name}."
             )
     doubts = {
-        name: columns[name].doubt
+        name: doubt
         for name in guessed_columns(mapping, options, columns)
-        if columns[name].doubt and mapping.types[name] != "string"
+        if mapping.types[name] != "string" and (doubt := _doubt(columns[name]))
     }
     require_stated_types(mapping, doubts)
     return mapping

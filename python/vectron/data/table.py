@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from vectron.data import printed
+
 # The column that holds a point's whole payload in the REST API's format and in exported files.
 PAYLOAD_COLUMN = "payload"
 TENANT_COLUMN = "shard_key"  # Likewise for its tenant.
@@ -24,7 +26,8 @@ class Content(enum.IntEnum):
     NOTHING = enum.auto()  # only nulls, or pandas' default index
     INTEGER = enum.auto()
     OTHER = enum.auto()
-    PRINTED_NUMBERS = enum.auto()  # strings such as "[0.1, 0.2]" or "[0.1 0.2]"
+    PRINTED_INTEGERS = enum.auto()  # strings such as "[1, 2]" or "{1,2}"
+    PRINTED_FLOATS = enum.auto()  # strings such as "[0.1, 0.2]" or "[0.1 0.2]"
     OBJECT = enum.auto()  # may map vector field names to vectors
     INTEGERS = enum.auto()  # lists of integers, or lists of such lists
     FLOATS = enum.auto()  # likewise for floats, or Spark ML vectors
@@ -42,6 +45,9 @@ class Column:
     problem: str = ""  # why it cannot be imported
     text_types: frozenset[str] = frozenset()  # the `text_type` of each of its Text values
     doubt: str = ""  # why its Text values may be strings, whatever `text_types` suggests
+    # Its cells that may stand for a missing value, such as NA, with their quotes if they have any.
+    markers: frozenset[str] = frozenset()
+    nulls: frozenset[str] = frozenset()  # those that do so even if the column holds strings
 
     def merge(self, other):
         """Returns the description of a column whose rows are spread over two files."""
@@ -52,6 +58,8 @@ class Column:
             is_rounded=self.is_rounded or other.is_rounded,
             problem=self.problem or other.problem,
             text_types=self.text_types | other.text_types,
+            markers=self.markers | other.markers,
+            nulls=self.nulls | other.nulls,
         )
 
 
@@ -61,6 +69,7 @@ class Selection(NamedTuple):
     columns: set[str]
     vectors: set[str] = frozenset()  # those of `columns` that hold vectors
     non_finite_as_null: bool = False  # If false, NaN or infinity makes a row bad.
+    nulls: dict[str, tuple[str, ...]] = {}  # for each column, the Column.markers to read as null
 
 
 class Table(abc.ABC):
@@ -93,13 +102,13 @@ _JSON_START = re.compile(
     rb'|(\{\s*"type"\s*:\s*[01]\s*,\s*"(?:size|values)")|(\{)|(-?\d+\s*$))'
 )
 _FRACTION = re.compile(rb"[.eE]")
-# A list of numbers as JSON, NumPy or PostgreSQL prints it. It may be inside a JSON string.
-_PRINTED_NUMBERS = re.compile(rb'"?[\[{][\s\[{]*+-?\d(?:[-+\d.eE,\s\[\]{}]++|\\n)*+(?<=[\]}])"?')
 
 
 def classify_string(text):
     """Returns the Content of one string, given as bytes."""
-    return Content.PRINTED_NUMBERS if _PRINTED_NUMBERS.fullmatch(text) else Content.OTHER
+    if not printed.is_numbers(text):
+        return Content.OTHER
+    return Content.PRINTED_FLOATS if printed.has_floats(text) else Content.PRINTED_INTEGERS
 
 
 def classify_json(text):
@@ -131,7 +140,10 @@ _NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]{1,3})?")
 # How programs print a float: without padding, or with one digit before the point and an exponent.
 _USUAL_NUMBER = re.compile(r"-?(\d+(\.0|\.\d*[1-9])?|\d(\.\d+[eE][-+]?|[eE][-+])\d+)")
 _NON_FINITE = re.compile(r"[-+]?(nan|inf|infinity)", re.IGNORECASE)
-_BOOLEANS = {"true": True, "false": False}
+_BOOLEANS = {"true": True, "false": False, "t": True, "f": False}
+# The types of PostgreSQL's arrays. One word in braces could also be a template or a GUID.
+ARRAY_TYPES = {"{}", "number[]", "string[]"}
+_BRACED_TYPES = {"{number}", "{string}"}
 
 
 def text_type(text):
@@ -148,7 +160,19 @@ def text_type(text):
             return "json"
         except (ValueError, RecursionError, msgspec.MsgspecError):
             return "string"
-    return "boolean" if text.lower() in _BOOLEANS else "string"
+    return "boolean" if text.lower() in ("true", "false") else "string"
+
+
+def cell_type(text):
+    """Like `text_type`, but also knows how PostgreSQL writes booleans and arrays to CSV."""
+    if text in ("t", "f", "{}"):
+        return str(text)
+    found = text_type(text)
+    if found != "string" or (elements := printed.array_elements(text)) is None:
+        return found
+    are_numbers = all(text_type(e) in ("integer", "number") for e in elements if e != "NULL")
+    element = "number" if are_numbers else "string"
+    return f"{element}[]" if len(elements) > 1 or '"' in text else f"{{{element}}}"
 
 
 def is_unusual_number(text):
@@ -158,8 +182,17 @@ def is_unusual_number(text):
 
 def common_text_type(types):
     """Returns the type of a column whose values have the given types."""
-    if types in ({"integer"}, {"boolean"}, {"json"}):
-        return next(iter(types))
+    types = types - {"marker"}
+    for name, forms in (
+        ("integer", {"integer"}),
+        ("boolean", {"boolean"}),
+        ("boolean", {"t", "f"}),
+        ("json", {"json", "{}"}),
+    ):
+        if types and types <= forms:
+            return name
+    if types & ARRAY_TYPES and types <= ARRAY_TYPES | _BRACED_TYPES:
+        return "string[]" if types & {"string[]", "{string}"} else "number[]"
     numbers = {"integer", "number"}
     return "number" if types & numbers and types <= numbers | {"non-finite"} else "string"
 
@@ -176,6 +209,9 @@ def parse_text(text, type_name, non_finite_as_null):
                 return _BOOLEANS[text.lower()]
             case "json":
                 return msgspec.json.decode(text.encode(), type=msgspec.Raw)
+            case "number[]" | "string[]":
+                encoded = printed.array_to_json(text, as_strings=type_name == "string[]")
+                return msgspec.json.decode(encoded.encode(), type=msgspec.Raw)
             case "string":
                 return str(text)
         number = decimal.Decimal(text)
