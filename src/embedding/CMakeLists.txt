@@ -5,4 +5,5 @@ vectron_library(vectron_embedding
     model_queue.cc
     openai_protocol.cc
     provider_client.cc
+    retry_cache.cc
   DEPS vectron_model vectron_net_http)

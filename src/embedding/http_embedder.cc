@@ -25,15 +25,16 @@ void HttpEmbedder::Stop() {
 }
 
 ModelQueue* HttpEmbedder::FindQueue(std::string_view model) const {
+  ModelQueue* any = nullptr;
   for (size_t i = 0; i < names_.size(); ++i) {
     if (IsSameModel(names_[i], model)) return queues_[i].get();
+    if (names_[i] == kAnyModel) any = queues_[i].get();
   }
-  return nullptr;
+  return any;
 }
 
 void HttpEmbedder::Embed(gateway::EmbeddingRequest request, Callback<gateway::Embeddings> done) {
-  ModelQueue* queue = FindQueue(request.model);
-  if (queue == nullptr) queue = FindQueue(kAnyModel);
+  ModelQueue* const queue = FindQueue(request.model);
   if (queue == nullptr) {
     return done(InvalidArgument(fmt::format("unknown embedding model '{}'; this server has '{}'",
                                             request.model, fmt::join(names_, "', '"))));
@@ -43,6 +44,12 @@ void HttpEmbedder::Embed(gateway::EmbeddingRequest request, Callback<gateway::Em
     vectors.ok() ? done(std::move(vectors)) : done(Annotate(vectors.status(), context));
   };
   queue->Embed(std::move(request), std::move(respond));
+}
+
+void HttpEmbedder::KeepForRetry(const gateway::EmbeddingRequest& request,
+                                gateway::Embeddings vectors) {
+  ModelQueue* const queue = FindQueue(request.model);
+  if (queue != nullptr) queue->KeepForRetry(request, std::move(vectors));
 }
 
 }  // namespace vectron::embedding

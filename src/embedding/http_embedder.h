@@ -22,10 +22,12 @@ class HttpEmbedder final : public gateway::Embedder {
   ~HttpEmbedder() override;
 
   void Embed(gateway::EmbeddingRequest request, Callback<gateway::Embeddings> done) override;
+  void KeepForRetry(const gateway::EmbeddingRequest& request, gateway::Embeddings vectors) override;
   // Fails all current and later requests with SHUTTING_DOWN. Idempotent.
   void Stop();
 
  private:
+  // Returns the queue of `model`, or else that of kAnyModel, or else null.
   ModelQueue* FindQueue(std::string_view model) const;
 
   std::vector<std::string> names_;

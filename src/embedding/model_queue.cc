@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "model/collection.h"
@@ -22,6 +23,11 @@ constexpr size_t kSmallJobBytesMax = 32 << 10;
 constexpr size_t kBatchBytesMax = 512 << 10;
 constexpr std::chrono::milliseconds kSweepPeriod{100};
 constexpr uint32_t kSpareThreadCount = 4;
+// Unless the provider names a delay, pauses for a rate limit double between these bounds.
+constexpr Duration kPauseMin = std::chrono::milliseconds(200);
+constexpr Duration kPauseMax = std::chrono::seconds(5);
+// Someone is waiting for the result of a query.
+constexpr Duration kQueryPatience = std::chrono::seconds(5);
 
 Status ShuttingDownError() { return MakeError(Reason::kShuttingDown, "the node is shutting down"); }
 
@@ -30,21 +36,25 @@ Status ShuttingDownError() { return MakeError(Reason::kShuttingDown, "the node i
 struct ModelQueue::Job {
   gateway::EmbeddingRequest request;
   Callback<gateway::Embeddings> done;
-  size_t bytes = 0;  // Of the texts and their vectors.
-  std::atomic<bool> has_failed{false};
+  size_t bytes = 0;         // Of the texts and their vectors.
+  Deadline pause_deadline;  // Leaves a quarter of the request's time for the work after a pause.
 
-  // Guarded by the queue's mutex until the job is retired.
-  size_t next_text = 0;      // The job is in the queue while this is below the number of texts.
+  // Guarded by the queue's mutex from when the job is first queued until it is retired.
+  std::deque<std::vector<size_t>> batches;  // The job is in the queue unless this is empty.
   size_t running_count = 0;  // Batches in flight. They read `request.cancelled`, so `done` waits.
-  gateway::Embeddings vectors;
+  TimePoint paused_until;
+  std::optional<TimePoint> limited_since;  // The first rate limit since a batch last succeeded.
+  gateway::Embeddings vectors;             // Empty for the texts that are not finished.
   Status status;
 };
 
 ModelQueue::ModelQueue(const ModelConfig& config, Runtime* runtime, MetricsRegistry* metrics)
     : batch_size_(config.batch_size),
       concurrency_(config.concurrency),
+      batch_timeout_(config.timeout),
       runtime_(*runtime),
       client_(config, runtime, metrics),
+      retry_cache_(runtime),
       pending_gauge_(prometheus::BuildGauge()
                          .Name("vectron_embedding_pending_requests")
                          .Help("Requests that are waiting for an embedding provider")
@@ -77,14 +87,33 @@ void ModelQueue::Embed(gateway::EmbeddingRequest request, Callback<gateway::Embe
   for (const TextInputPtr& input : request.texts) {
     job->bytes += input->text.size() + request.dimension * sizeof(float);
   }
-  job->vectors.resize(request.texts.size());
+  job->pause_deadline = request.deadline - (request.deadline - runtime_.Now()) / 4;
   job->request = std::move(request);
   job->done = std::move(done);
-  const Status admitted = Admit(job);
-  admitted.ok() ? wake_.NotifyAll() : job->done(admitted);
+  if (const Status admitted = Admit(job.get()); !admitted.ok()) return job->done(admitted);
+  job->vectors = retry_cache_.Take(job->request);
+  PlanBatches(job.get());
+  {
+    MutexLock lock(mutex_);
+    if (is_stopping_) FailJob(job, ShuttingDownError());
+    if (!TryRetire(*job)) {
+      queue_.push_back(job);
+      ScheduleSweep();
+      wake_.NotifyAll();
+      return;
+    }
+  }
+  Respond(job.get());
 }
 
-Status ModelQueue::Admit(const JobPtr& job) {
+void ModelQueue::KeepForRetry(const gateway::EmbeddingRequest& request,
+                              gateway::Embeddings vectors) {
+  retry_cache_.Put(request, std::move(vectors));
+  MutexLock lock(mutex_);
+  ScheduleSweep();
+}
+
+Status ModelQueue::Admit(Job* job) {
   MutexLock lock(mutex_);
   if (is_stopping_) return ShuttingDownError();
   const ClientId client = job->request.client;
@@ -96,24 +125,43 @@ Status ModelQueue::Admit(const JobPtr& job) {
                      {{"retry_after_ms", "1000"}});
   }
   pending_gauge_.Increment();
-  queue_.push_back(job);
-  ScheduleSweep();
   return OkStatus();
 }
 
+void ModelQueue::PlanBatches(Job* job) const {
+  size_t bytes = 0;
+  for (size_t i = 0; i < job->vectors.size(); ++i) {
+    if (!job->vectors[i].empty()) continue;
+    const size_t text_bytes = job->request.texts[i]->text.size();
+    bytes += text_bytes;
+    if (job->batches.empty() || job->batches.back().size() == batch_size_ ||
+        bytes > kBatchBytesMax) {
+      job->batches.emplace_back();
+      bytes = text_bytes;
+    }
+    job->batches.back().push_back(i);
+  }
+}
+
 void ModelQueue::RunBatches() {
-  while (const std::optional<Batch> batch = TakeBatch()) {
+  while (std::optional<Batch> batch = TakeBatch()) {
     const Job& job = *batch->job;
     const auto check = [&] { return CheckJob(job); };
-    const auto texts = std::span(job.request.texts).first(batch->end).subspan(batch->begin);
+    std::vector<std::string_view> texts;
+    texts.reserve(batch->texts.size());
+    for (const size_t i : batch->texts) texts.emplace_back(job.request.texts[i]->text);
     const Status status = check();
-    FinishBatch(*batch, status.ok() ? client_.Embed(job.request, texts, check) : status);
+    ProviderClient::Result result =
+        status.ok() ? client_.Embed(job.request, texts, check) : ProviderClient::Result{status};
+    FinishBatch(*std::move(batch), std::move(result));
   }
 }
 
 std::deque<ModelQueue::JobPtr>::iterator ModelQueue::FindNextJob() {
   auto first = queue_.end();
+  const TimePoint now = runtime_.Now();
   for (auto job = queue_.begin(); job != queue_.end(); ++job) {
+    if ((*job)->paused_until > now && !is_stopping_) continue;
     const gateway::EmbeddingRequest& request = (*job)->request;
     const auto is_same = [&](const std::string& model) {
       return IsSameModel(model, request.model);
@@ -136,37 +184,71 @@ std::optional<ModelQueue::Batch> ModelQueue::TakeBatch() {
   const JobPtr job = std::move(*next);
   queue_.erase(next);
   last_client_ = job->request.client;
-  const std::vector<TextInputPtr>& texts = job->request.texts;
-  const size_t begin = job->next_text;
-  size_t end = begin + 1;
-  for (size_t bytes = texts[begin]->text.size(); end < std::min(texts.size(), begin + batch_size_);
-       ++end) {
-    bytes += texts[end]->text.size();
-    if (bytes > kBatchBytesMax) break;
-  }
-  job->next_text = end;
+  Batch batch{job, std::move(job->batches.front())};
+  job->batches.pop_front();
   ++job->running_count;
   running_models_.push_back(job->request.model);
-  if (end < texts.size()) queue_.push_back(job);
-  return Batch{job, begin, end};
+  if (!job->batches.empty()) queue_.push_back(job);
+  return batch;
 }
 
-void ModelQueue::FinishBatch(const Batch& batch, StatusOr<gateway::Embeddings> vectors) {
-  Job& job = *batch.job;
+void ModelQueue::FinishBatch(Batch batch, ProviderClient::Result result) {
+  const JobPtr job = batch.job;
   {
     MutexLock lock(mutex_);
-    --job.running_count;
+    --job->running_count;
     running_models_.erase(
-        std::find(running_models_.begin(), running_models_.end(), job.request.model));
-    if (!queue_.empty()) wake_.NotifyAll();
-    if (vectors.ok()) {
-      std::move(vectors->begin(), vectors->end(), &job.vectors[batch.begin]);
-    } else {
-      FailJob(batch.job, vectors.status());
+        std::find(running_models_.begin(), running_models_.end(), job->request.model));
+    if (result.vectors.ok()) {
+      for (size_t i = 0; i < batch.texts.size(); ++i) {
+        job->vectors[batch.texts[i]] = std::move((*result.vectors)[i]);
+      }
+      job->limited_since.reset();
+    } else if (job->status.ok()) {
+      RetryOrFail(std::move(batch), result);
     }
-    if (!TryRetire(job)) return;
+    if (!queue_.empty()) wake_.NotifyAll();
+    if (!TryRetire(*job)) return;
   }
-  Respond(&job);
+  Respond(job.get());
+}
+
+void ModelQueue::RetryOrFail(Batch batch, const ProviderClient::Result& result) {
+  Job& job = *batch.job;
+  const Status& error = result.vectors.status();
+  const bool is_queued = !job.batches.empty();
+  if (result.is_input_rejected && batch.texts.size() > 1) {
+    const size_t half = batch.texts.size() / 2;
+    job.batches.emplace_front(batch.texts.begin() + static_cast<ptrdiff_t>(half),
+                              batch.texts.end());
+    batch.texts.resize(half);
+  } else if (result.is_input_rejected) {
+    const size_t index = batch.texts.front();
+    return FailJob(batch.job,
+                   InvalidArgument(fmt::format(
+                       "{} (text {} of {}, with {} bytes)", std::string(error.message()), index + 1,
+                       job.request.texts.size(), job.request.texts[index]->text.size())));
+  } else if (ReasonOf(error) != Reason::kRateLimited || !TryPause(&job, result.retry_after)) {
+    return FailJob(batch.job, error);
+  }
+  client_.RecordRetry();
+  job.batches.push_front(std::move(batch.texts));
+  if (!is_queued) queue_.push_back(batch.job);
+  ScheduleSweep();
+}
+
+bool ModelQueue::TryPause(Job* job, Duration retry_after) {
+  const TimePoint now = runtime_.Now();
+  const TimePoint since = job->limited_since.value_or(now);
+  job->limited_since = since;
+  const Duration pause = retry_after > Duration::zero()
+                             ? std::max(retry_after, kPauseMin)
+                             : std::clamp<Duration>(now - since, kPauseMin, kPauseMax);
+  job->paused_until = std::max(job->paused_until, now + pause);
+  const Duration patience = job->request.role == TextRole::kQuery
+                                ? std::min(batch_timeout_, kQueryPatience)
+                                : batch_timeout_;
+  return job->paused_until <= std::min(since + patience, job->pause_deadline);
 }
 
 Status ModelQueue::CheckJob(const Job& job) const {
@@ -175,17 +257,19 @@ Status ModelQueue::CheckJob(const Job& job) const {
     return MakeError(Reason::kDeadlineExceeded,
                      "the request timed out while it waited for the provider");
   }
-  if (job.has_failed || (job.request.cancelled != nullptr && *job.request.cancelled)) {
+  if (job.request.cancelled != nullptr && *job.request.cancelled) {
     return MakeError(Reason::kCancelled, "the request was cancelled");
   }
   return OkStatus();
 }
 
 void ModelQueue::Sweep() {
+  retry_cache_.Evict();
   std::vector<JobPtr> retired;
   {
     MutexLock lock(mutex_);
     for (const JobPtr& job : std::vector(queue_.begin(), queue_.end())) {
+      if (job->paused_until != TimePoint()) wake_.NotifyAll();
       Status status = CheckJob(*job);
       if (status.ok()) continue;
       FailJob(job, std::move(status));
@@ -198,19 +282,20 @@ void ModelQueue::Sweep() {
 }
 
 void ModelQueue::ScheduleSweep() {
-  if (queue_.empty() || std::exchange(is_sweep_scheduled_, true)) return;
+  if (queue_.empty() && retry_cache_.is_empty()) return;
+  if (std::exchange(is_sweep_scheduled_, true)) return;
   timers_.RunAfter(kSweepPeriod, [this] { Sweep(); });
 }
 
 void ModelQueue::FailJob(const JobPtr& job, Status status) {
-  if (job->has_failed.exchange(true)) return;
+  if (!job->status.ok()) return;
   job->status = std::move(status);
-  job->next_text = job->request.texts.size();
+  job->batches.clear();
   std::erase(queue_, job);
 }
 
 bool ModelQueue::TryRetire(const Job& job) {
-  if (job.running_count > 0 || job.next_text < job.request.texts.size()) return false;
+  if (job.running_count > 0 || !job.batches.empty()) return false;
   pending_gauge_.Decrement();
   job_count_.Remove(job.request.client, 1);
   job_bytes_.Remove(job.request.client, job.bytes);
@@ -219,6 +304,7 @@ bool ModelQueue::TryRetire(const Job& job) {
 
 void ModelQueue::Respond(Job* job) {
   if (job->status.ok()) return job->done(std::move(job->vectors));
+  KeepForRetry(job->request, std::move(job->vectors));
   job->done(job->status);
 }
 

@@ -49,24 +49,25 @@ bool ContainsPartOf(std::string_view text, std::string_view secret) {
   return false;
 }
 
+}  // namespace
+
 std::string_view TruncateUtf8(std::string_view text, size_t bytes_max) {
   if (text.size() <= bytes_max) return text;
-  while ((static_cast<unsigned char>(text[bytes_max]) & 0xc0) == 0x80) --bytes_max;
+  while (bytes_max > 0 && (static_cast<unsigned char>(text[bytes_max]) & 0xc0) == 0x80) --bytes_max;
   return text.substr(0, bytes_max);
 }
 
-}  // namespace
-
 std::string EncodeRequest(const ModelConfig& config, std::string_view model, TextRole role,
-                          std::span<const TextInputPtr> texts) {
+                          std::span<const std::string_view> texts, FloatFormat format) {
   const bool is_query = role == TextRole::kQuery;
   const std::string& prefix = is_query ? config.query_prefix : config.passage_prefix;
   std::string body;
   JsonWriter json(&body);
   json.Begin('{').Key("model").Value(config.provider_model.empty() ? model : config.provider_model);
   json.Key("input").Begin('[');
-  for (const TextInputPtr& input : texts) json.Value(prefix + input->text);
-  json.End(']').Key("encoding_format").Value("float");
+  for (const std::string_view text : texts) json.Value(std::string(prefix).append(text));
+  json.End(']');
+  if (format == FloatFormat::kStated) json.Key("encoding_format").Value("float");
   if (config.dimensions != 0) json.Key("dimensions").Value(config.dimensions);
   if (config.sends_input_type) json.Key("input_type").Value(is_query ? "query" : "passage");
   json.End('}');

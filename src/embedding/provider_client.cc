@@ -4,11 +4,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "base/logging.h"
-#include "embedding/openai_protocol.h"
 
 namespace vectron::embedding {
 namespace {
@@ -20,6 +20,10 @@ constexpr milliseconds kRetryDelays[] = {milliseconds(100), milliseconds(500)};
 // If the provider asks for a longer delay than this, the client is told to retry instead.
 constexpr std::chrono::seconds kRetryDelayMax{5};
 constexpr milliseconds kAbortCheckPeriod{50};
+// No model finds a text of this length too long.
+constexpr size_t kShortTextBytes = 64;
+// How often a text must fail, while its beginning succeeds, before it counts as too long.
+constexpr int kOverlongFailureCount = 3;
 
 net::HttpClientOptions HttpOptionsOf(const ModelConfig& config) {
   // Enough for 8,192 indented numbers per text.
@@ -33,16 +37,40 @@ net::HttpClientOptions HttpOptionsOf(const ModelConfig& config) {
   return options;
 }
 
-std::optional<milliseconds> RetryAfterOf(const net::HttpClient::Response& response) {
-  const auto header = response.headers.find("retry-after");
-  uint32_t seconds = 0;
-  if (header == response.headers.end() || !absl::SimpleAtoi(header->second, &seconds)) {
-    return std::nullopt;
+// Returns zero if the response names no delay. Azure's header in milliseconds is the more exact
+// one.
+milliseconds RetryAfterOf(const net::HttpClient::Response& response) {
+  constexpr double kDayMs = 86'400'000;
+  for (const auto& [name, unit_ms] :
+       {std::pair("retry-after-ms", 1), std::pair("retry-after", 1000)}) {
+    const auto header = response.headers.find(name);
+    double value = 0;
+    if (header != response.headers.end() && absl::SimpleAtod(header->second, &value) && value > 0) {
+      return milliseconds(static_cast<int64_t>(std::min(value * unit_ms, kDayMs)));
+    }
   }
-  return std::chrono::seconds(seconds);
+  return {};
 }
 
-bool IsTransientHttpStatus(int status) { return status == 429 || (status >= 502 && status <= 504); }
+bool IsTransientHttpStatus(int status) { return status >= 502 && status <= 504; }
+
+std::vector<std::string> HeadersOf(const ModelConfig& config, TextRole role) {
+  std::vector<std::string> headers = {"Content-Type: application/json", "Expect:"};
+  if (!config.api_key.empty()) {
+    headers.push_back("Authorization: Bearer " + config.api_key);
+    // Azure's URLs name an API version, and take a key in this header.
+    if (config.url.find("api-version=") != std::string::npos) {
+      headers.push_back("api-key: " + config.api_key);
+    }
+  }
+  // With this header, `vectron serve-embeddings` adds the model's prefixes. Other providers ignore
+  // it, whereas some reject an unknown field in the body.
+  if (config.query_prefix.empty() && config.passage_prefix.empty()) {
+    headers.emplace_back(role == TextRole::kQuery ? "X-Vectron-Input-Type: query"
+                                                  : "X-Vectron-Input-Type: passage");
+  }
+  return headers;
+}
 
 }  // namespace
 
@@ -73,46 +101,76 @@ ProviderClient::ProviderClient(ModelConfig config, Runtime* runtime, MetricsRegi
   batches_.Add({{"model", config_.name}, {"result", "OK"}});
 }
 
-StatusOr<gateway::Embeddings> ProviderClient::Embed(const gateway::EmbeddingRequest& request,
-                                                    std::span<const TextInputPtr> batch,
-                                                    const AbortCheck& check) {
-  // Providers compare names exactly, so use the operator's spelling if there is one.
-  const std::string body = EncodeRequest(
-      config_, config_.name == kAnyModel ? request.model : config_.name, request.role, batch);
-  net::HttpClient::Request http{.method = "POST",
-                                .url = config_.url,
-                                .headers = {"Content-Type: application/json", "Expect:"},
-                                .body = body,
-                                .should_abort = [&] { return !check().ok(); }};
-  if (!config_.api_key.empty()) http.headers.push_back("Authorization: Bearer " + config_.api_key);
-  // With this header, `vectron serve-embeddings` adds the model's prefixes. Other providers ignore
-  // it, whereas some reject an unknown field in the body.
-  if (config_.query_prefix.empty() && config_.passage_prefix.empty()) {
-    http.headers.emplace_back(request.role == TextRole::kQuery ? "X-Vectron-Input-Type: query"
-                                                               : "X-Vectron-Input-Type: passage");
-  }
-
+ProviderClient::Result ProviderClient::Embed(const gateway::EmbeddingRequest& request,
+                                             std::span<const std::string_view> texts,
+                                             const AbortCheck& check) {
   const TimePoint start = runtime_.Now();
-  auto vectors = [&]() -> StatusOr<gateway::Embeddings> {
-    VECTRON_ASSIGN_OR_RETURN(const Response response,
-                             SendWithRetries(std::move(http), request.deadline, check));
-    if (response.status != 200) return ErrorOf(response);
-    return DecodeResponse(response.body, batch.size());
-  }();
+  Result result =
+      Exchange({request, check, std::min(request.deadline, start + config_.timeout)}, texts);
   batch_seconds_.Observe(std::chrono::duration<double>(runtime_.Now() - start).count());
-  RecordOutcome(vectors.status());
-  if (!vectors.ok()) return vectors;
-  texts_.Increment(static_cast<double>(batch.size()));
-  const size_t dimension = vectors->front().size();
-  if (request.dimension == 0 || dimension == request.dimension) return vectors;
-  return InvalidArgument(fmt::format("its vectors have dimension {}, but the vector field has {}",
-                                     dimension, request.dimension));
+  RecordOutcome(result.vectors.status());
+  if (!result.vectors.ok()) return result;
+  texts_.Increment(static_cast<double>(texts.size()));
+  const size_t dimension = result.vectors->front().size();
+  if (request.dimension == 0 || dimension == request.dimension) return result;
+  return {InvalidArgument(fmt::format("its vectors have dimension {}, but the vector field has {}",
+                                      dimension, request.dimension))};
 }
 
-StatusOr<ProviderClient::Response> ProviderClient::SendWithRetries(net::HttpClient::Request http,
-                                                                   Deadline request_deadline,
-                                                                   const AbortCheck& check) {
-  const Deadline deadline = std::min(request_deadline, runtime_.Now() + config_.timeout);
+// llama.cpp and Ollama respond to a text that is too long with HTTP 500, as they do to their own
+// faults. The text is to blame if the provider then embeds just its beginning.
+ProviderClient::Result ProviderClient::Exchange(const Call& call,
+                                                std::span<const std::string_view> texts) {
+  const std::string_view longest = *std::max_element(
+      texts.begin(), texts.end(), [](auto a, auto b) { return a.size() < b.size(); });
+  const std::string_view beginning = TruncateUtf8(longest, kShortTextBytes);
+  for (int failure_count = 1;; ++failure_count) {
+    const StatusOr<Response> response = Send(call, texts);
+    if (!response.ok()) return {response.status()};
+    if (response->status == 200) return {DecodeResponse(response->body, texts.size())};
+    Result error = ErrorOf(*response);
+    if (response->status != 500 || beginning.size() == longest.size()) return error;
+    const StatusOr<Response> probe = Send(call, std::span(&beginning, 1));
+    if (!probe.ok()) return {probe.status()};
+    if (probe->status != 200) return ErrorOf(*probe);
+    // The caller only splits a batch, but it rejects a single text, so that must be certain.
+    if (texts.size() > 1 || failure_count == kOverlongFailureCount) {
+      return {.vectors = InvalidArgument(std::string(error.vectors.status().message())),
+              .is_input_rejected = true};
+    }
+    retries_.Increment();
+  }
+}
+
+StatusOr<ProviderClient::Response> ProviderClient::Send(const Call& call,
+                                                        std::span<const std::string_view> texts) {
+  // Providers compare names exactly, so use the operator's spelling if there is one.
+  const std::string& model = config_.name == kAnyModel ? call.request.model : config_.name;
+  const auto send = [&](FloatFormat format) {
+    return SendWithRetries(call, EncodeRequest(config_, model, call.request.role, texts, format));
+  };
+  const FloatFormat format = float_format_;
+  StatusOr<Response> response = send(format);
+  if (!response.ok() || response->status == 200 ||
+      response->body.find("encoding_format") == std::string::npos) {
+    return response;
+  }
+  const auto other = format == FloatFormat::kStated ? FloatFormat::kImplied : FloatFormat::kStated;
+  retries_.Increment();
+  response = send(other);
+  if (response.ok() && response->status == 200) float_format_ = other;
+  return response;
+}
+
+StatusOr<ProviderClient::Response> ProviderClient::SendWithRetries(const Call& call,
+                                                                   std::string_view body) {
+  const AbortCheck& check = call.check;
+  const Deadline deadline = call.deadline;
+  net::HttpClient::Request http{.method = "POST",
+                                .url = config_.url,
+                                .headers = HeadersOf(config_, call.request.role),
+                                .body = body,
+                                .should_abort = [&] { return !check().ok(); }};
   for (size_t attempt = 0;; ++attempt) {
     // libcurl rounds times to milliseconds. The extra ones keep it from timing out early.
     http.timeout =
@@ -129,7 +187,7 @@ StatusOr<ProviderClient::Response> ProviderClient::SendWithRetries(net::HttpClie
     if (!response.ok()) response = Annotate(response.status(), "the call to the provider failed");
     if (attempt == std::size(kRetryDelays)) return response;
     milliseconds delay = kRetryDelays[attempt];
-    if (response.ok()) delay = std::max(delay, RetryAfterOf(*response).value_or(delay));
+    if (response.ok()) delay = std::max(delay, RetryAfterOf(*response));
     const TimePoint retry_at = runtime_.Now() + delay;
     if (delay > kRetryDelayMax || retry_at >= deadline) return response;
     while (runtime_.Now() < retry_at) {
@@ -140,29 +198,35 @@ StatusOr<ProviderClient::Response> ProviderClient::SendWithRetries(net::HttpClie
   }
 }
 
-Status ProviderClient::ErrorOf(const Response& response) const {
+ProviderClient::Result ProviderClient::ErrorOf(const Response& response) const {
   const int status = response.status;
   if (status == 401 || status == 403) {
     // The client's own credential is not at fault, and the body may quote the key.
-    return MakeError(
-        Reason::kUnavailable,
-        fmt::format("the provider rejected this server's API key with HTTP {}", status));
+    return {
+        MakeError(Reason::kUnavailable,
+                  fmt::format("the provider rejected this server's API key with HTTP {}", status))};
   }
   std::string message = fmt::format("the provider responded with HTTP {}", status);
   const std::string detail = DecodeErrorMessage(response.body, config_.api_key);
   if (status == 404 && (detail.empty() || detail == "Not Found")) {
     // A provider explains an unknown model, so this is an unknown route.
-    return MakeError(Reason::kUnavailable,
-                     message + ": check the model's url on this server; it usually ends in /v1");
+    return {MakeError(Reason::kUnavailable,
+                      message + ": check the model's url on this server; it usually ends in /v1")};
   }
   if (!detail.empty()) message += ": " + detail;
-  if (status == 429) {
-    const milliseconds delay = RetryAfterOf(response).value_or(std::chrono::seconds(1));
-    return MakeError(Reason::kRateLimited, message,
-                     {{"retry_after_ms", std::to_string(delay.count())}});
+  // No wait helps a call that has more tokens than OpenAI's rate limit allows in a minute.
+  const bool exceeds_rate = status == 429 && detail.starts_with("Request too large");
+  if (status == 400 || status == 413 || status == 422 || exceeds_rate) {
+    return {.vectors = InvalidArgument(message), .is_input_rejected = true};
   }
-  const bool is_rejection = status == 400 || status == 404 || status == 413 || status == 422;
-  return MakeError(is_rejection ? Reason::kInvalidArgument : Reason::kUnavailable, message);
+  if (status == 429) {
+    const milliseconds delay = RetryAfterOf(response);
+    const auto advice_ms = std::max<int64_t>(delay.count(), 1000);
+    return {.vectors = MakeError(Reason::kRateLimited, message,
+                                 {{"retry_after_ms", std::to_string(advice_ms)}}),
+            .retry_after = delay};
+  }
+  return {MakeError(status == 404 ? Reason::kInvalidArgument : Reason::kUnavailable, message)};
 }
 
 void ProviderClient::RecordOutcome(const Status& status) {

@@ -36,6 +36,10 @@ class Embedder {
   // - UNAVAILABLE: the provider is unreachable, fails, or sends a malformed response.
   // - DEADLINE_EXCEEDED, CANCELLED, SHUTTING_DOWN.
   virtual void Embed(EmbeddingRequest request, Callback<Embeddings> done) = 0;
+
+  // Takes back the result of Embed if the client's request has failed later, so that a retry need
+  // not pay for it again. A failed Embed keeps its finished vectors in the same way.
+  virtual void KeepForRetry(const EmbeddingRequest& request, Embeddings vectors) = 0;
 };
 
 }  // namespace vectron::gateway

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <memory>
 #include <utility>
 
@@ -52,6 +53,21 @@ StatusOr<std::string_view> ChooseModel(const VectorConfig& field, const TextInpu
   return std::string_view(field.model.empty() ? input.model : field.model);
 }
 
+// Most models return components between -1 and 1, which uint8 would all store as 0.
+Status CheckDatatype(Datatype datatype, const FieldModel& use, const Embeddings& vectors) {
+  if (datatype != Datatype::kUint8) return OkStatus();
+  for (const std::vector<float>& vector : vectors) {
+    for (const float component : vector) {
+      if (component >= 0 && component <= 255 && component == std::trunc(component)) continue;
+      return InvalidArgument(fmt::format(
+          "{} has the datatype uint8, which stores integers from 0 to 255, but the model '{}' "
+          "returns values such as {}; use float16, or quantization to save memory",
+          DescribeField(use.field), use.model, component));
+    }
+  }
+  return OkStatus();
+}
+
 void CallEmbedder(const Core& core, EmbeddingRequest request, Callback<Embeddings> done) {
   Embedder* const embedder = core.options().embedder;
   if (embedder != nullptr) return embedder->Embed(std::move(request), std::move(done));
@@ -98,6 +114,7 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
   struct Group {
     FieldModel use;
     uint32_t dimension = 0;
+    Datatype datatype = Datatype::kFloat32;
     std::vector<const TextSlot*> slots = {};
   };
 
@@ -138,15 +155,14 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
                                      "and embedding model",
                                      kTextGroupsMax));
       }
-      group = groups_.insert(group, Group{{field.name, std::string(model)}, field.dimension});
+      group = groups_.insert(
+          group, Group{{field.name, std::string(model)}, field.dimension, field.datatype});
     }
     group->slots.push_back(&slot);
     return OkStatus();
   }
 
-  void EmbedNextGroup() {
-    if (result_.models.size() == groups_.size()) return Finish(std::move(result_));
-    const Group& group = groups_[result_.models.size()];
+  EmbeddingRequest RequestOf(const Group& group) const {
     EmbeddingRequest request{.model = group.use.model,
                              .role = role_,
                              .dimension = group.dimension,
@@ -154,15 +170,34 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
                              .cancelled = options_.cancelled,
                              .client = options_.client};
     for (const TextSlot* slot : group.slots) request.texts.push_back(slot->input);
-    CallEmbedder(core_, std::move(request),
+    return request;
+  }
+
+  void EmbedNextGroup() {
+    if (result_.models.size() == groups_.size()) return Finish(std::move(result_));
+    const Group& group = groups_[result_.models.size()];
+    CallEmbedder(core_, RequestOf(group),
                  [self = shared_from_this(), &group](StatusOr<Embeddings> vectors) {
-                   if (!vectors.ok()) return self->Finish(vectors.status());
+                   Status status = vectors.status();
+                   if (status.ok() && self->role_ == TextRole::kDocument) {
+                     status = CheckDatatype(group.datatype, group.use, *vectors);
+                   }
+                   if (!status.ok()) return self->Fail(std::move(status));
                    for (size_t i = 0; i < group.slots.size(); ++i) {
                      *group.slots[i]->vector = std::move((*vectors)[i]);
                    }
                    self->result_.models.push_back(group.use);
                    self->EmbedNextGroup();
                  });
+  }
+
+  void Fail(Status status) {
+    for (size_t i = 0; i < result_.models.size(); ++i) {
+      Embeddings vectors;
+      for (const TextSlot* slot : groups_[i].slots) vectors.push_back(std::move(*slot->vector));
+      core_.options().embedder->KeepForRetry(RequestOf(groups_[i]), std::move(vectors));
+    }
+    Finish(std::move(status));
   }
 
   // The rest of the request must not run on a thread of the embedder, which other texts wait for.
@@ -235,9 +270,11 @@ void ProbeModels(Core* core, const CollectionConfig* before, CollectionConfig* c
   const auto needs_probe = [&](const VectorConfig& vector) {
     if (vector.kind != VectorKind::kDense || vector.model.empty()) return false;
     if (vector.dimension == 0) return true;
-    if (before == nullptr || core->options().embedder == nullptr) return false;
-    const VectorConfig* const old = FindVectorField(before->vectors, vector.name);
-    return old != nullptr && !IsSameModel(old->model, vector.model);
+    if (core->options().embedder == nullptr) return false;
+    const VectorConfig* const old =
+        before == nullptr ? nullptr : FindVectorField(before->vectors, vector.name);
+    if (old == nullptr) return vector.datatype == Datatype::kUint8;
+    return !IsSameModel(old->model, vector.model);
   };
   const auto field = std::find_if(config->vectors.begin() + static_cast<ptrdiff_t>(first),
                                   config->vectors.end(), needs_probe);
@@ -246,17 +283,20 @@ void ProbeModels(Core* core, const CollectionConfig* before, CollectionConfig* c
     return done(OkStatus());
   }
   if (Status status = ValidateModelName(field->model); !status.ok()) return done(status);
-  CallEmbedder(*core,
-               {.model = field->model,
-                .texts = {std::make_shared<TextInput>(TextInput{.text = "dimension"})},
-                .dimension = field->dimension,
-                .deadline = deadline},
-               [=, done = std::move(done)](const StatusOr<Embeddings>& vectors) mutable {
-                 if (!vectors.ok()) return done(vectors.status());
-                 field->dimension = static_cast<uint32_t>(vectors->front().size());
-                 const auto next = static_cast<size_t>(field - config->vectors.begin()) + 1;
-                 ProbeModels(core, before, config, deadline, std::move(done), next);
-               });
+  CallEmbedder(
+      *core,
+      {.model = field->model,
+       .texts = {std::make_shared<TextInput>(TextInput{.text = "dimension"})},
+       .dimension = field->dimension,
+       .deadline = deadline},
+      [=, done = std::move(done)](const StatusOr<Embeddings>& vectors) mutable {
+        if (!vectors.ok()) return done(vectors.status());
+        const Status fits = CheckDatatype(field->datatype, {field->name, field->model}, *vectors);
+        if (!fits.ok()) return done(fits);
+        field->dimension = static_cast<uint32_t>(vectors->front().size());
+        const auto next = static_cast<size_t>(field - config->vectors.begin()) + 1;
+        ProbeModels(core, before, config, deadline, std::move(done), next);
+      });
 }
 
 }  // namespace vectron::gateway

@@ -44,7 +44,8 @@ Status CheckEmbeddingModels(const CollectionConfig& config, const std::vector<Fi
 // Embeds a sample text for the vector fields of `config`, from index `first` on, that need it:
 // - A field that has a model but no dimension gets the model's dimension.
 // - A field that has another model in `before`, which may be null, must have the model's dimension.
-//   A node without embedding models skips this check.
+// - Each of these, and a new uint8 field with a model, must be able to store the model's values.
+// A node without embedding models skips the checks.
 // The configs must stay valid until `done` is called. Errors: those of Embedder::Embed.
 void ProbeModels(Core* core, const CollectionConfig* before, CollectionConfig* config,
                  Deadline deadline, absl::AnyInvocable<void(Status)> done, size_t first = 0);

@@ -27,15 +27,18 @@ StatusOr<uint32_t> ParseModelCount(const std::string& text, uint32_t high) {
 }
 
 // Converts a base URL to that of the embeddings endpoint.
-StatusOr<std::string> ParseProviderUrl(std::string url) {
+StatusOr<std::string> ParseProviderUrl(const std::string& text) {
+  std::string url = text.substr(0, text.find('?'));
+  const std::string query = text.substr(url.size());
   while (url.ends_with('/')) url.pop_back();
   if ((!url.starts_with("http://") && !url.starts_with("https://")) ||
-      url.find_first_of("@?# ") != std::string::npos) {
+      url.find('@') != std::string::npos || text.find_first_of("# ") != std::string::npos) {
     return InvalidArgument(
-        "must be an http:// or https:// URL without a user, password or query, such as "
+        "must be an http:// or https:// URL without a user, password or fragment, such as "
         "http://localhost:11434/v1");
   }
-  return url.ends_with("/embeddings") ? url : url + "/embeddings";
+  if (!url.ends_with("/embeddings")) url += "/embeddings";
+  return url + query;
 }
 
 Status SetProviderKey(std::string key, ModelConfig* model) {

@@ -33,6 +33,8 @@ def provider():
         texts = json.loads(request.body)["input"]
         if state.poison and any(state.poison in text for text in texts):
             return state.status, b'{"error": {"message": "poisoned"}}'
+        if max(map(len, texts)) > 5000:
+            return 500, b'{"error": {"message": "input is too large to process"}}'
         state.inputs += texts
         data = [{"index": n, "embedding": embedding(text)} for n, text in enumerate(texts)]
         return 200, json.dumps({"data": data}).encode()
@@ -419,6 +421,15 @@ def test_text_column_is_embedded(tool, client, shared_server, stored_points, tmp
     tool.ok("import", "column_copy", "out")
     config = rest(shared_server, "GET", "/collections/column_copy")["config"]
     assert config["embedding_models"] == {"dense": "org/topics"}
+
+
+def test_overlong_text_is_one_bad_row(tool, tmp_path):
+    rows = [{"body": "word " * (2000 if row == 8 else row)} for row in range(1, 21)]
+    arguments = ["import", "long", write_jsonl(tmp_path / "in.jsonl", rows), "--text", "body"]
+    arguments += ["--model", "other"]
+    assert "row 8: " in tool.fails(*arguments)
+    assert tool.ok(*arguments, "--skip-bad-rows")["written"] == 19
+    assert "too large to process" in (tmp_path / "long.skipped.log").read_text()
 
 
 def test_text_column_adds_bm25_to_existing_vectors(tool, shared_server, stored_points, tmp_path):

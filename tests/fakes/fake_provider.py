@@ -8,6 +8,7 @@ import json
 import threading
 
 DIMENSION = 4
+AZURE_PATH = "/v1/deployments/d/embeddings?api-version=2024-10-21"
 
 
 def embedding(text, model, dimension=DIMENSION):
@@ -20,7 +21,8 @@ def _items(count, **members):
     return {"data": [{"index": i, "embedding": [1] * DIMENSION} | members for i in range(count)]}
 
 
-# A call that contains one of these texts gets this (HTTP status, body), or no response for None.
+# A call that contains one of these texts gets this (HTTP status, body, headers...), or no
+# response for None.
 # The arguments are the number of texts and the API key.
 FAULTS = {
     "html": lambda count, key: (200, b"<html>"),
@@ -43,13 +45,16 @@ FAULTS = {
     "no route": lambda count, key: (404, b"404 page not found"),
     "bad key": lambda count, key: (401, {"error": {"message": f"bad key {key}"}}),
     "echo": lambda count, key: (400, {"error": {"message": f"key {key[:10]}*** is on hold"}}),
-    "quota": lambda count, key: (429, {"error": {"message": "slow down"}}),
+    "quota": lambda count, key: (429, {"error": {"message": "slow down"}}, ("Retry-After", "40")),
     "crash": lambda count, key: (500, {"message": "out of memory"}),
 }
 
 
 class FakeProvider(http.server.ThreadingHTTPServer):
-    """Besides FAULTS, it knows two texts: "flaky" fails once, and "stall" waits for `resume`."""
+    """Besides FAULTS, it knows two texts: "flaky" fails once, and "stall" waits for `resume`.
+
+    A test may set `refuse` to a function that takes a call, and returns a response or None.
+    """
 
     request_queue_size = 64
 
@@ -57,6 +62,8 @@ class FakeProvider(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}/v1"
         self.calls = []  # the request bodies, each with the extra members "key" and "role"
+        self.embedded = []  # the texts of the calls that succeeded
+        self.refuse = None
         self.resume = threading.Event()
         self.seen = collections.Counter()
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
@@ -70,6 +77,8 @@ class FakeProvider(http.server.ThreadingHTTPServer):
         texts = call["input"]
         self.seen.update(texts)
         self.calls.append(call)
+        if refusal := self.refuse and self.refuse(call):
+            return refusal
         for text in texts:
             if text in FAULTS:
                 return FAULTS[text](len(texts), call["key"])
@@ -77,6 +86,7 @@ class FakeProvider(http.server.ThreadingHTTPServer):
             return 503, b""
         if "stall" in texts:
             self.resume.wait()
+        self.embedded += texts
         dimension = call.get("dimensions", DIMENSION)
         data = [
             {"index": i, "embedding": embedding(text, call["model"], dimension)}
@@ -90,16 +100,19 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         call = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         call["key"] = self.headers.get("Authorization", "").removeprefix("Bearer ")
         call["role"] = self.headers["X-Vectron-Input-Type"]
-        response = self.server.respond(call) if self.path == "/v1/embeddings" else (404, b"")
+        if self.path == AZURE_PATH:
+            call["key"] = self.headers["api-key"]
+        is_known = self.path in ("/v1/embeddings", AZURE_PATH)
+        response = self.server.respond(call) if is_known else (404, b"")
         if response is None:
             return
-        status, body = response
+        status, body, *headers = response
         body = body if isinstance(body, bytes) else json.dumps(body).encode()
         with contextlib.suppress(ConnectionError):  # The server may have given up.
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
-            if status == 429:
-                self.send_header("Retry-After", "40")
+            for name, value in headers:
+                self.send_header(name, value)
             if status == 307:
                 self.send_header("Location", self.path)
             self.end_headers()

@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import http.client
+import itertools
 import json
 import re
 import socket
@@ -33,6 +34,8 @@ embedding-model:
   - {{name: serial, url: "{url}", concurrency: 1, batch-size: 1, timeout-seconds: 600}}
   - {{name: hasty, url: "{url}", timeout-seconds: 1}}
   - {{name: wide, url: "{url}", dimensions: 8192}}
+  - {{name: azure, url: "{url}/deployments/d/?api-version=2024-10-21", api-key-env: PROVIDER_KEY}}
+  - picky={url}
   - down=http://127.0.0.1:{closed_port}
 """
 
@@ -46,9 +49,11 @@ def shared_provider():
 @pytest.fixture
 def provider(shared_provider):
     shared_provider.calls.clear()
+    shared_provider.embedded.clear()
     shared_provider.seen.clear()
     shared_provider.resume.clear()
     yield shared_provider
+    shared_provider.refuse = None
     shared_provider.resume.set()
 
 
@@ -390,7 +395,8 @@ MALFORMED += ["null", "nan", "overflow", "ragged"]
 )
 def test_a_provider_fault_is_reported_and_nothing_is_written(node, keyed, fault, status, error):
     # The fault is in the second call to the provider, and in the second operation.
-    operations = [{"upsert": points("a", "b")}, {"upsert": points("c", fault)}]
+    a, b, c = (f"{letter} {fault}" for letter in "abc")
+    operations = [{"upsert": points(a, b)}, {"upsert": points(c, fault)}]
     actual, message = keyed.send("POST", "/points/batch", {"operations": operations})
     assert actual == status and error in message and "embedding model 'keyed'" in message
     assert keyed.vectors() == []
@@ -402,6 +408,102 @@ def test_brief_failures_are_retried_and_long_delays_are_passed_on(node, keyed, p
     assert keyed.caller.status("PUT", keyed.path + "/points", points("quota")) == 429
     assert keyed.caller.headers["Retry-After"] == "40"
     assert provider.seen == {"flaky": 2, "quota": 1}
+
+
+def unique_texts(count):
+    return [uuid.uuid4().hex for _ in range(count)]
+
+
+@pytest.mark.parametrize("headers", [[], [("Retry-After", "0.3")], [("retry-after-ms", "300")]])
+def test_a_write_waits_for_a_rate_limit(node, provider, headers):
+    numbers = itertools.count()
+    provider.refuse = lambda call: next(numbers) % 6 >= 2 and (429, b"", *headers)
+    collection, texts = Collection(node, field("keyed")), unique_texts(10)
+    assert collection.upsert(*texts)[0] == 200
+    assert collection.vectors() == [embedding(text, "keyed") for text in texts]
+    assert sorted(provider.embedded) == sorted(texts)
+
+
+def test_retries_pay_only_for_the_remaining_texts(node, provider):
+    """Each attempt gets three calls. The limit is met in both fields, and among equal texts."""
+    collection = Collection(node, {"a": field("keyed"), "b": field("serial")})
+    texts = unique_texts(4) * 2
+    rows = [{"id": i, "vector": {"a": {"text": t}, "b": {"text": t}}} for i, t in enumerate(texts)]
+    statuses = []
+    for _ in range(4):
+        numbers = itertools.count()
+        provider.refuse = lambda _, n=numbers: next(n) >= 3 and (429, b"", ("Retry-After", "999"))
+        statuses.append(collection.send("PUT", "/points", {"points": rows})[0])
+    assert statuses == [429, 429, 429, 200]
+    assert sorted(provider.embedded) == sorted(texts * 2)
+    expected = [{"a": embedding(t, "keyed"), "b": embedding(t, "serial")} for t in texts]
+    assert collection.vectors() == expected
+
+
+def test_kept_vectors_go_only_to_the_same_client_and_role(node, provider):
+    collection, [text] = Collection(node, field("keyed")), unique_texts(1)
+    assert collection.upsert(text, "filler", "quota")[0] == 429
+    assert collection.query(text)[0] == 200
+    other = Caller(node, scoped_jwt("rw", collection.name))
+    other.result("PUT", collection.path + "/points", points(text))
+    assert collection.upsert(text)[0] == 200
+    assert provider.seen[text] == 3
+
+
+@pytest.mark.parametrize(
+    ("status", "message"), [(413, "at most 3 inputs"), (429, "Request too large for the model")]
+)
+def test_a_batch_that_is_too_large_is_split(node, provider, status, message):
+    provider.refuse = lambda call: len(call["input"]) > 3 and (status, {"error": message})
+    collection, texts = Collection(node, field("plain")), unique_texts(20)
+    assert collection.upsert(*texts)[0] == 200
+    assert collection.vectors() == [embedding(text, "plain") for text in texts]
+
+
+@pytest.mark.parametrize("status", [400, 500])
+def test_an_overlong_text_is_named_and_told_from_an_outage(node, provider, status):
+    collection, texts = Collection(node, field("plain")), unique_texts(9)
+    texts[6] = "\u20ac" * 1000
+    provider.refuse = lambda call: texts[6] in call["input"] and (status, {"error": "too large"})
+    actual, message = collection.upsert(*texts)
+    assert actual == 400 and "too large (text 7 of 9, with 3000 bytes)" in message
+    provider.refuse = lambda call: (500, b"")
+    assert collection.upsert(*texts)[0] == 503
+    # One failure proves nothing.
+    numbers = itertools.count()
+    provider.refuse = lambda call: next(numbers) == 0 and (500, b"")
+    assert collection.upsert(texts[6])[0] == 200
+
+
+def test_azure_gets_its_query_and_its_key_header(node, provider):
+    assert Collection(node, field("azure")).upsert("a")[0] == 200
+    assert provider.calls[-1]["key"] == PROVIDER_KEY
+
+
+def test_encoding_format_is_sent_only_to_a_provider_that_requires_it(node, provider):
+    collection, error = Collection(node, field("picky")), (400, {"detail": "bad encoding_format"})
+    provider.refuse = lambda call: "encoding_format" in call and error
+    assert collection.upsert("a")[0] == 200
+    provider.refuse = lambda call: "encoding_format" not in call and error
+    assert [collection.upsert(text)[0] for text in "bc"] == [200, 200]
+    assert provider.seen == {"a": 1, "b": 2, "c": 1}
+
+
+def test_uint8_is_refused_unless_the_model_returns_bytes(node, provider):
+    as_bytes = field("plain") | {"datatype": "uint8"}
+    collection = Collection(node, as_bytes | {"model": None})
+    for method, path, body in [
+        ("PUT", "_new", {"vectors": as_bytes}),
+        ("PUT", "_new", {"vectors": {"model": "plain", "datatype": "uint8"}}),
+        ("PUT", "/vectors/v", {"dense": as_bytes}),
+        ("PATCH", "", {"vectors": {"": {"model": "plain"}}}),
+        ("PUT", "/points", points("a", model="plain")),
+    ]:
+        status, message = collection.send(method, path, body)
+        assert status == 400 and "has the datatype uint8" in message, message
+    provider.refuse = lambda call: (200, {"data": [{"embedding": [0, 1, 128, 255]}]})
+    collection = Collection(node, as_bytes)
+    assert collection.upsert("a")[0] == 200 and collection.vectors() == [[0, 1, 128, 255]]
 
 
 def test_an_unreachable_or_slow_provider_is_reported(node, provider):
@@ -489,7 +591,7 @@ def test_an_alias_that_moves_during_embedding_does_not_mix_models(node, provider
     [
         ("SECRET", "must be NAME=URL"),
         ("a=file:///SECRET", "must be an http:// or https:// URL"),
-        ("a=https://user:SECRET@host/v1", "without a user, password or query"),
+        ("a=https://user:SECRET@host/v1", "without a user, password or fragment"),
         ("a=http://host,A=http://host", "defined twice"),
         ("[{name: a, api-key: SECRET}]", "needs a name and a url"),
         ("{name: a, api-key:SECRET}", "api-key: must be followed by"),
