@@ -142,37 +142,37 @@ neon: ## test the ARM64 distance kernels under an emulator
 
 bench: ## run the single-node benchmark on the TEXMEX data set in DATA=<directory>
 	@$(MAKE) --no-print-directory build
-	@scripts/build release benchmarks
-	@bench/standalone.sh "$(DATA)"
+	@scripts/build release vectron-bench
+	@bench/run standalone "$(DATA)" $(ARGS)
 
 .PHONY: bench-change
 bench-change: build ## compare this build with the binary OLD=<file>, on the texts in DATA=<directory>
-	@bench/replication.sh "$(DATA)" --binary "$(OLD)" --binary build/release/vectron \
+	@bench/run replication "$(DATA)" --binary "$(OLD)" --binary build/release/vectron \
 	  --layouts 1x1 --ef 128 --rounds 8 $(ARGS)
 
 .PHONY: compare compare-publish
 COMPARE_TOOLS ?= build/compare-tools
-COMPARE_RUN = PYTHON="$(COMPARE_TOOLS)/venv/bin/python" scripts/run-tool
+COMPARE_RUN = "$(COMPARE_TOOLS)/venv/bin/python" bench/run
 
 compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; see docs/comparison.md
 	@scripts/install-deps build compare
 	@scripts/build release vectron-bench
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) bench.compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
+	@$(COMPARE_RUN) compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
 	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(RELEASE)),--profile release) \
 	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
 	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
 
 compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) bench.compare.report $(RESULTS) $(if $(filter 1,$(MERGE)),--merge)
+	@$(COMPARE_RUN) compare_publish $(RESULTS) $(if $(filter 1,$(MERGE)),--merge)
 
 .PHONY: vectordbbench
 vectordbbench: $(if $(VECTRON),,build) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>
 	@scripts/install-deps example
 	@python3 -m venv build/vectordbbench
 	@build/vectordbbench/bin/pip install --quiet 'vectordb-bench[qdrant]==2.0.0'
-	@PYTHON=build/vectordbbench/bin/python scripts/run-tool bench.vectordbbench "$(DATA)" \
+	@build/vectordbbench/bin/python bench/run vectordbbench "$(DATA)" \
 	  $(if $(VECTRON),--binary "$(VECTRON)") $(ARGS)
 
 format: ## format the C++ sources with clang-format and the Python sources with ruff

@@ -10,7 +10,6 @@ vectron_library(vectron_load_generator
     process_stats.cc
     progress.cc
     replay.cc
-    rpc_baseline.cc
     search.cc
     verify.cc
   DEPS vectron_cli vectron_texmex

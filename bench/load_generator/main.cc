@@ -12,7 +12,6 @@
 #include "ingest.h"
 #include "load.h"
 #include "replay.h"
-#include "rpc_baseline.h"
 #include "search.h"
 #include "verify.h"
 
@@ -200,27 +199,6 @@ void AddSearch(CLI::App* bench, int* exit_code) {
   });
 }
 
-void AddRpcBaseline(CLI::App* bench, int* exit_code) {
-  struct Flags {
-    RpcBaselineOptions options;
-    double duration_seconds = 0;
-  };
-  auto flags = std::make_shared<Flags>();
-  RpcBaselineOptions& options = flags->options;
-  options.load.op_count = 10'000;
-  CLI::App* command = bench->add_subcommand("rpc", "Measure the overhead of an empty RPC");
-  AddServerFlag(command, &options.server);
-  AddLoadFlags(command, &options.load);
-  command->add_option("--count", options.load.op_count, "number of calls to make")
-      ->capture_default_str();
-  command
-      ->add_option("--rate", options.load.ops_per_second,
-                   "target rate in calls per second (open loop); 0 runs a closed loop")
-      ->check(CLI::NonNegativeNumber)
-      ->capture_default_str();
-  command->callback([flags, exit_code] { SetExitCode(RunRpcBaseline(flags->options), exit_code); });
-}
-
 void AddReplay(CLI::App* bench, int* exit_code) {
   auto options = std::make_shared<ReplayOptions>();
   CLI::App* command = bench->add_subcommand(
@@ -312,7 +290,6 @@ int Main(int argc, char** argv) {
   int exit_code = cli::kExitOk;
   AddIngest(&app, &exit_code);
   AddSearch(&app, &exit_code);
-  AddRpcBaseline(&app, &exit_code);
   AddReplay(&app, &exit_code);
   AddVerify(&app, &exit_code);
   AddGroundTruth(&app, &exit_code);

@@ -1,10 +1,6 @@
-"""Development tools for Vectron: process launchers, the demo and benchmarks."""
+"""Development tools for Vectron: process launchers, the demo and the release checks."""
 
 import pathlib
 
-_CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
-
-# Default paths are relative to ROOT. It is the repository root if this package is inside a source
-# checkout, and the working directory otherwise.
-ROOT = _CHECKOUT if (_CHECKOUT / "CMakeLists.txt").exists() else pathlib.Path.cwd()
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD_DIR = ROOT / "build"

@@ -36,7 +36,7 @@ STEPS = {
 
 # What cannot affect a step, as git pathspecs. The wheel contains the README, and its test runs the
 # README's example.
-_UNUSED = ["docs", "*.md", "python/vectron_tools/bench", "tests/compare"]
+_UNUSED = ["docs", "*.md", "bench/*.py", "tests/compare"]
 _UNUSED_BY_STEP = {"wheel": []} | {
     step: [*_UNUSED, "*.py", "deploy"] for step in ("lint", "neon", "asan", "tsan", "fuzz")
 }

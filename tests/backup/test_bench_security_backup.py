@@ -1,4 +1,4 @@
-"""Runs bench/security-backup.sh on a small synthetic data set."""
+"""Runs the benchmark of TLS and backups on a small synthetic data set."""
 
 import json
 import subprocess
@@ -10,7 +10,7 @@ def test_script_reports_results_and_performance_targets(binary, tmp_path):
     rows = [[row % 17, row % 13, row / 7] for row in range(300)]
     texmex.write_fvecs(tmp_path / "base.fvecs", rows)
     texmex.write_fvecs(tmp_path / "query.fvecs", rows[:10])
-    command = [ROOT / "bench/security-backup.sh", tmp_path, "--rows=200", "--binary", binary]
+    command = [ROOT / "bench/run", "security_backup", tmp_path, "--rows=200", "--binary", binary]
     command += ["--rounds=1", "--backup-rounds=1", "--seconds=0.3", "--out", tmp_path / "out.json"]
     subprocess.run(command, timeout=300, check=True)
     result = json.loads((tmp_path / "out.json").read_text())

@@ -12,13 +12,13 @@ import numpy as np
 import psutil
 import pytest
 
+from bench.compare import drivers, plan
+from bench.compare.experiments import faults, operations
+from bench.compare.results import Results, merge
+from bench.harness import BenchError, RequestError, dataset, measures
+from bench.harness.load import Load, Sample, summarize
+from bench.harness.usage import CORES, Usage, generator_limited
 from vectron_tools import texmex
-from vectron_tools.bench import BenchError, RequestError, dataset, measures
-from vectron_tools.bench.compare import drivers, plan
-from vectron_tools.bench.compare.experiments import faults, operations
-from vectron_tools.bench.compare.results import Results, merge
-from vectron_tools.bench.load import Load, Sample, summarize
-from vectron_tools.bench.usage import CORES, Usage, generator_limited
 
 
 def test_open_loop_latency_includes_queueing_behind_a_stall():

@@ -7,7 +7,6 @@ cell is one experiment on one database system with one set of parameters.
 import contextlib
 import copy
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -15,9 +14,9 @@ import sys
 import psutil
 import pytest
 
+from bench.compare import plan, report
+from bench.compare.util import wait_for
 from vectron_tools import ROOT
-from vectron_tools.bench.compare import plan, report
-from vectron_tools.bench.compare.util import wait_for
 
 TINY_RUN_FLAGS = (
     "--size=200 --fault-size=100 --queries=10 --rate-seconds=0.02 --grid=none --repetitions=1 "
@@ -28,9 +27,9 @@ TINY_RUN_FLAGS = (
 
 @contextlib.contextmanager
 def start_harness(binary, out, *flags):
-    command = [ROOT / "scripts" / "run-tool", "bench.compare", "--no-isolation", *TINY_RUN_FLAGS]
+    command = [sys.executable, ROOT / "bench" / "run", "compare", "--no-isolation", *TINY_RUN_FLAGS]
     command += [f"--binary=vectron={binary}", f"--out={out}", *flags]
-    with subprocess.Popen(command, env=os.environ | {"PYTHON": sys.executable}) as process:
+    with subprocess.Popen(command) as process:
         try:
             yield process
         finally:

@@ -7,7 +7,7 @@ import time
 import grpc
 import pytest
 
-from vectron_tools.bench.replay import replay
+from bench.harness.replay import replay
 from vectron_tools.local_cluster import free_ports
 from vectron_tools.vectron_process import bench_binary
 

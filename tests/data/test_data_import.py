@@ -20,8 +20,8 @@ from google.rpc import error_details_pb2, status_pb2
 from grpc_status import rpc_status
 
 import vectron
+from bench import data_import
 from vectron.data import cli
-from vectron_tools.bench import data_import
 
 SPARSE = {"indices": [1], "values": [0.5]}
 

@@ -1,7 +1,7 @@
 """The questions that measure search on the documentation can be answered from it."""
 
+from bench.docs_questions import load_questions
 from vectron_tools import ROOT
-from vectron_tools.bench.docs_questions import load_questions
 
 
 def test_every_question_has_an_answer():

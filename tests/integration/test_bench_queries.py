@@ -1,4 +1,4 @@
-"""Runs bench/queries.sh on a small synthetic data set."""
+"""Runs the benchmark of queries on a small synthetic data set."""
 
 import json
 import math
@@ -73,7 +73,8 @@ def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
     out = tmp_path / "queries.json"
     completed = subprocess.run(
         [
-            ROOT / "bench" / "queries.sh",
+            ROOT / "bench" / "run",
+            "queries",
             tmp_path,
             "--vectors",
             tmp_path,

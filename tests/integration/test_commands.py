@@ -231,13 +231,6 @@ def test_malformed_input_files_are_rejected_before_sending(run_bench, tmp_path, 
     assert str(path) in completed.stderr and re.search(message, completed.stderr)
 
 
-def test_rpc_measures_an_empty_call(loaded_server):
-    server, _, _ = loaded_server
-    result = server.bench("rpc", "--count", 500, "--server-pid", server.pid)
-    assert result["ok"] == 500 and result["failed"] == 0
-    assert result["latency_ms"]["p50"] > 0
-
-
 def test_admin_shows_the_cluster_and_its_collections(loaded_server, vectors):
     server, _, _ = loaded_server
     status = json.loads(server.client("admin", "status", "--json").stdout)

@@ -1,4 +1,4 @@
-"""Runs scripts/demo and bench/standalone.sh on a small data set."""
+"""Runs scripts/demo and the single-node benchmark on a small data set."""
 
 import json
 import pathlib
@@ -82,17 +82,11 @@ def test_demo_reports_a_missing_data_file(binary, tmp_path):
 
 
 def test_standalone_benchmark_measures_recall_and_crash_recovery(binary, texmex_set, tmp_path):
-    if not (binary.parent / "inprocess_search").exists():
-        subprocess.run(
-            ["ninja", "-C", binary.parent, "inprocess_search"],
-            check=True,
-            timeout=600,
-            capture_output=True,
-        )
     out = tmp_path / "standalone.json"
     completed = subprocess.run(
         [
-            ROOT / "bench" / "standalone.sh",
+            ROOT / "bench" / "run",
+            "standalone",
             texmex_set,
             "--quick",
             "--kills",

@@ -2,7 +2,7 @@
 
 import json
 
-from vectron_tools.bench import footprint
+from bench import footprint
 
 
 def test_restart_does_not_rewrite_on_disk_vectors(binary, tmp_path, monkeypatch):

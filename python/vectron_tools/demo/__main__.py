@@ -19,8 +19,8 @@ import shutil
 import subprocess
 import sys
 
+from bench.harness import BenchError, K, measures, reporting
 from vectron_tools import BUILD_DIR, texmex, vectron_process
-from vectron_tools.bench import BenchError, K, measures, reporting
 from vectron_tools.demo import cluster as demo_cluster
 from vectron_tools.demo import report as demo_report
 

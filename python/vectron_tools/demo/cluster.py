@@ -7,9 +7,9 @@ import random
 import time
 from dataclasses import dataclass
 
+from bench.harness import BenchError
+from bench.harness.cluster_load import ClusterLoad
 from vectron_tools import local_cluster, texmex
-from vectron_tools.bench import BenchError
-from vectron_tools.bench.cluster_load import ClusterLoad
 
 COLLECTION = "demo"
 # Number of data set rows that are written one at a time during the failover test. The other rows

@@ -1,0 +1,130 @@
+"""Qdrant driver. Uses gRPC for writes and searches, and REST for the rest."""
+
+import json
+import math
+
+from qdrant_client import grpc as messages
+
+from bench.harness import BenchError, K
+from bench.harness.rest import http
+
+from ..util import wait_for
+from . import ADMIN_TIMEOUT_S, Driver
+
+
+class QdrantDriver(Driver):
+    search_method = "/qdrant.Points/Query"
+    rebalances_itself = False
+
+    def _call(self, method, path="", body=None, timeout_s=ADMIN_TIMEOUT_S):
+        return self.rest(method, f"/collections/{self.collection}{path}", body, timeout_s)["result"]
+
+    def configuration(self):
+        hnsw = self._call("GET")["config"]["hnsw_config"]
+        return {
+            "version": self.rest("GET", "/")["version"],
+            "index": f"HNSW M={hnsw['m']} efConstruction={hnsw['ef_construct']}, "
+            + ("8-bit codes" if self.options.quantized else "float32"),
+            "consistency": "quorum for writes and reads by id, one replica for searches",
+            "durability": "WAL flushed and applied (wait=true)",
+            "replicas": self.options.replicas,
+        }
+
+    def is_cluster_formed(self):
+        return (
+            self.options.replicas == 1
+            or len(self.rest("GET", "/cluster")["result"].get("peers", ())) >= self.options.replicas
+        )
+
+    def create_collection(self):
+        definition = {
+            "vectors": {"size": self.options.dimension, "distance": "Euclid"},
+            "shard_number": self.options.replicas,
+            "replication_factor": self.options.replicas,
+            "write_consistency_factor": self.options.replicas // 2 + 1,
+        }
+        if self.options.quantized:
+            definition["quantization_config"] = {"scalar": {"type": "int8", "always_ram": True}}
+        self._call("PUT", body=definition)
+
+    def drop_collection(self):
+        self._call("DELETE")
+
+    def encode_write(self, first_id, vectors):
+        points = [
+            {"id": {"num": number}, "vectors": {"vector": {"dense": {"data": vector}}}}
+            for number, vector in enumerate(vectors.tolist(), first_id)
+        ]
+        request = messages.UpsertPoints(collection_name=self.collection, wait=True, points=points)
+        return request.SerializeToString()
+
+    def write(self, request, timeout_s):
+        self.rpc("/qdrant.Points/Upsert", request, timeout_s)
+
+    def is_indexed(self):
+        """Returns whether every node reports "green", meaning that its optimizers are idle.
+
+        Each call goes to the next node. A green collection may still have unindexed segments,
+        because Qdrant never indexes segments below its indexing threshold.
+        """
+        return all(self._call("GET")["status"] == "green" for _ in self.nodes)
+
+    def count(self):
+        return self._call("POST", "/points/count", {"exact": True})["count"]
+
+    def encode_search(self, vector):
+        parameters = {"hnsw_ef": self.ef} if self.ef else {}
+        if self.options.quantized:
+            parameters["quantization"] = {"rescore": True}
+        return messages.QueryPoints(
+            collection_name=self.collection,
+            query={"nearest": {"dense": {"data": vector.tolist()}}},
+            limit=K,
+            params=parameters,
+        ).SerializeToString()
+
+    def result_ids(self, response):
+        return [point.id.num for point in messages.QueryResponse.FromString(response).result]
+
+    def existing_ids(self, ids, timeout_s):
+        # Not "majority", which queries every replica and fails while any of them is down.
+        points = self._call("POST", "/points?consistency=quorum", {"ids": list(ids)}, timeout_s)
+        return {point["id"] for point in points}
+
+    def change_schema(self, text, timeout_s):
+        self._call("PATCH", body={"metadata": {"probe": text}}, timeout_s=timeout_s)
+
+    def is_healthy(self):
+        cluster = self._call("GET", "/cluster")
+        return all(
+            shard["state"] == "Active"
+            for shard in cluster["local_shards"] + cluster["remote_shards"]
+        )
+
+    def placement(self):
+        cluster = self._call("GET", "/cluster")
+        if cluster["shard_transfers"]:
+            return None
+        placement = {int(peer): {} for peer in self.rest("GET", "/cluster")["result"]["peers"]}
+        for shard in cluster["local_shards"] + cluster["remote_shards"]:
+            placement[shard.get("peer_id", cluster["peer_id"])][shard["shard_id"]] = 1
+        return placement
+
+    def move_replica(self, shard, source, target):
+        move = {"shard_id": shard, "from_peer_id": source, "to_peer_id": target}
+        self._call("POST", "/cluster", {"move_shard": move})
+
+        def has_ended():
+            """Asks every node, because one may not know of the move yet."""
+            views = [self._call("GET", "/cluster") for _ in self.nodes]
+            return not any(view["shard_transfers"] for view in views)
+
+        wait_for("the move", has_ended, math.inf, interval_s=0.5)
+        if shard not in wait_for("the placement", self.placement)[target]:
+            raise BenchError(f"Qdrant aborted the move {move}")
+
+    def is_control_leader(self, node):
+        return (
+            json.loads(http("GET", node.http, "/cluster"))["result"]["raft_info"]["role"]
+            == "Leader"
+        )

@@ -1,0 +1,62 @@
+"""Measurements that several benchmarks take."""
+
+import contextlib
+import os
+import time
+
+from bench.harness import K
+from vectron_tools import texmex
+from vectron_tools.polling import wait_until
+
+
+def smallest_ef(recall_at, target, tolerance_percent=10, ef_max=2048):
+    """Returns an ef whose recall reaches `target`, within a tolerance of the smallest such ef.
+
+    Returns None if even `ef_max` does not reach the target.
+    """
+    low = high = K
+    while recall_at(high) < target:
+        if high >= ef_max:
+            return None
+        low, high = high, 2 ** high.bit_length()
+    while high - low > max(1, high * tolerance_percent // 100):
+        middle = (low + high) // 2
+        low, high = (low, middle) if recall_at(middle) >= target else (middle, high)
+    return high
+
+
+def disk_bytes(directory):
+    """Returns the disk space of the files below `directory`, which may be changing."""
+    total = 0
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                total += 512 * os.lstat(os.path.join(parent, name)).st_blocks
+    return total
+
+
+def restart_s(server, stop, collection, queries, timeout_s=600):
+    """Calls `stop()`, and returns the seconds from process start to the first correct search.
+
+    The search is an exact one for the first vector of the file `queries`.
+    """
+    query = {"query": texmex.VectorReader(queries).row(0), "limit": K, "params": {"exact": True}}
+    request = "POST", f"/collections/{collection}/points/query", query
+    expected = server.call(*request)
+    stop()
+    begin = time.monotonic()
+    server.spawn()
+
+    def is_correct():
+        server.wait_ports(timeout_s)  # raises if the server has exited
+        with contextlib.suppress(OSError):
+            status, body = server.http(*request)
+            return status == 200 and body["result"] == expected
+
+    wait_until(is_correct, "a correct search after the restart", timeout_s, interval_s=0.005)
+    return time.monotonic() - begin
+
+
+def alternating(items, round_number):
+    """Reverses `items` in odd rounds, so that a drift in the machine's speed favors none."""
+    return list(items)[:: -1 if round_number % 2 else 1]
