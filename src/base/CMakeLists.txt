@@ -26,6 +26,12 @@ vectron_library(vectron_base
     fmt::fmt prometheus-cpp::core simdjson::simdjson spdlog::spdlog Threads::Threads vectron_xxhash
   PRIVATE_DEPS OpenSSL::Crypto)
 
+# Every target that defines coroutines (task.h) needs this. In a loop that contains a co_await,
+# gcc 12's SLP vectorizer can read a value before it is loaded.
+add_library(vectron_coroutines INTERFACE)
+target_compile_options(vectron_coroutines INTERFACE
+  $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
+
 vectron_test(base_test
   SOURCES
     atomic_file_test.cc
@@ -41,7 +47,8 @@ vectron_test(base_test
     memory_limit_test.cc
     periodic_task_test.cc
     retry_window_test.cc
+    task_test.cc
     thread_pool_test.cc
     thread_test.cc
     timer_queue_test.cc
-  DEPS vectron_base)
+  DEPS vectron_base vectron_coroutines)

@@ -38,7 +38,8 @@ vectron_library(vectron_gateway
     text_embedding.cc
     write_request.cc
     write_sessions.cc
-  DEPS vectron_model vectron_proto_v1)
+  DEPS vectron_model vectron_proto_v1
+  PRIVATE_DEPS vectron_coroutines)
 
 if(VECTRON_BUILD_TESTS)
   vectron_library(vectron_gateway_testing

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <memory>
 
 #include "gateway/read_requests.h"
 
@@ -21,16 +22,6 @@ constexpr std::chrono::milliseconds kCachePollPeriod{50};
 Deadline FallbackDeadline(const Core& core, Deadline deadline) {
   const TimePoint now = core.clock().Now();
   return now + std::min<Duration>((deadline - now) / 3, kFallbackAfter);
-}
-
-void ConfirmWithPlacementDriver(Core* core, std::shared_ptr<CatalogSnapshot> catalog,
-                                Deadline deadline, Callback<bool> done) {
-  ReadCurrentMap(core, deadline,
-                 [catalog = std::move(catalog),
-                  done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
-                   if (!map.ok()) return done(map.status());
-                   done(catalog->SetCurrentMap(*std::move(map)));
-                 });
 }
 
 // Looks up the collection or alias `name` in the map `cached`, sends an empty read to its shards,
@@ -111,38 +102,51 @@ class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
   std::atomic<bool> is_finished_{false};
 };
 
-// Implements ConfirmOrRefreshMetadata for a snapshot that the shards cannot confirm. Replaces the
-// snapshot's map with the current map or, while the placement driver is down, with a newer cached
-// map that is usable for `name`.
-void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& options,
-                   Deadline deadline, Callback<bool> done) {
-  const CachedMap cached = core->routing().Cached();
-  if (options.catalog->TrySetNewerMap(name, cached)) return done(true);
-  auto on_probed = [core, name, options, deadline, cached,
-                    done = std::move(done)](bool is_admitted) mutable {
-    if (is_admitted) {
-      options.catalog->SetCachedMap(cached);
-      options.catalog->Confirm(name);
-      return done(true);
-    }
-    auto on_map_received = [core, name, options, deadline,
-                            done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
-      if (!map.ok()) return done(map.status());
-      if (*map == nullptr) return RenewSnapshot(core, name, options, deadline, std::move(done));
-      done(options.catalog->SetCurrentMap(*std::move(map)));
-    };
-    std::make_shared<MapWaiter>(core, cached, std::move(on_map_received))->Start(deadline);
-  };
-  const CollectionView view = FindCollectionInMap(cached.map, name);
-  if (!cached.is_placement_down || !view ||
-      PendingChangeScope(*view.info, name) == FenceScope::kNone) {
-    return on_probed(false);
-  }
-  ProbeShards(core, name, MapBeforeFence(*view.info, name), options, std::move(on_probed));
-}
-
 Deadline MapDeadline(const Core& core, Deadline deadline) {
   return std::min(deadline, core.clock().Now() + kMapTimeout);
+}
+
+// Implements ConfirmOrRefreshMetadata.
+Task<bool> ConfirmOrRefresh(Core* core, std::string name, RequestOptions options) {
+  CatalogSnapshot& catalog = *options.catalog;
+  const CatalogSnapshot::Resolution resolved = catalog.Resolve(name, core->routing());
+  if (resolved.is_usable && !resolved.is_provisional) {
+    auto map = co_await AwaitCall<cluster::ClusterMapPtr>([&](auto done) {
+      ReadCurrentMap(core, FallbackDeadline(*core, options.deadline), std::move(done));
+    });
+    if (map.ok()) co_return catalog.SetCurrentMap(*std::move(map));
+    VECTRON_CO_ASSIGN_OR_RETURN(const bool is_confirmed, co_await AwaitCall<bool>([&](auto done) {
+                                  ConfirmWithShards(core, name, options, std::move(done));
+                                }));
+    if (is_confirmed) co_return false;
+    // Either the map is outdated, or the placement driver and the shards were all electing leaders.
+  }
+
+  // Replace the snapshot's map with the current map or, while the placement driver is down, with a
+  // newer cached map that is usable for `name`.
+  const Deadline deadline = MapDeadline(*core, options.deadline);
+  while (true) {
+    const CachedMap cached = core->routing().Cached();
+    if (catalog.TrySetNewerMap(name, cached)) co_return true;
+    const CollectionView view = FindCollectionInMap(cached.map, name);
+    if (cached.is_placement_down && view &&
+        PendingChangeScope(*view.info, name) != FenceScope::kNone) {
+      VECTRON_CO_ASSIGN_OR_RETURN(const bool is_admitted, co_await AwaitCall<bool>([&](auto done) {
+                                    ProbeShards(core, name, MapBeforeFence(*view.info, name),
+                                                options, std::move(done));
+                                  }));
+      if (is_admitted) {
+        catalog.SetCachedMap(cached);
+        catalog.Confirm(name);
+        co_return true;
+      }
+    }
+    auto map = co_await AwaitCall<cluster::ClusterMapPtr>([&](auto done) {
+      std::make_shared<MapWaiter>(core, cached, std::move(done))->Start(deadline);
+    });
+    VECTRON_CO_RETURN_IF_ERROR(map.status());
+    if (*map != nullptr) co_return catalog.SetCurrentMap(*std::move(map));
+  }
 }
 
 }  // namespace
@@ -172,25 +176,7 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
 
 void ConfirmOrRefreshMetadata(Core* core, const std::string& name, const RequestOptions& options,
                               Callback<bool> done) {
-  const CatalogSnapshot::Resolution resolved = options.catalog->Resolve(name, core->routing());
-  if (!resolved.is_usable || resolved.is_provisional) {
-    return RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),
-                         std::move(done));
-  }
-  auto fall_back_to_shards = [core, name, options,
-                              done = std::move(done)](StatusOr<bool> replaced) mutable {
-    if (replaced.ok()) return done(std::move(replaced));
-    ConfirmWithShards(core, name, options,
-                      [core, name, options, done = std::move(done)](bool is_confirmed) mutable {
-                        if (is_confirmed) return done(false);
-                        // Neither source confirmed the map. Either the map is outdated, or the
-                        // placement driver and the shards were all electing leaders.
-                        RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),
-                                      std::move(done));
-                      });
-  };
-  ConfirmWithPlacementDriver(core, options.catalog, FallbackDeadline(*core, options.deadline),
-                             std::move(fall_back_to_shards));
+  ConfirmOrRefresh(core, name, options).Start(std::move(done));
 }
 
 }  // namespace vectron::gateway

@@ -1,9 +1,10 @@
 #pragma once
 
-#include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "base/task.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/core.h"
 #include "gateway/retry.h"
@@ -36,43 +37,22 @@ void ConfirmOrRefreshMetadata(Core* core, const std::string& name, const Request
 // turns out to be outdated. The snapshot is checked even if the read failed, because the outdated
 // metadata may have caused the failure, for example through a query limit that was since raised.
 template <typename T>
-class CatalogCheckedRead : public std::enable_shared_from_this<CatalogCheckedRead<T>> {
- public:
-  using Attempt = absl::AnyInvocable<void(RequestOptions, Callback<T>)>;
-
-  CatalogCheckedRead(Core* core, RequestOptions options, Attempt attempt, Callback<T> done)
-      : core_(core),
-        options_(std::move(options)),
-        attempt_(std::move(attempt)),
-        done_(std::move(done)) {}
-
-  void Run() {
-    attempt_(options_, [self = this->shared_from_this()](StatusOr<T> result) {
-      self->Finish(std::move(result));
-    });
-  }
-
- private:
-  void Finish(StatusOr<T> result) {
-    const std::optional<std::string> name = options_.catalog->FindUnconfirmed();
-    const bool is_outage = IsShardFailure(result.status()) && !options_.catalog->is_invalid();
-    const bool is_final =
-        absl::IsCancelled(result.status()) || ReasonOf(result.status()) == Reason::kRateLimited;
-    if (!name.has_value() || is_outage || is_final) {
-      return done_(std::move(result));
+Task<T> ReadWithCheckedCatalog(Core* core, RequestOptions options,
+                               absl::AnyInvocable<void(RequestOptions, Callback<T>)> attempt) {
+  while (true) {
+    StatusOr<T> result =
+        co_await AwaitCall<T>([&](auto done) { attempt(options, std::move(done)); });
+    const Status& status = result.status();
+    const bool is_final = absl::IsCancelled(status) || ReasonOf(status) == Reason::kRateLimited;
+    for (bool is_replaced = false; !is_replaced;) {
+      const std::optional<std::string> name = options.catalog->FindUnconfirmed();
+      const bool is_outage = IsShardFailure(status) && !options.catalog->is_invalid();
+      if (!name.has_value() || is_outage || is_final) co_return std::move(result);
+      VECTRON_CO_ASSIGN_OR_RETURN(is_replaced, co_await AwaitCall<bool>([&](auto done) {
+                                    ConfirmOrRefreshMetadata(core, *name, options, std::move(done));
+                                  }));
     }
-    ConfirmOrRefreshMetadata(core_, *name, options_,
-                             [self = this->shared_from_this(),
-                              result = std::move(result)](const StatusOr<bool>& replaced) mutable {
-                               if (!replaced.ok()) return self->done_(replaced.status());
-                               *replaced ? self->Run() : self->Finish(std::move(result));
-                             });
   }
-
-  Core* const core_;
-  const RequestOptions options_;
-  Attempt attempt_;
-  Callback<T> done_;
-};
+}
 
 }  // namespace vectron::gateway

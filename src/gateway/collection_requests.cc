@@ -3,44 +3,58 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
-#include <memory>
 #include <utility>
 
+#include "base/task.h"
 #include "gateway/partial_write.h"
 #include "model/payload/filter_index_options.h"
 
 namespace vectron::gateway {
 namespace {
 
-// Counts the points that have a value in the indexed payload field `field`, and then does the same
-// for each later field of the payload schema.
-void CountIndexedFields(Gateway* gateway, Deadline deadline,
-                        const std::shared_ptr<CollectionDetails>& details,
-                        PayloadSchema::const_iterator field, Callback<CollectionDetails> done) {
+Task<CollectionDetails> ReadCollectionDetails(Gateway* gateway, std::string name,
+                                              Deadline deadline) {
   // Limit the number of counted fields, because each count makes the shards keep that field's index
   // in memory (see PayloadIndexes).
   constexpr size_t kCountedFieldsMax = 32;
   // A count request waits until the payload index is built. If more than this many payloads are
   // still unindexed, skip the counts, so that clients polling the indexing progress do not wait.
   constexpr uint64_t kUnindexedCountMax = 10'000;
-  const CollectionInfoWithStats& report = details->report;
-  if (field == report.info.payload_schema.end() ||
-      details->indexed_counts.size() == kCountedFieldsMax ||
-      report.stats.unindexed_payload_count > kUnindexedCountMax) {
-    return done(std::move(*details));
+  auto found = co_await AwaitCall<CollectionInfoWithStats>(
+      [&](auto done) { gateway->GetCollection(std::move(name), deadline, std::move(done)); });
+  VECTRON_CO_RETURN_IF_ERROR(found.status());
+  CollectionDetails details;
+  details.report = *std::move(found);
+  const CollectionInfoWithStats& report = details.report;
+  if (report.stats.unindexed_payload_count > kUnindexedCountMax) co_return std::move(details);
+  for (const auto& field : report.info.payload_schema) {
+    if (details.indexed_counts.size() == kCountedFieldsMax) break;
+    const auto counted = co_await AwaitCall<CountResult>([&](auto done) {
+      gateway->Count(report.info.config.name, NonEmptyFieldFilter(field.first),
+                     {.deadline = deadline, .catalog = report.catalog}, std::move(done));
+    });
+    // Report the collection even if some shards are failing, but skip the remaining counts, which
+    // would each wait for those shards.
+    if (!counted.ok()) break;
+    details.indexed_counts[field.first] = counted->count;
   }
-  gateway->Count(report.info.config.name, NonEmptyFieldFilter(field->first),
-                 {.deadline = deadline, .catalog = report.catalog},
-                 [gateway, deadline, details, field,
-                  done = std::move(done)](const StatusOr<CountResult>& counted) mutable {
-                   // Report the collection even if some shards are failing, but skip the remaining
-                   // counts, which would each wait for those shards.
-                   if (!counted.ok()) return done(std::move(*details));
-                   details->indexed_counts[field->first] = counted->count;
-                   CountIndexedFields(gateway, deadline, details, std::next(field),
-                                      std::move(done));
-                 });
+  co_return std::move(details);
+}
+
+Task<uint64_t> BuildPayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change,
+                                 Deadline deadline) {
+  const StatusOr<uint64_t> version = co_await AwaitCall<uint64_t>(
+      [&](auto done) { gateway->ChangeCluster(change, deadline, std::move(done)); });
+  VECTRON_CO_RETURN_IF_ERROR(version.status());
+  // A count that filters on the field waits until the index is built.
+  const auto built = co_await AwaitCall<CountResult>([&](auto done) {
+    gateway->Count(change.collection, FilterOnAllIndexedFields({{change.field, *change.index}}),
+                   {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
+                   std::move(done));
+  });
+  if (built.ok()) co_return version;
+  co_return PartialWriteError(built.status(), "the index was created but is not fully built yet",
+                              0);
 }
 
 StatusOr<std::vector<AliasEntry>> AliasEntriesOf(const std::vector<cluster::CollectionInfo>& infos,
@@ -61,16 +75,7 @@ StatusOr<std::vector<AliasEntry>> AliasEntriesOf(const std::vector<cluster::Coll
 
 void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
                         Callback<CollectionDetails> done) {
-  gateway->GetCollection(
-      std::move(name), deadline,
-      [gateway, deadline,
-       done = std::move(done)](StatusOr<CollectionInfoWithStats> report) mutable {
-        if (!report.ok()) return done(report.status());
-        const auto details =
-            std::make_shared<CollectionDetails>(CollectionDetails{*std::move(report), {}});
-        CountIndexedFields(gateway, deadline, details, details->report.info.payload_schema.begin(),
-                           std::move(done));
-      });
+  ReadCollectionDetails(gateway, std::move(name), deadline).Start(std::move(done));
 }
 
 void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, IndexWait wait,
@@ -78,20 +83,7 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
   if (wait == IndexWait::kUntilCreated) {
     return gateway->ChangeCluster(std::move(change), deadline, std::move(done));
   }
-  // A count that filters on the field waits until the index is built.
-  auto wait_until_built = [gateway, deadline, collection = change.collection,
-                           filter = FilterOnAllIndexedFields({{change.field, *change.index}}),
-                           done = std::move(done)](StatusOr<uint64_t> version) mutable {
-    if (!version.ok()) return done(version.status());
-    gateway->Count(collection, filter,
-                   {.deadline = deadline, .origin = RequestOptions::Origin::kInternalRead},
-                   [version, done = std::move(done)](const StatusOr<CountResult>& built) mutable {
-                     if (built.ok()) return done(version);
-                     done(PartialWriteError(built.status(),
-                                            "the index was created but is not fully built yet", 0));
-                   });
-  };
-  gateway->ChangeCluster(std::move(change), deadline, std::move(wait_until_built));
+  BuildPayloadIndex(gateway, std::move(change), deadline).Start(std::move(done));
 }
 
 void CreateShardKey(Gateway* gateway, std::string collection, uint32_t replication_factor,

@@ -54,9 +54,8 @@ class GatewayImpl final : public Gateway {
     if (options.catalog != nullptr) return find(options, std::move(done));
     options.deadline = ReadDeadline(options.deadline);
     EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
-    std::make_shared<CatalogCheckedRead<cluster::CollectionInfo>>(&core_, std::move(options),
-                                                                  std::move(find), std::move(done))
-        ->Run();
+    ReadWithCheckedCatalog<cluster::CollectionInfo>(&core_, std::move(options), std::move(find))
+        .Start(std::move(done));
   }
 
   void Write(std::string collection, WriteOp op, RequestOptions options,
@@ -526,9 +525,8 @@ class GatewayImpl final : public Gateway {
       stage.origin = RequestOptions::Origin::kInternalRead;
       EmbedAndRun(collection, request, std::move(stage), run, std::move(finish));
     };
-    std::make_shared<CatalogCheckedRead<T>>(&core_, std::move(options), std::move(attempt),
-                                            std::move(done))
-        ->Run();
+    ReadWithCheckedCatalog<T>(&core_, std::move(options), std::move(attempt))
+        .Start(std::move(done));
   }
 
   Core core_;

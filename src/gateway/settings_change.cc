@@ -1,57 +1,48 @@
 #include "gateway/settings_change.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 #include <vector>
+
+#include "base/task.h"
 
 namespace vectron::gateway {
 namespace {
 
 constexpr int kAttemptsMax = 64;
 
-struct PendingSettingsChange {
-  Gateway& gateway;
-  const std::string collection;
-  const std::function<Status(cluster::CollectionSettings*)> modify;
-  const Deadline deadline;
-  Callback<uint64_t> done;
-  int attempts = 0;
-};
-
-void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change);
-
-void SubmitSettingsChange(const std::shared_ptr<PendingSettingsChange>& change,
-                          const cluster::CollectionSettings& from) {
-  cluster::CollectionSettings to = from;
-  Status status = change->modify(&to);
-  if (!status.ok()) return change->done(std::move(status));
-  // This is a compare-and-swap. It fails with STALE_EPOCH if the settings no longer equal `from`.
-  change->gateway.ChangeCluster(
-      cluster::ChangeSettings{from, std::move(to)}, change->deadline,
-      [change](StatusOr<uint64_t> version) {
-        if (ReasonOf(version.status()) != Reason::kStaleEpoch) {
-          return change->done(std::move(version));
-        }
-        if (++change->attempts < kAttemptsMax) return AttemptSettingsChange(change);
-        change->done(MakeError(Reason::kUnavailable,
-                               "too many concurrent changes to the collection's settings"));
-      });
-}
-
-void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change) {
-  using Infos = std::vector<cluster::CollectionInfo>;
+Task<cluster::CollectionSettings> ReadSettings(Gateway* gateway, std::string collection,
+                                               Deadline deadline) {
   // ListCollections reads the current settings from the placement driver. The gateway's cached copy
   // could be stale.
-  change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
-    if (!infos.ok()) return change->done(infos.status());
-    const auto found = std::find_if(infos->begin(), infos->end(), [&](const auto& info) {
-      return info.config.name == change->collection ||
-             std::binary_search(info.aliases.begin(), info.aliases.end(), change->collection);
-    });
-    if (found == infos->end()) return change->done(CollectionNotFound(change->collection));
-    SubmitSettingsChange(change, {found->config, found->attributes});
+  const auto infos = co_await AwaitCall<std::vector<cluster::CollectionInfo>>(
+      [&](auto done) { gateway->ListCollections(deadline, std::move(done)); });
+  VECTRON_CO_RETURN_IF_ERROR(infos.status());
+  const auto found = std::find_if(infos->begin(), infos->end(), [&](const auto& info) {
+    return info.config.name == collection ||
+           std::binary_search(info.aliases.begin(), info.aliases.end(), collection);
   });
+  if (found == infos->end()) co_return CollectionNotFound(collection);
+  co_return cluster::CollectionSettings{found->config, found->attributes};
+}
+
+Task<uint64_t> SwapSettings(Gateway* gateway, std::string collection,
+                            std::function<Status(cluster::CollectionSettings*)> modify,
+                            Deadline deadline) {
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    VECTRON_CO_ASSIGN_OR_RETURN(const cluster::CollectionSettings from,
+                                co_await ReadSettings(gateway, collection, deadline));
+    cluster::CollectionSettings to = from;
+    VECTRON_CO_RETURN_IF_ERROR(modify(&to));
+    // This is a compare-and-swap. It fails with STALE_EPOCH if the settings no longer equal `from`.
+    const StatusOr<uint64_t> version = co_await AwaitCall<uint64_t>([&](auto done) {
+      gateway->ChangeCluster(cluster::ChangeSettings{from, std::move(to)}, deadline,
+                             std::move(done));
+    });
+    if (ReasonOf(version.status()) != Reason::kStaleEpoch) co_return version;
+  }
+  co_return MakeError(Reason::kUnavailable,
+                      "too many concurrent changes to the collection's settings");
 }
 
 }  // namespace
@@ -59,8 +50,7 @@ void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change)
 void ChangeSettings(Gateway* gateway, std::string collection,
                     std::function<Status(cluster::CollectionSettings*)> modify, Deadline deadline,
                     Callback<uint64_t> done) {
-  AttemptSettingsChange(std::make_shared<PendingSettingsChange>(PendingSettingsChange{
-      *gateway, std::move(collection), std::move(modify), deadline, std::move(done)}));
+  SwapSettings(gateway, std::move(collection), std::move(modify), deadline).Start(std::move(done));
 }
 
 }  // namespace vectron::gateway

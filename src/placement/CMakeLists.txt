@@ -27,7 +27,7 @@ vectron_library(vectron_placement
     salvage.cc
     scheduler.cc
   DEPS vectron_model vectron_consensus vectron_proto_v1
-  PRIVATE_DEPS vectron_catalog_proto)
+  PRIVATE_DEPS vectron_catalog_proto vectron_coroutines)
 
 if(VECTRON_BUILD_TESTS)
   vectron_test(placement_test

@@ -411,8 +411,8 @@ void Driver::CompletePendingBy(Deadline deadline) {
   CompletePending();
 }
 
-// This may also abort a FencedChange that is between two of its steps. That is harmless, because
-// the FencedChange then restarts.
+// This may also abort a fenced change that is between two of its steps. That is harmless, because
+// the change then restarts.
 void Driver::AbortAbandonedChanges() {
   AbortChanges abort;
   abort.fences = pending_.AbandonedFences(*machine_->Current());
@@ -432,106 +432,108 @@ Status Driver::RejectIfBusy() const {
                    {{"retry_after_ms", "1000"}});
 }
 
+template <typename T>
+void Driver::StartOnExecutor(Task<T> task, Callback<T> done) {
+  executor_->Post([task = std::move(task), respond = Responder(std::move(done))]() mutable {
+    std::move(task).Start(std::move(respond));
+  });
+}
+
+Task<> Driver::SleepBeforeRetry() {
+  co_return co_await AwaitCall([&](auto done) {
+    executor_->RunAfter(kRetryDelay, [done = std::move(done)]() mutable { done(OkStatus()); });
+  });
+}
+
 void Driver::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                               Callback<cluster::CollectionInfo> done) {
   const Status valid = ValidateCollectionConfig(settings.config);
   if (!valid.ok()) return done(valid);
-  auto call = std::make_shared<CreateCall>(
-      CreateCall{std::move(settings), deadline, Responder(std::move(done))});
-  executor_->Post([this, call] {
-    if (const Status busy = RejectIfBusy(); !busy.ok()) return call->respond(busy);
-    BeginCreation(call);
-  });
+  StartOnExecutor(RunCreation(std::move(settings), deadline), std::move(done));
 }
 
-void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
-  ReadCatalog(call->deadline, [this, call](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return call->respond(catalog.status());
-    PlanCreation(call, *catalog);
+Task<cluster::CollectionInfo> Driver::RunCreation(cluster::CollectionSettings settings,
+                                                  Deadline deadline) {
+  VECTRON_CO_RETURN_IF_ERROR(RejectIfBusy());
+  StatusOr<CommandResult> result;
+  while (true) {
+    VECTRON_CO_ASSIGN_OR_RETURN(const CatalogPtr catalog, co_await client_->Read(deadline));
+    VECTRON_CO_ASSIGN_OR_RETURN(auto command, PlanCreation(settings, *catalog, deadline));
+    if (!command.has_value()) {
+      VECTRON_CO_RETURN_IF_ERROR(co_await SleepBeforeRetry());
+      continue;
+    }
+    result = co_await client_->Propose(*std::move(command), deadline);
+    // STALE_EPOCH means that a chosen worker was drained or removed concurrently.
+    if (ReasonOf(result.status()) != Reason::kStaleEpoch || Now() >= deadline) break;
+  }
+  VECTRON_CO_RETURN_IF_ERROR(result.status());
+  auto info = co_await AwaitCall<cluster::CollectionInfo>([&](auto done) {
+    pending_.AddCreationWait(settings.config.name, CollectionId(result->id), deadline,
+                             std::move(done));
+    CompletePendingBy(deadline);
   });
+  if (ReasonOf(info.status()) != Reason::kShuttingDown) co_return info;
+  // The collection already exists. SHUTTING_DOWN would tell the caller that the call had no effect,
+  // so the caller would retry and get COLLECTION_EXISTS.
+  co_return MakeError(Reason::kOutcomeUnknown,
+                      "the collection was created, but the placement driver stopped before the "
+                      "collection was ready");
 }
 
-void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog) {
-  const auto existing = catalog->collections.find(call->settings.config.name);
-  if (existing != catalog->collections.end()) {
-    return call->respond(CollectionExistsError(call->settings.config, existing->second.config));
+StatusOr<std::optional<Command>> Driver::PlanCreation(const cluster::CollectionSettings& settings,
+                                                      const Catalog& catalog, Deadline deadline) {
+  const auto existing = catalog.collections.find(settings.config.name);
+  if (existing != catalog.collections.end()) {
+    return CollectionExistsError(settings.config, existing->second.config);
   }
-  const Status leader = CheckLeader();  // only the leader tracks liveness
-  if (!leader.ok()) return call->respond(leader);
-  if (catalog->collections.size() >= options_.collection_count_max) {
-    return call->respond(MakeError(
-        Reason::kLimitExceeded, fmt::format("the cluster has reached its limit of {} collections",
-                                            catalog->collections.size())));
+  VECTRON_RETURN_IF_ERROR(CheckLeader());  // only the leader tracks liveness
+  if (catalog.collections.size() >= options_.collection_count_max) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the cluster has reached its limit of {} collections",
+                                 catalog.collections.size()));
   }
-  CollectionConfig config = call->settings.config;
+  CollectionConfig config = settings.config;
   if (config.replication_factor == 0) {
     config.replication_factor = options_.default_replication_factor;
   }
   if (config.replication_factor == 0) {
-    config.replication_factor = DefaultReplicationFactor(*catalog);
+    config.replication_factor = DefaultReplicationFactor(catalog);
     config.is_replication_provisional = config.replication_factor == 1;
   }
-  const ClusterView view = MakeView(*catalog);
-  if (Now() + kRetryDelay < call->deadline && IsNewLeader() &&
-      !AreMostWorkersConfirmedAlive(view)) {
-    executor_->RunAfter(kRetryDelay, [this, call] { BeginCreation(call); });
-    return;
+  const ClusterView view = MakeView(catalog);
+  if (Now() + kRetryDelay < deadline && IsNewLeader() && !AreMostWorkersConfirmedAlive(view)) {
+    return std::nullopt;
   }
-  const std::vector<HashRange>& ranges = call->settings.initial_ranges;
+  const std::vector<HashRange>& ranges = settings.initial_ranges;
   CollectionConfig initial = config;
   if (!ranges.empty()) initial.shard_count = static_cast<uint32_t>(ranges.size());
-  auto placements = PlanCollectionPlacement(initial, view, scheduler_options_);
-  if (!placements.ok()) return call->respond(placements.status());
-  auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
-                                                   call->settings.attributes, ranges};
-  client_->Propose(
-      WithTimestamp(std::move(body)), call->deadline,
-      [this, call](const StatusOr<CommandResult>& result) { OnCreated(call, result); });
-}
-
-void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
-                       const StatusOr<CommandResult>& result) {
-  if (ReasonOf(result.status()) == Reason::kStaleEpoch && Now() < call->deadline) {
-    // A chosen worker was drained or removed concurrently; plan again.
-    return BeginCreation(call);
-  }
-  if (!result.ok()) return call->respond(result.status());
-  auto respond = [call](StatusOr<cluster::CollectionInfo> info) {
-    // The collection already exists. SHUTTING_DOWN would tell the caller that the call had no
-    // effect, so the caller would retry and get COLLECTION_EXISTS.
-    if (ReasonOf(info.status()) == Reason::kShuttingDown) {
-      info = MakeError(Reason::kOutcomeUnknown,
-                       "the collection was created, but the placement driver stopped before the "
-                       "collection was ready");
-    }
-    call->respond(std::move(info));
-  };
-  pending_.AddCreationWait(call->settings.config.name, CollectionId(result->id), call->deadline,
-                           std::move(respond));
-  CompletePendingBy(call->deadline);
+  VECTRON_ASSIGN_OR_RETURN(auto placements,
+                           PlanCollectionPlacement(initial, view, scheduler_options_));
+  return WithTimestamp(vectron::placement::CreateCollection{
+      std::move(config), std::move(placements), settings.attributes, ranges});
 }
 
 void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   const Status valid = ValidateCollectionName(name);
   if (!valid.ok()) return done(valid);
-  auto respond = std::make_shared<Responder<bool>>(std::move(done));
-  ReadCatalog(deadline, [this, respond, name = std::move(name),
-                         deadline](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return (*respond)(catalog.status());
-    if (const Status busy = RejectIfBusy(); !busy.ok()) return (*respond)(busy);
-    if (!(*catalog)->collections.contains(name)) return (*respond)(false);
-    const Status leader = CheckLeader();  // shards confirm fences only to the leader
-    if (!leader.ok()) return (*respond)(leader);
-    CommitFenced(vectron::placement::DropCollection{name}, **catalog, FenceMode::kAbort, deadline,
-                 [respond](const StatusOr<CommandResult>& result) {
-                   if (!result.ok()) return (*respond)(result.status());
-                   (*respond)(result->id != 0);
-                 });
-  });
+  StartOnExecutor(RunDrop(std::move(name), deadline), std::move(done));
 }
 
-void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
-                          Deadline deadline, Callback<CommandResult> done) {
+Task<bool> Driver::RunDrop(std::string name, Deadline deadline) {
+  VECTRON_CO_ASSIGN_OR_RETURN(CatalogPtr catalog, co_await client_->Read(deadline));
+  VECTRON_CO_RETURN_IF_ERROR(RejectIfBusy());
+  if (!catalog->collections.contains(name)) co_return false;
+  VECTRON_CO_RETURN_IF_ERROR(CheckLeader());  // shards confirm fences only to the leader
+  Command drop = WithTimestamp(vectron::placement::DropCollection{name});
+  VECTRON_CO_ASSIGN_OR_RETURN(
+      const CommandResult result,
+      co_await CommitFenced(std::move(drop), std::move(catalog), FenceMode::kAbort, deadline));
+  co_return result.id != 0;
+}
+
+Task<CommandResult> Driver::CommitFenced(Command command, CatalogPtr catalog, FenceMode mode,
+                                         Deadline deadline) {
   // Wait for fences for at most 3/4 of the remaining time, so that there is time left to commit the
   // command or to report the failure.
   const Deadline latest = Now() + (deadline - Now()) / 4 * 3;
@@ -543,10 +545,8 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, 
                           std::move(enforced));
     CompletePendingBy(until);
   };
-  std::make_shared<FencedChange>(FencedChange::Environment{environment_.runtime, client_.get(),
-                                                           executor_, std::move(await_fences)},
-                                 WithTimestamp(std::move(body)), deadline, std::move(done))
-      ->Start(catalog);
+  return CommitFencedChange({environment_.runtime, client_.get(), std::move(await_fences)},
+                            std::move(command), std::move(catalog), deadline);
 }
 
 void Driver::GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
@@ -564,129 +564,108 @@ void Driver::WatchMap(uint64_t known_version, Deadline deadline,
 
 void Driver::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                            Callback<uint64_t> done) {
-  auto call = std::make_shared<AdminCommandCall>(
-      AdminCommandCall{std::move(change), deadline, Responder(std::move(done))});
-  executor_->Post([this, call] {
-    if (const Status busy = RejectIfBusy(); !busy.ok()) return call->respond(busy);
-    StartAdminCommand(call);
-  });
+  StartOnExecutor(RunAdminCommand(std::move(change), deadline), std::move(done));
 }
 
-void Driver::StartAdminCommand(const std::shared_ptr<AdminCommandCall>& call) {
-  ReadCatalog(call->deadline, [this, call](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return call->respond(catalog.status());
-    ExecuteAdminCommand(call, **catalog);
-  });
-}
-
-void Driver::ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call,
-                                 const Catalog& catalog) {
-  const Status leader = CheckLeader();
-  if (!leader.ok()) return call->respond(leader);
-  StatusOr<AdminPlan> admin_plan = PlanAdminCommand(call->change, MakeView(catalog));
-  if (!admin_plan.ok()) {
-    // The workers may not have reported to the new leader yet.
-    const bool is_retryable =
-        ReasonOf(admin_plan.status()) == Reason::kUnavailable && IsNewLeader();
-    return is_retryable ? RetryAdminCommand(call, admin_plan.status())
-                        : call->respond(admin_plan.status());
-  }
-  if (!admin_plan->command.has_value())
-    return OnAdminCommandApplied(call, admin_plan->pin, catalog.map_version);
-  // If one of these commands has no effect (result id 0), the catalog changed after it was planned.
-  const bool retry_if_noop =
-      std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
-      std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
-  const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(call->change) ||
-                         std::holds_alternative<cluster::ForceChangeAliases>(call->change);
+Task<uint64_t> Driver::RunAdminCommand(cluster::ClusterChange change, Deadline deadline) {
+  VECTRON_CO_RETURN_IF_ERROR(RejectIfBusy());
+  const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(change) ||
+                         std::holds_alternative<cluster::ForceChangeAliases>(change);
   const FenceMode mode = is_forced ? FenceMode::kForce : FenceMode::kAbort;
-  CommitFenced(
-      *std::move(admin_plan->command), catalog, mode, call->deadline,
-      [this, call, retry_if_noop, pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
-        const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
-                              (result.ok() && retry_if_noop && result->id == 0);
-        if (is_stale) {
-          return RetryAdminCommand(
-              call, MakeError(Reason::kUnavailable,
-                              "the command conflicted with concurrent cluster changes"));
-        }
-        if (!result.ok()) return call->respond(result.status());
-        OnAdminCommandApplied(call, pin, result->map_version);
-      });
+  Status retry_cause;
+  while (true) {
+    if (!retry_cause.ok()) {
+      if (Now() + kRetryDelay >= deadline) co_return retry_cause;
+      VECTRON_CO_RETURN_IF_ERROR(co_await SleepBeforeRetry());
+    }
+    VECTRON_CO_ASSIGN_OR_RETURN(CatalogPtr catalog, co_await client_->Read(deadline));
+    VECTRON_CO_RETURN_IF_ERROR(CheckLeader());
+    StatusOr<AdminPlan> plan = PlanAdminCommand(change, MakeView(*catalog));
+    if (ReasonOf(plan.status()) == Reason::kUnavailable && IsNewLeader()) {
+      retry_cause = plan.status();  // The workers may not have reported to the new leader yet.
+      continue;
+    }
+    VECTRON_CO_RETURN_IF_ERROR(plan.status());
+    if (!plan->command.has_value())
+      co_return co_await FinishAdminCommand(plan->pin, catalog->map_version, deadline);
+
+    // If one of these commands has no effect (result id 0), the catalog changed after it was
+    // planned.
+    const bool retry_if_noop =
+        std::holds_alternative<UpdateReplicas>(*plan->command) ||
+        std::holds_alternative<vectron::placement::DropCollection>(*plan->command);
+    Command command = WithTimestamp(*std::move(plan->command));
+    const StatusOr<CommandResult> result =
+        co_await CommitFenced(std::move(command), std::move(catalog), mode, deadline);
+    if (ReasonOf(result.status()) == Reason::kStaleEpoch ||
+        (result.ok() && retry_if_noop && result->id == 0)) {
+      retry_cause =
+          MakeError(Reason::kUnavailable, "the command conflicted with concurrent cluster changes");
+      continue;
+    }
+    VECTRON_CO_RETURN_IF_ERROR(result.status());
+    co_return co_await FinishAdminCommand(plan->pin, result->map_version, deadline);
+  }
 }
 
-void Driver::RetryAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Status& error) {
-  if (Now() + kRetryDelay >= call->deadline) return call->respond(error);
-  executor_->RunAfter(kRetryDelay, [this, call] { StartAdminCommand(call); });
-}
-
-void Driver::OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call,
-                                   std::optional<Pin> pin, uint64_t map_version) {
+Task<uint64_t> Driver::FinishAdminCommand(std::optional<Pin> pin, uint64_t map_version,
+                                          Deadline deadline) {
   const bool is_transfer = pin.has_value() && pin->leader != NodeId();
-  const Deadline until = std::min(call->deadline, Now() + kLeaderTransferTimeout);
+  const Deadline until = std::min(deadline, Now() + kLeaderTransferTimeout);
   if (pin.has_value()) pins_.Add(*pin, until, Now());
   WakeScheduler();
-  if (!is_transfer) return call->respond(map_version);
-  pending_.AddLeaderTransferWait(pin->shard, pin->leader, until,
-                                 [call](const auto& version) { call->respond(version); });
-  CompletePendingBy(until);
+  if (!is_transfer) co_return map_version;
+  co_return co_await AwaitCall<uint64_t>([&](auto done) {
+    pending_.AddLeaderTransferWait(pin->shard, pin->leader, until, std::move(done));
+    CompletePendingBy(until);
+  });
 }
 
 void Driver::Register(cluster::RegisterRequest request, Deadline deadline,
                       Callback<cluster::RegisterResponse> done) {
   const Status status = ValidateRegistration(request);
   if (!status.ok()) return done(status);
-  auto call = std::make_shared<RegisterCall>(
-      RegisterCall{std::move(request), deadline, Responder(std::move(done))});
-  ReadCatalog(deadline, [this, call](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return call->respond(catalog.status());
-    const cluster::RegisterRequest& request = call->request;
-    const bool is_new = request.node == NodeId() && !request.addresses.internal.empty();
-    if (is_new && environment_.fetch_store_id && CheckLeader().ok()) {
-      return VerifyAddress(call);
-    }
-    CommitRegistration(call, **catalog);
-  });
+  StartOnExecutor(RunRegistration(std::move(request), deadline), std::move(done));
 }
 
-void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
-  environment_.fetch_store_id(
-      call->request.addresses.internal, std::min(call->deadline, Now() + kVerifyAddressTimeout),
-      PostingTo<StoreId>(executor_, [this, call](const StatusOr<StoreId>& store) {
-        const CatalogPtr catalog = machine_->Current();
-        // If the address is taken, CommitRegistration produces a more specific error.
-        const bool is_address_taken = FindAddressHolder(call->request, *catalog) != nullptr;
-        if (is_address_taken || (store.ok() && *store == call->request.store)) {
-          return CommitRegistration(call, *catalog);
-        }
-        // Not retryable, because other placement members would get the same result.
-        call->respond(
-            Internal(fmt::format("the placement driver (node {}) cannot reach this node at {}: {}. "
-                                 "Set --advertise to an address that the other nodes can reach",
-                                 options_.node.value(), call->request.addresses.internal,
-                                 store.ok() ? "a different node responds at that address"
-                                            : std::string(store.status().message()))));
-      }));
-}
-
-void Driver::CommitRegistration(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
-  const Status leader = CheckLeader();
-  if (!leader.ok()) return call->respond(leader);
-  const cluster::RegisterRequest& request = call->request;
+Task<cluster::RegisterResponse> Driver::RunRegistration(cluster::RegisterRequest request,
+                                                        Deadline deadline) {
+  VECTRON_CO_ASSIGN_OR_RETURN(CatalogPtr catalog, co_await client_->Read(deadline));
+  const bool is_new = request.node == NodeId() && !request.addresses.internal.empty();
+  if (is_new && environment_.fetch_store_id && CheckLeader().ok()) {
+    const Status verified = co_await VerifyAddress(request, deadline);
+    catalog = machine_->Current();
+    // If the address is taken, the code below produces a more specific error.
+    if (!verified.ok() && FindAddressHolder(request, *catalog) == nullptr) co_return verified;
+  }
+  VECTRON_CO_RETURN_IF_ERROR(CheckLeader());
   RegisterNode body{request.Node(), request.cluster_id};
   body.generation = request.generation;
-  if (const cluster::NodeInfo* holder = FindAddressHolder(request, catalog)) {
-    const Status displaced = TakeOverAddress(*holder, catalog, &body);
-    if (!displaced.ok()) return call->respond(displaced);
+  if (const cluster::NodeInfo* holder = FindAddressHolder(request, *catalog)) {
+    VECTRON_CO_RETURN_IF_ERROR(TakeOverAddress(*holder, *catalog, &body));
   }
-  client_->Propose(
-      WithTimestamp(std::move(body)), call->deadline,
-      [this, call](const StatusOr<CommandResult>& result) {
-        if (!result.ok()) return call->respond(result.status());
-        const NodeId node(result->id);
-        if (CheckLeader().ok()) liveness_.OnRegister(node, Now());
-        call->respond(cluster::RegisterResponse{node, machine_->Current()->cluster_id});
-      });
+  Command command = WithTimestamp(std::move(body));
+  VECTRON_CO_ASSIGN_OR_RETURN(const CommandResult result,
+                              co_await client_->Propose(std::move(command), deadline));
+  const NodeId node(result.id);
+  if (CheckLeader().ok()) liveness_.OnRegister(node, Now());
+  co_return cluster::RegisterResponse{node, machine_->Current()->cluster_id};
+}
+
+Task<> Driver::VerifyAddress(const cluster::RegisterRequest& request, Deadline deadline) {
+  const StatusOr<StoreId> store = co_await AwaitCall<StoreId>([&](auto done) {
+    environment_.fetch_store_id(request.addresses.internal,
+                                std::min(deadline, Now() + kVerifyAddressTimeout),
+                                PostingTo(executor_, std::move(done)));
+  });
+  if (store.ok() && *store == request.store) co_return OkStatus();
+  std::string cause = "a different node responds at that address";
+  if (!store.ok()) cause = std::string(store.status().message());
+  // Not retryable, because other placement members would get the same result.
+  co_return Internal(
+      fmt::format("the placement driver (node {}) cannot reach this node at {}: {}. "
+                  "Set --advertise to an address that the other nodes can reach",
+                  options_.node.value(), request.addresses.internal, cause));
 }
 
 Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/responder.h"
+#include "base/task.h"
 #include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
 #include "placement/cluster_view.h"
@@ -56,22 +57,6 @@ class Driver final : public Placement {
   void GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
 
  private:
-  struct CreateCall {
-    cluster::CollectionSettings settings;
-    Deadline deadline;
-    Responder<cluster::CollectionInfo> respond;
-  };
-  struct AdminCommandCall {
-    cluster::ClusterChange change;
-    Deadline deadline;
-    Responder<uint64_t> respond;
-  };
-  struct RegisterCall {
-    cluster::RegisterRequest request;
-    Deadline deadline;
-    Responder<cluster::RegisterResponse> respond;
-  };
-
   // State of this node's current term as the placement leader.
   struct Leadership {
     Term term;
@@ -136,24 +121,29 @@ class Driver final : public Placement {
   Status RejectIfBusy() const;
   // Whether leadership is so recent that workers may not have reported yet.
   bool IsNewLeader() const;
-  void BeginCreation(const std::shared_ptr<CreateCall>& call);
-  void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
-  void OnCreated(const std::shared_ptr<CreateCall>& call, const StatusOr<CommandResult>& result);
-  // Proposes `body`. If the command needs fences, first waits until the affected shards reject
-  // requests based on an older cluster map (see FencedChange).
-  void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
-                    Deadline deadline, Callback<CommandResult> done);
-  void StartAdminCommand(const std::shared_ptr<AdminCommandCall>& call);
-  // Starts the command again after a short delay. If the deadline is too close for that, responds
-  // with `error`.
-  void RetryAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Status& error);
-  void ExecuteAdminCommand(const std::shared_ptr<AdminCommandCall>& call, const Catalog& catalog);
-  void OnAdminCommandApplied(const std::shared_ptr<AdminCommandCall>& call, std::optional<Pin> pin,
-                             uint64_t map_version);
-  // Admits a new node only if it is reachable at its advertised address. Otherwise it would be
+  // Runs `task` on the executor. `done` receives SHUTTING_DOWN if the executor stops first.
+  template <typename T>
+  void StartOnExecutor(Task<T> task, Callback<T> done);
+  Task<> SleepBeforeRetry();
+  Task<cluster::CollectionInfo> RunCreation(cluster::CollectionSettings settings,
+                                            Deadline deadline);
+  // Returns nullopt if the workers need more time to report to a new leader.
+  StatusOr<std::optional<Command>> PlanCreation(const cluster::CollectionSettings& settings,
+                                                const Catalog& catalog, Deadline deadline);
+  Task<bool> RunDrop(std::string name, Deadline deadline);
+  // Proposes `command`. If it needs fences, first waits until the affected shards reject requests
+  // based on an older cluster map (see CommitFencedChange).
+  Task<CommandResult> CommitFenced(Command command, CatalogPtr catalog, FenceMode mode,
+                                   Deadline deadline);
+  Task<uint64_t> RunAdminCommand(cluster::ClusterChange change, Deadline deadline);
+  // Sets the pin of a command that was applied, and waits for its leadership transfer, if any.
+  Task<uint64_t> FinishAdminCommand(std::optional<Pin> pin, uint64_t map_version,
+                                    Deadline deadline);
+  Task<cluster::RegisterResponse> RunRegistration(cluster::RegisterRequest request,
+                                                  Deadline deadline);
+  // A new node is admitted only if it is reachable at its advertised address. Otherwise it would be
   // assigned replicas that can never receive their data.
-  void VerifyAddress(const std::shared_ptr<RegisterCall>& call);
-  void CommitRegistration(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
+  Task<> VerifyAddress(const cluster::RegisterRequest& request, Deadline deadline);
   // Updates `command` so that the registering node takes over the address of `holder`. Fails if
   // `holder` is alive.
   Status TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,

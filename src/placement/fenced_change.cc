@@ -1,11 +1,9 @@
 #include "placement/fenced_change.h"
 
+#include <string>
 #include <utility>
 
 #include "placement/fencing.h"
-
-// A collection's fence is the minimum cluster map version that its shards accept in a request.
-// Raising the fence makes the shards reject requests that were routed with older metadata.
 
 namespace vectron::placement {
 namespace {
@@ -17,86 +15,74 @@ std::string ReconfiguredCollection(const Command& command) {
   return settings != nullptr ? settings->from.config.name : std::string();
 }
 
+struct FencePlan {
+  FenceScopes scopes;  // The fences that the shards must enforce before the command is proposed.
+  bool must_raise = false;
+  std::string reconfigured_collection;  // The collection whose second fence to wait for, if any.
+};
+
+// Fails if `command` does.
+StatusOr<FencePlan> PlanFences(const Command& command, const Catalog& catalog) {
+  Catalog changed = catalog;
+  VECTRON_RETURN_IF_ERROR(ApplyCommand(command, &changed).status());
+  FencePlan plan{RequiredFences(catalog, changed)};
+  plan.must_raise = !plan.scopes.empty() && !CheckFencesRaised(plan.scopes, catalog).ok();
+  // A command that changes nothing may be a retry of a committed change, so it waits too.
+  if (!plan.scopes.empty() || changed.map_version == catalog.map_version)
+    plan.reconfigured_collection = ReconfiguredCollection(command);
+  return plan;
+}
+
+bool IsStaleEpoch(const Status& status) { return ReasonOf(status) == Reason::kStaleEpoch; }
+
 }  // namespace
 
-FencedChange::FencedChange(Environment environment, Command command, Deadline deadline,
-                           Callback<CommandResult> done)
-    : environment_(std::move(environment)),
-      command_(std::move(command)),
-      deadline_(deadline),
-      respond_(std::move(done)) {}
+Task<CommandResult> CommitFencedChange(FencedChangeEnvironment environment, Command command,
+                                       CatalogPtr catalog, Deadline deadline) {
+  GroupClient& client = *environment.client;
+  while (true) {
+    if (catalog == nullptr) {  // Start over.
+      if (environment.clock->Now() >= deadline) {
+        co_return MakeError(Reason::kUnavailable,
+                            "timed out because of concurrent changes; nothing was changed");
+      }
+      VECTRON_CO_ASSIGN_OR_RETURN(catalog, co_await client.Read(deadline));
+    }
+    VECTRON_CO_ASSIGN_OR_RETURN(const FencePlan plan, PlanFences(command, *catalog));
+    catalog = nullptr;
 
-void FencedChange::Start(const Catalog& catalog) {
-  Catalog changed = catalog;
-  const Status dry_run = ApplyCommand(command_, &changed).status();
-  if (!dry_run.ok()) return respond_(dry_run);
-  FenceScopes scopes = RequiredFences(catalog, changed);
-  // A settings change that needs a fence raises it twice: before the change is proposed, and again
-  // when the change commits. OnCommitted waits until the shards enforce the second fence. It also
-  // waits if the command changes nothing, because the command may be a retry of a committed change.
-  const bool is_no_op = changed.map_version == catalog.map_version;
-  reconfigured_collection_ =
-      !scopes.empty() || is_no_op ? ReconfiguredCollection(command_) : std::string();
-  if (scopes.empty()) return Commit(FenceVersions());
-  if (CheckFencesRaised(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
-  environment_.client->Propose(
-      {command_.time_ms, RaiseFences{scopes}}, deadline_,
-      [self = shared_from_this(), scopes](const StatusOr<CommandResult>& fence_result) {
-        if (fence_result.ok()) return self->AwaitFences(scopes);
-        if (!IsOutcomeUnknown(fence_result.status())) return self->respond_(fence_result.status());
-        // It is unknown whether RaiseFences committed, but command_ was never proposed, so the
-        // caller gets a definite failure.
-        self->respond_(
-            MakeError(Reason::kUnavailable, "the placement driver could not prepare the change"));
-      });
-}
+    if (plan.must_raise) {
+      Command raise{command.time_ms, RaiseFences{plan.scopes}};
+      const StatusOr<CommandResult> raised = co_await client.Propose(std::move(raise), deadline);
+      // `command` was never proposed, so the caller gets a definite failure.
+      if (IsOutcomeUnknown(raised.status()))
+        co_return MakeError(Reason::kUnavailable,
+                            "the placement driver could not prepare the change");
+      VECTRON_CO_RETURN_IF_ERROR(raised.status());
+    }
 
-void FencedChange::AwaitFences(FenceScopes scopes) {
-  environment_.await_fences(std::move(scopes),
-                            [self = shared_from_this()](StatusOr<FenceVersions> fences) {
-                              if (fences.ok()) return self->Commit(*std::move(fences));
-                              if (ReasonOf(fences.status()) == Reason::kStaleEpoch)
-                                return self->Restart();
-                              self->respond_(fences.status());
-                            });
-}
+    Command fenced{command.time_ms, command.body, FenceVersions()};
+    if (!plan.scopes.empty()) {
+      StatusOr<FenceVersions> fences = co_await AwaitCall<FenceVersions>(
+          [&](auto done) { environment.await_fences(plan.scopes, std::move(done)); });
+      if (IsStaleEpoch(fences.status())) continue;
+      VECTRON_CO_ASSIGN_OR_RETURN(fenced.enforced_fences, std::move(fences));
+    }
 
-void FencedChange::Commit(FenceVersions fences) {
-  environment_.client->Propose({command_.time_ms, command_.body, std::move(fences)}, deadline_,
-                               [self = shared_from_this()](const StatusOr<CommandResult>& result) {
-                                 if (ReasonOf(result.status()) == Reason::kStaleEpoch)
-                                   return self->Restart();
-                                 if (!result.ok()) return self->respond_(result.status());
-                                 self->OnCommitted(*result);
-                               });
-}
+    const StatusOr<CommandResult> result = co_await client.Propose(std::move(fenced), deadline);
+    if (IsStaleEpoch(result.status())) continue;
+    if (!result.ok() || plan.reconfigured_collection.empty()) co_return result;
 
-void FencedChange::OnCommitted(const CommandResult& result) {
-  if (reconfigured_collection_.empty()) return respond_(result);
-  environment_.await_fences(
-      {{reconfigured_collection_, FenceScope::kNone}},
-      [self = shared_from_this(), result](const StatusOr<FenceVersions>& fences) {
-        const bool collection_was_dropped = ReasonOf(fences.status()) == Reason::kStaleEpoch;
-        if (fences.ok() || collection_was_dropped) return self->respond_(result);
-        self->respond_(
-            MakeError(Reason::kOutcomeUnknown,
-                      "the change was committed, but not every shard has confirmed it, "
-                      "so some nodes may still use the old settings; repeat the request"));
-      });
-}
-
-void FencedChange::Restart() {
-  if (environment_.clock->Now() >= deadline_) {
-    return respond_(MakeError(Reason::kUnavailable,
-                              "timed out because of concurrent changes; nothing was changed"));
+    const StatusOr<FenceVersions> confirmed = co_await AwaitCall<FenceVersions>([&](auto done) {
+      environment.await_fences({{plan.reconfigured_collection, FenceScope::kNone}},
+                               std::move(done));
+    });
+    const bool was_dropped = IsStaleEpoch(confirmed.status());
+    if (confirmed.ok() || was_dropped) co_return result;
+    co_return MakeError(Reason::kOutcomeUnknown,
+                        "the change was committed, but not every shard has confirmed it, "
+                        "so some nodes may still use the old settings; repeat the request");
   }
-  environment_.client->Read(
-      deadline_,
-      PostingTo<CatalogPtr>(environment_.executor,
-                            [self = shared_from_this()](const StatusOr<CatalogPtr>& catalog) {
-                              if (!catalog.ok()) return self->respond_(catalog.status());
-                              self->Start(**catalog);
-                            }));
 }
 
 }  // namespace vectron::placement

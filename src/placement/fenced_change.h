@@ -1,15 +1,20 @@
 #pragma once
 
 #include <functional>
-#include <memory>
-#include <string>
 
-#include "base/responder.h"
-#include "base/timer_queue.h"
+#include "base/task.h"
 #include "placement/catalog.h"
 #include "placement/group_client.h"
 
 namespace vectron::placement {
+
+struct FencedChangeEnvironment {
+  const Clock* clock = nullptr;
+  GroupClient* client = nullptr;
+  // Waits until the shards of the given collections enforce their fences. For the errors, see
+  // PendingChanges::AddFenceWait.
+  std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
+};
 
 // Commits one change to the catalog (the cluster's metadata) linearizably (docs/adr/0048). Each
 // request to a shard carries the version of the metadata that it was routed with. A collection's
@@ -24,39 +29,11 @@ namespace vectron::placement {
 // If a concurrent change interferes, the steps start over. Abandoning the change at any step is
 // safe, because the placement driver's leader clears any marks left over from step 1.
 //
-// All steps run on the executor. The callback of the current step keeps this object alive.
-class FencedChange : public std::enable_shared_from_this<FencedChange> {
- public:
-  struct Environment {
-    const Clock* clock = nullptr;
-    GroupClient* client = nullptr;
-    std::shared_ptr<TimerQueue> executor;  // the client's
-    // Waits until the shards of the given collections enforce their fences. For the errors, see
-    // PendingChanges::AddFenceWait.
-    std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
-  };
-
-  // `done` receives the command's result or one of these errors:
-  // - An error from GroupClient.
-  // - UNAVAILABLE (see FenceNotCommittedError), if a shard did not confirm the first fence.
-  // - OUTCOME_UNKNOWN, if the command was committed but a shard did not confirm the second fence.
-  FencedChange(Environment environment, Command command, Deadline deadline,
-               Callback<CommandResult> done);
-
-  // `catalog` is the result of a linearizable read.
-  void Start(const Catalog& catalog);
-
- private:
-  void AwaitFences(FenceScopes scopes);
-  void Commit(FenceVersions fences);
-  void OnCommitted(const CommandResult& result);
-  void Restart();
-
-  const Environment environment_;
-  const Command command_;
-  const Deadline deadline_;
-  std::string reconfigured_collection_;  // The collection whose second fence to wait for, if any.
-  Responder<CommandResult> respond_;
-};
+// Runs on the client's executor. `catalog` is the result of a linearizable read. Errors:
+// - An error from GroupClient.
+// - UNAVAILABLE (see FenceNotCommittedError), if a shard did not confirm the first fence.
+// - OUTCOME_UNKNOWN, if the command was committed but a shard did not confirm the second fence.
+Task<CommandResult> CommitFencedChange(FencedChangeEnvironment environment, Command command,
+                                       CatalogPtr catalog, Deadline deadline);
 
 }  // namespace vectron::placement

@@ -10,7 +10,7 @@
 // Before a collection's metadata changes, its fence is raised, so that its shards reject requests
 // from gateways that have cached the old metadata. These pure functions determine which fences a
 // change needs, and whether the shards enforce them. The protocol is described in docs/adr/0048 and
-// implemented by the FencedChange class.
+// implemented by CommitFencedChange.
 
 namespace vectron::placement {
 

@@ -86,6 +86,11 @@ void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) const {
                                                     deadline, Responder(std::move(done))}));
 }
 
+Task<CatalogPtr> GroupClient::Read(Deadline deadline) const {
+  co_return co_await AwaitCall<CatalogPtr>(
+      [&](auto done) { Read(deadline, PostingTo(environment_.executor, std::move(done))); });
+}
+
 void GroupClient::Propose(const Command& command, Deadline deadline, Callback<CommandResult> done) {
   std::string encoded = EncodeCommand(command);
   // Reject a command that cannot be decoded. Once committed, it would halt every replica.
@@ -95,6 +100,11 @@ void GroupClient::Propose(const Command& command, Deadline deadline, Callback<Co
   proposals_.emplace(sequence, ProposeCall{std::move(encoded), SpaceUseOf(command),
                                            environment_.runtime->Now(), deadline, std::move(done)});
   TryPropose(sequence);
+}
+
+Task<CommandResult> GroupClient::Propose(Command command, Deadline deadline) {
+  co_return co_await AwaitCall<CommandResult>(
+      [&](auto done) { Propose(command, deadline, std::move(done)); });
 }
 
 void GroupClient::TryPropose(uint64_t sequence) {

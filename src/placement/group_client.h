@@ -7,6 +7,7 @@
 
 #include "base/callback.h"
 #include "base/runtime.h"
+#include "base/task.h"
 #include "base/timer_queue.h"
 #include "consensus/host.h"
 #include "placement/catalog.h"
@@ -36,12 +37,15 @@ class GroupClient {
   // Linearizable read of the catalog; waits until the cluster is initialized. Fails with
   // UNAVAILABLE at the deadline. `done` runs on any thread.
   void Read(Deadline deadline, Callback<CatalogPtr> done) const;
+  // The same for a coroutine on the executor, which continues there.
+  Task<CatalogPtr> Read(Deadline deadline) const;
 
   // Proposes `command`. Errors:
   // - The error that ApplyCommand returned, if the command was committed but rejected.
   // - OUTCOME_UNKNOWN, if the command may have been applied.
   // - NOT_LEADER (with a leader hint), OVERLOADED, DISK_FULL or UNAVAILABLE, if it was not applied.
   void Propose(const Command& command, Deadline deadline, Callback<CommandResult> done);
+  Task<CommandResult> Propose(Command command, Deadline deadline);
 
   // Fails the proposals in flight: with OUTCOME_UNKNOWN if they may have been applied, and
   // otherwise with SHUTTING_DOWN. Their callbacks run on the calling thread.

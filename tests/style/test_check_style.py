@@ -47,6 +47,22 @@ def test_includes_between_server_roles_are_reported(tmp_path):
     assert run(tmp_path).stdout.count("must not include") == 6
 
 
+def test_coroutines_must_not_hold_what_belongs_to_a_thread(tmp_path):
+    body = "() {\n  if (x) {\n  }\n  const BudgetScope scope(budget);\n}\n"
+    write(tmp_path, "gateway/a.cc", f"Task<int> F();\nTask<> G{body}Status H{body}")
+    assert run(tmp_path).stdout.splitlines() == [
+        "src/gateway/a.cc:5: BudgetScope belongs in a function that is not a coroutine",
+        "check-style: 1 finding",
+    ]
+
+
+def test_coroutines_need_their_compiler_flags(tmp_path):
+    write(tmp_path, "worker/a.cc", "co_return 1;\n")
+    assert "must depend on vectron_coroutines" in run(tmp_path).stdout
+    write(tmp_path, "worker/CMakeLists.txt", "PRIVATE_DEPS vectron_coroutines")
+    assert run(tmp_path).returncode == 0
+
+
 def test_only_the_command_line_and_tests_may_obtain_the_system_runtime(tmp_path):
     for name in ["cli/a.cc", "worker/b_test.cc", "worker/testing/c.cc", "worker/d.cc"]:
         write(tmp_path, name, "auto now = SystemRuntime().Now();\n")

@@ -1,8 +1,8 @@
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <utility>
 
+#include "base/task.h"
 #include "gateway/merge.h"
 #include "gateway/query/groups.h"
 #include "gateway/query/query_dispatch.h"
@@ -77,115 +77,94 @@ uint32_t SaturatingProduct(uint32_t a, uint32_t b, uint32_t max) {
   return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{a} * b, max));
 }
 
-class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
+// Chooses how many hits each round requests, and when to stop.
+class RoundPlanner {
  public:
-  GroupExecutor(DataGateway* gateway, const Limits& limits, std::string collection,
-                GroupQuery query, Select select, RequestOptions options,
-                Callback<GroupsResult> reply)
-      : gateway_(gateway),
-        limits_(limits),
-        collection_(std::move(collection)),
-        query_(std::move(query)),
-        select_(std::move(select)),
-        options_(std::move(options)),
-        reply_(std::move(reply)) {}
-
-  void Start() {
-    gateway_->FindCollection(
-        collection_, options_,
-        [self = shared_from_this()](const StatusOr<cluster::CollectionInfo>& info) {
-          if (!info.ok()) return self->reply_(info.status());
-          self->Begin(*info);
-        });
+  explicit RoundPlanner(const GroupQuery& query)
+      : query_(query),
+        has_fixed_candidates_(HasFixedCandidates(query.query)),
+        round_limit_(SaturatingProduct(query.query.limit, query.group_size, kRoundHitsMax)),
+        prefetch_limit_(SaturatingProduct(std::max(query.query.limit, QueryTree().limit),
+                                          query.group_size, kRoundHitsMax)) {
+    if (has_fixed_candidates_) round_limit_ = std::max(round_limit_, kFirstCandidateCount);
   }
 
- private:
-  void Begin(const cluster::CollectionInfo& info) {
-    const QueryTree& tree = query_.query;
-    grouping_ = {.path = query_.group_by,
-                 .merges_uuids = HasUuidIndex(info.payload_schema, query_.group_by),
-                 .ranking = RankingOf(tree, info.config),
-                 .group_count = tree.limit,
-                 .group_size = query_.group_size,
-                 .budget = options_.budget};
-    groups_.emplace(grouping_);
-    round_limit_ = SaturatingProduct(tree.limit, query_.group_size, kRoundHitsMax);
-    if (HasFixedCandidates(tree)) round_limit_ = std::max(round_limit_, kFirstCandidateCount);
-    prefetch_limit_ = SaturatingProduct(std::max(tree.limit, QueryTree().limit), query_.group_size,
-                                        kRoundHitsMax);
-    Search();
-  }
-
-  void Search() {
+  QueryTree NextQuery(const GroupCollector& groups) {
     QueryTree tree = query_.query;
     has_default_prefetch_limits_ = SetDefaultPrefetchLimits(prefetch_limit_, &tree);
     if (has_default_prefetch_limits_) round_limit_ = std::max(round_limit_, prefetch_limit_);
     tree.limit = round_limit_;
-    if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextRoundFilter()});
-    Select select = UnionOf(select_, SelectPaths({query_.group_by}));
-    std::vector<QueryTree> trees;
-    trees.push_back(std::move(tree));
-    gateway_->Query(collection_, std::move(trees), std::move(select), options_,
-                    [self = shared_from_this()](StatusOr<SearchResult> result) {
-                      if (!result.ok()) return self->reply_(result.status());
-                      self->OnHits(*std::move(result));
-                    });
+    if (!has_fixed_candidates_) tree.filter = AllOf({tree.filter, groups.NextRoundFilter()});
+    return tree;
   }
 
-  void OnHits(SearchResult found) {
-    const std::vector<ScoredRecord>& hits = found.results.front();
-    MergeSessionToken(found.token, &result_.token);
-    const bool has_fixed_candidates = HasFixedCandidates(query_.query);
-    if (has_fixed_candidates)
-      groups_.emplace(grouping_);  // These hits supersede those of the last round.
-    const size_t grouped_count = groups_->point_count();
-    const Status status = RunWithBudget(options_.budget.get(), [&] { return groups_->Add(hits); });
-    if (!status.ok()) return reply_(status);
-    result_.explanations.insert(result_.explanations.end(), found.explanations.begin(),
-                                found.explanations.end());
-    if (groups_->is_complete()) return Finish();
+  // Takes the outcome of a round, and returns whether another is needed.
+  bool Advance(const GroupCollector& groups, size_t hit_count, bool has_added_points) {
+    if (groups.is_complete()) return false;
     // With fewer hits than a prefetch may return, a higher prefetch limit would find no more.
-    const bool needs_candidates = has_default_prefetch_limits_ && hits.size() >= prefetch_limit_ &&
+    const bool needs_candidates = has_default_prefetch_limits_ && hit_count >= prefetch_limit_ &&
                                   prefetch_limit_ < kRoundHitsMax &&
                                   prefetch_growths_ < kPrefetchGrowthsMax;
     if (needs_candidates) {
-      if (groups_->has_enough_groups()) ++prefetch_growths_;
+      if (groups.has_enough_groups()) ++prefetch_growths_;
       prefetch_limit_ = SaturatingProduct(prefetch_limit_, kPrefetchGrowthFactor, kRoundHitsMax);
-      return Search();
+      return true;
     }
-    if (hits.size() < round_limit_) return Finish();
-    if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
-      return Finish();
-    }
+    if (hit_count < round_limit_) return false;
+    if (!has_added_points && ++empty_rounds_ == kEmptyRoundsMax) return false;
     round_limit_ =
-        SaturatingProduct(round_limit_, 2, has_fixed_candidates ? UINT32_MAX : kRoundHitsMax);
-    Search();
+        SaturatingProduct(round_limit_, 2, has_fixed_candidates_ ? UINT32_MAX : kRoundHitsMax);
+    return true;
   }
 
-  void Finish() {
-    auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
-    if (!groups.ok()) return reply_(groups.status());
-    result_.groups = *std::move(groups);
-    groups_.reset();  // Frees memory budget for the response, which is charged separately.
-    reply_(std::move(result_));
-  }
-
-  DataGateway* const gateway_;
-  const Limits limits_;
-  const std::string collection_;
-  const GroupQuery query_;
-  const Select select_;
-  const RequestOptions options_;
-  Callback<GroupsResult> reply_;
-  GroupCollector::Options grouping_;
-  std::optional<GroupCollector> groups_;
-  uint32_t round_limit_ = 0;     // The number of hits to request in the next round.
-  uint32_t prefetch_limit_ = 0;  // For the prefetches that have no limit of their own.
+ private:
+  const GroupQuery& query_;
+  const bool has_fixed_candidates_;
+  uint32_t round_limit_;     // The number of hits to request in the next round.
+  uint32_t prefetch_limit_;  // For the prefetches that have no limit of their own.
   bool has_default_prefetch_limits_ = false;
   int prefetch_growths_ = 0;
   int empty_rounds_ = 0;
-  GroupsResult result_;
 };
+
+Task<GroupsResult> CollectGroups(DataGateway* gateway, Limits limits, std::string collection,
+                                 GroupQuery query, Select select, RequestOptions options) {
+  const auto info = co_await AwaitCall<cluster::CollectionInfo>(
+      [&](auto done) { gateway->FindCollection(collection, options, std::move(done)); });
+  VECTRON_CO_RETURN_IF_ERROR(info.status());
+  const GroupCollector::Options grouping{
+      .path = query.group_by,
+      .merges_uuids = HasUuidIndex(info->payload_schema, query.group_by),
+      .ranking = RankingOf(query.query, info->config),
+      .group_count = query.query.limit,
+      .group_size = query.group_size,
+      .budget = options.budget};
+  std::optional<GroupCollector> groups(std::in_place, grouping);
+  RoundPlanner rounds(query);
+  GroupsResult result;
+  while (true) {
+    const auto found = co_await AwaitCall<SearchResult>([&](auto done) {
+      std::vector<QueryTree> trees;
+      trees.push_back(rounds.NextQuery(*groups));
+      gateway->Query(collection, std::move(trees), UnionOf(select, SelectPaths({query.group_by})),
+                     options, std::move(done));
+    });
+    VECTRON_CO_RETURN_IF_ERROR(found.status());
+    const std::vector<ScoredRecord>& hits = found->results.front();
+    MergeSessionToken(found->token, &result.token);
+    // With fixed candidates, these hits supersede those of the last round.
+    if (HasFixedCandidates(query.query)) groups.emplace(grouping);
+    const size_t grouped_count = groups->point_count();
+    VECTRON_CO_RETURN_IF_ERROR(
+        RunWithBudget(options.budget.get(), [&] { return groups->Add(hits); }));
+    result.explanations.insert(result.explanations.end(), found->explanations.begin(),
+                               found->explanations.end());
+    if (!rounds.Advance(*groups, hits.size(), groups->point_count() != grouped_count)) break;
+  }
+  VECTRON_CO_ASSIGN_OR_RETURN(result.groups,
+                              groups->Take(select.payload, limits.response_bytes_max));
+  co_return std::move(result);
+}
 
 }  // namespace
 
@@ -196,9 +175,9 @@ void RunGroups(DataGateway* gateway, const Limits& limits, std::string collectio
   }
   if (query.query.offset != 0)
     return reply(InvalidArgument("offset is not supported for group queries"));
-  std::make_shared<GroupExecutor>(gateway, limits, std::move(collection), std::move(query),
-                                  std::move(select), std::move(options), std::move(reply))
-      ->Start();
+  CollectGroups(gateway, limits, std::move(collection), std::move(query), std::move(select),
+                std::move(options))
+      .Start(std::move(reply));
 }
 
 }  // namespace vectron::gateway

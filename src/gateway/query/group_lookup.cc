@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/task.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/query/groups.h"
 
@@ -14,9 +15,18 @@ namespace vectron::gateway {
 
 namespace {
 
-void LookUpGroups(DataGateway* gateway, const std::string& from, bool has_tenants,
-                  GroupsResult groups, const Select& select, RequestOptions options,
-                  Callback<GroupsWithLookup> done) {
+// Reads the point of collection `from` that each group's value names.
+Task<GroupsWithLookup> LookUpGroups(DataGateway* gateway, std::string from, GroupsResult groups,
+                                    Select select, RequestOptions options) {
+  const auto info = co_await AwaitCall<cluster::CollectionInfo>(
+      [&](auto done) { gateway->FindCollection(from, options, std::move(done)); });
+  if (ReasonOf(info.status()) == Reason::kCollectionNotFound) {
+    // Use the same error message as Qdrant.
+    co_return MakeError(Reason::kCollectionNotFound,
+                        fmt::format("Not found: Collection {} not found", from));
+  }
+  VECTRON_CO_RETURN_IF_ERROR(info.status());
+  const bool has_tenants = info->config.is_multitenant;
   std::map<size_t, PointId> id_of_group;
   std::vector<PointId> ids;
   for (size_t i = 0; i < groups.groups.size(); ++i) {
@@ -27,23 +37,20 @@ void LookUpGroups(DataGateway* gateway, const std::string& from, bool has_tenant
     id_of_group.emplace(i, ids.back());
   }
   if (!has_tenants) options.tenants.clear();
-  gateway->Get(from, std::move(ids), select, std::move(options),
-               [id_of_group = std::move(id_of_group), groups = std::move(groups),
-                done = std::move(done)](StatusOr<RecordsResult> found) mutable {
-                 if (!found.ok()) return done(found.status());
-                 absl::flat_hash_map<PointId, size_t> positions;
-                 for (size_t i = 0; i < found->records.size(); ++i) {
-                   positions.emplace(found->records[i].id, i);
-                   positions.emplace(found->records[i].id.WithoutTenant(), i);
-                 }
-                 ResultMemory memory = found->memory;
-                 GroupsWithLookup result{std::move(groups), *std::move(found), std::move(memory)};
-                 for (const auto& [group, id] : id_of_group) {
-                   if (positions.contains(id))
-                     result.record_of_group.emplace(group, positions.at(id));
-                 }
-                 done(std::move(result));
-               });
+  auto found = co_await AwaitCall<RecordsResult>(
+      [&](auto done) { gateway->Get(from, std::move(ids), select, options, std::move(done)); });
+  VECTRON_CO_RETURN_IF_ERROR(found.status());
+  absl::flat_hash_map<PointId, size_t> positions;
+  for (size_t i = 0; i < found->records.size(); ++i) {
+    positions.emplace(found->records[i].id, i);
+    positions.emplace(found->records[i].id.WithoutTenant(), i);
+  }
+  ResultMemory memory = found->memory;
+  GroupsWithLookup result{std::move(groups), *std::move(found), std::move(memory)};
+  for (const auto& [group, id] : id_of_group) {
+    if (positions.contains(id)) result.record_of_group.emplace(group, positions.at(id));
+  }
+  co_return std::move(result);
 }
 
 }  // namespace
@@ -63,19 +70,7 @@ void QueryGroupsWithLookup(DataGateway* gateway, std::string collection, GroupQu
       ResultMemory memory = result->memory;
       return done(GroupsWithLookup{*std::move(result), {}, std::move(memory)});
     }
-    gateway->FindCollection(
-        from, options,
-        [=, groups = *std::move(result),
-         done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
-          if (ReasonOf(info.status()) == Reason::kCollectionNotFound) {
-            // Use the same error message as Qdrant.
-            return done(MakeError(Reason::kCollectionNotFound,
-                                  fmt::format("Not found: Collection {} not found", from)));
-          }
-          if (!info.ok()) return done(info.status());
-          LookUpGroups(gateway, from, info->config.is_multitenant, std::move(groups), *lookup,
-                       options, std::move(done));
-        });
+    LookUpGroups(gateway, from, *std::move(result), *lookup, options).Start(std::move(done));
   };
   gateway->QueryGroups(std::move(collection), std::move(query), std::move(select),
                        std::move(options), std::move(on_groups));

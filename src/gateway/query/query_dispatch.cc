@@ -139,10 +139,10 @@ void RunQueries(DataGateway* gateway, Runtime* runtime, const Limits& limits,
   }
   // `nodes` point to the elements of `queries`. Moving a std::vector does not relocate its
   // elements, so those pointers stay valid.
-  const auto executor = std::make_shared<QueryExecutor>(
-      gateway, runtime, limits, std::move(collection), std::move(queries), std::move(select),
-      std::move(options), std::move(reply));
-  executor->Start(*std::move(nodes));
+  StartOwned(std::make_unique<QueryExecutor>(gateway, runtime, limits, std::move(collection),
+                                             std::move(queries), *std::move(nodes),
+                                             std::move(select), std::move(options)),
+             std::move(reply));
 }
 
 void RunQueriesIsolatingErrors(DataGateway* gateway, Runtime* runtime, const Limits& limits,

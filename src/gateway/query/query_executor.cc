@@ -14,7 +14,6 @@
 #include "gateway/query/mmr.h"
 #include "gateway/query/vector_lookup.h"
 #include "gateway/query/vector_math.h"
-#include "gateway/query/wait_group.h"
 #include "gateway/read_requests.h"
 #include "model/payload/filter.h"
 #include "model/payload/filter_index_options.h"
@@ -104,8 +103,9 @@ PrefetchResult PrefetchResultOf(const QueryNode& node, const PointId& id) {
 }  // namespace
 
 QueryExecutor::QueryExecutor(DataGateway* gateway, Runtime* runtime, const Limits& limits,
-                             std::string collection, std::vector<QueryTree> trees, Select select,
-                             RequestOptions options, Callback<SearchResult> reply)
+                             std::string collection, std::vector<QueryTree> trees,
+                             std::vector<std::unique_ptr<QueryNode>> nodes, Select select,
+                             RequestOptions options)
     : gateway_(gateway),
       runtime_(*runtime),
       limits_(limits),
@@ -113,30 +113,31 @@ QueryExecutor::QueryExecutor(DataGateway* gateway, Runtime* runtime, const Limit
       trees_(std::move(trees)),
       select_(std::move(select)),
       options_(std::move(options)),
-      reply_(std::move(reply)) {
+      nodes_(std::move(nodes)) {
   std::sort(select_.vector_names.begin(), select_.vector_names.end());
 }
 
-void QueryExecutor::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
-  nodes_ = std::move(nodes);
-  LookUpVectors(gateway_, collection_, &nodes_, trees_.size(), options_,
-                [self = shared_from_this()](StatusOr<VectorLookupResult> found) {
-                  if (!found.ok()) return self->Fail(found.status());
-                  self->config_ = std::move(found->info.config);
-                  self->payload_schema_ = std::move(found->info.payload_schema);
-                  self->referenced_ids_ = std::move(found->referenced_ids);
-                  self->result_.token = std::move(found->token);
-                  self->lookup_memory_ = std::move(found->memory);
-                  self->PlanSearches();
-                });
-}
-
-void QueryExecutor::PlanSearches() {
+Task<SearchResult> QueryExecutor::Run() {
+  VECTRON_CO_ASSIGN_OR_RETURN(
+      VectorLookupResult found,
+      co_await LookUpVectors(gateway_, collection_, &nodes_, trees_.size(), options_));
+  config_ = std::move(found.info.config);
+  payload_schema_ = std::move(found.info.payload_schema);
+  referenced_ids_ = std::move(found.referenced_ids);
+  result_.token = std::move(found.token);
+  lookup_memory_ = std::move(found.memory);
   for (const auto& node : nodes_) {
     const Status status = RunWithBudget(budget(), [&] { return PlanNode(node.get()); });
-    if (!status.ok()) return Fail(AnnotateWithQueryPath(status, *node, trees_.size()));
+    if (!status.ok()) co_return AnnotateWithQueryPath(status, *node, trees_.size());
   }
-  idf_calls_.empty() ? RunStage() : ComputeIdfWeights();
+  if (!idf_calls_.empty()) VECTRON_CO_RETURN_IF_ERROR(co_await ComputeIdfWeights());
+  VECTRON_CO_RETURN_IF_ERROR(co_await RunStages());
+  VECTRON_CO_ASSIGN_OR_RETURN(const bool are_records_current, co_await FetchRecords());
+  if (!are_records_current) {
+    ResetForInlineRecords();
+    VECTRON_CO_RETURN_IF_ERROR(co_await RunStages());
+  }
+  co_return TakeResults();
 }
 
 Status QueryExecutor::PlanNode(QueryNode* node) {
@@ -179,35 +180,37 @@ QueryExecutor::IdfCall& QueryExecutor::IdfCallFor(const QueryNode& node) {
   return call;
 }
 
-void QueryExecutor::ComputeIdfWeights() {
-  auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
-    if (!status.ok()) return self->Fail(Annotate(status, "computing document frequencies"));
-    for (const IdfCall& call : self->idf_calls_) {
-      for (QueryNode* node : call.nodes) {
-        VisitSparseVectors(&*node->search, [&](const auto& indices, std::vector<float>* values) {
-          // If the lengths differ, skip the vector. Search validation rejects it later.
-          if (indices.size() == values->size()) {
-            ApplyIdfWeights(call.result.aggregation, indices, values);
-          }
-        });
-      }
+Task<> QueryExecutor::ComputeIdfWeights() {
+  const Status status = co_await AwaitAll([&](WaitGroup* calls) {
+    for (IdfCall& call : idf_calls_) {
+      std::sort(call.indices.begin(), call.indices.end());
+      call.indices.erase(std::unique(call.indices.begin(), call.indices.end()), call.indices.end());
+      gateway_->Aggregate(collection_,
+                          {SparseIndexAggregation{call.vector_name, call.indices}, call.corpus},
+                          options_, calls->AddCall(&call.result));
     }
-    self->RunStage();
   });
-  for (IdfCall& call : idf_calls_) {
-    std::sort(call.indices.begin(), call.indices.end());
-    call.indices.erase(std::unique(call.indices.begin(), call.indices.end()), call.indices.end());
-    gateway_->Aggregate(collection_,
-                        {SparseIndexAggregation{call.vector_name, call.indices}, call.corpus},
-                        options_, calls->AddCall(&call.result));
+  if (!status.ok()) co_return Annotate(status, "computing document frequencies");
+  for (const IdfCall& call : idf_calls_) {
+    for (QueryNode* node : call.nodes) {
+      VisitSparseVectors(&*node->search, [&](const auto& indices, std::vector<float>* values) {
+        // If the lengths differ, skip the vector. Search validation rejects it later.
+        if (indices.size() == values->size()) {
+          ApplyIdfWeights(call.result.aggregation, indices, values);
+        }
+      });
+    }
   }
-  calls->DoneAdding();
+  co_return OkStatus();
 }
 
-void QueryExecutor::RunStage() {
-  const Status status = RunWithBudget(budget(), [this] { return PlanStage(); });
-  if (!status.ok()) return Fail(status);
-  searches_.empty() && scrolls_.empty() ? FetchRecords(0) : SendStage();
+Task<> QueryExecutor::RunStages() {
+  while (true) {
+    VECTRON_CO_RETURN_IF_ERROR(RunWithBudget(budget(), [&] { return PlanStage(); }));
+    if (searches_.empty() && scrolls_.empty()) co_return OkStatus();
+    VECTRON_CO_RETURN_IF_ERROR(co_await AwaitAll([&](WaitGroup* calls) { SendStage(calls); }));
+    VECTRON_CO_RETURN_IF_ERROR(RunWithBudget(budget(), [&] { return ProcessStage(); }));
+  }
 }
 
 Status QueryExecutor::PlanStage() {
@@ -366,11 +369,7 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   return stage_memory_.Add(call.query.filter.size_stats().memory_bytes);
 }
 
-void QueryExecutor::SendStage() {
-  auto calls = WaitGroup::Begin([self = shared_from_this()](Status status) {
-    if (status.ok()) status = RunWithBudget(self->budget(), [&] { return self->ProcessStage(); });
-    status.ok() ? self->RunStage() : self->Fail(status);
-  });
+void QueryExecutor::SendStage(WaitGroup* calls) {
   for (SearchCall& call : searches_) {
     const QueryNode* sole_node = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
     gateway_->Search(
@@ -386,7 +385,6 @@ void QueryExecutor::SendStage() {
                        return AnnotateWithQueryPath(status, *node, count);
                      }));
   }
-  calls->DoneAdding();
 }
 
 Status QueryExecutor::ProcessStage() {
@@ -471,23 +469,25 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
   return hits_memory_.Add(MemoryBytes(node->hits));
 }
 
-void QueryExecutor::FetchRecords(size_t first) {
-  fetches_.clear();
-  size_t next = first;
-  while (next < nodes_.size() && fetches_.size() < kCallsPerStageMax) {
-    const auto& node = nodes_[next++];
-    const bool needs_fetch =
-        node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty();
-    if (needs_fetch && !reads_records_inline_ && select_.includes_payload_or_vectors())
-      fetches_.push_back({node.get(), {}});
+Task<bool> QueryExecutor::FetchRecords() {
+  if (!select_.includes_payload_or_vectors()) co_return true;
+  size_t next = 0;
+  while (true) {
+    fetches_.clear();
+    while (next < nodes_.size() && fetches_.size() < kCallsPerStageMax) {
+      QueryNode* const node = nodes_[next++].get();
+      if (node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty())
+        fetches_.emplace_back().root = node;
+    }
+    if (fetches_.empty()) co_return true;
+    const Status status = co_await AwaitAll([&](WaitGroup* calls) { SendFetches(calls); });
+    if (!status.ok()) co_return Annotate(status, "fetching the hits");
+    VECTRON_CO_ASSIGN_OR_RETURN(const bool is_complete, AttachRecords());
+    if (!is_complete) co_return false;
   }
-  if (fetches_.empty()) return SendResults();
-  auto calls = WaitGroup::Begin([self = shared_from_this(), next](const Status& status) {
-    if (!status.ok()) return self->Fail(Annotate(status, "fetching the hits"));
-    const StatusOr<bool> is_complete = self->AttachRecords();
-    if (!is_complete.ok()) return self->Fail(is_complete.status());
-    *is_complete ? self->FetchRecords(next) : self->RerunWithInlineRecords();
-  });
+}
+
+void QueryExecutor::SendFetches(WaitGroup* calls) {
   for (FetchCall& call : fetches_) {
     std::vector<PointId> ids = IdsOf({call.root});
     const FilterRef filter = FilterOf(*call.root);
@@ -499,7 +499,6 @@ void QueryExecutor::FetchRecords(size_t first) {
                             .filter = AllOf({HasIdFilter(ids), filter})};
     gateway_->Scroll(collection_, query, select_, options_, calls->AddCall(&call.result));
   }
-  calls->DoneAdding();
 }
 
 StatusOr<bool> QueryExecutor::AttachRecords() {
@@ -519,7 +518,7 @@ StatusOr<bool> QueryExecutor::AttachRecords() {
   return true;
 }
 
-void QueryExecutor::RerunWithInlineRecords() {
+void QueryExecutor::ResetForInlineRecords() {
   reads_records_inline_ = true;
   fetches_.clear();
   hits_memory_.Release();
@@ -528,10 +527,9 @@ void QueryExecutor::RerunWithInlineRecords() {
     node->hits.clear();
     node->scores.clear();
   }
-  RunStage();
 }
 
-void QueryExecutor::SendResults() {
+StatusOr<SearchResult> QueryExecutor::TakeResults() {
   result_.results.resize(trees_.size());
   for (const auto& node : nodes_) {
     if (node->parent != nullptr) continue;
@@ -540,16 +538,14 @@ void QueryExecutor::SendResults() {
       if (!node->tree->reports_prefetch_results || node->prefetches.empty()) continue;
       std::vector<PrefetchResult>& reported = result_.prefetch_results[node->position];
       reported.push_back(PrefetchResultOf(*node, hit.record.id));
-      if (Status status = hits_memory_.Add(MemoryBytes(reported.back())); !status.ok())
-        return Fail(status);
+      VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(reported.back())));
     }
     result_.results[node->position] = std::move(node->hits);
   }
-  if (Status size_status = CheckResponseSize(result_.results, limits_); !size_status.ok())
-    return Fail(size_status);
+  VECTRON_RETURN_IF_ERROR(CheckResponseSize(result_.results, limits_));
   // Avoid counting the hits twice against the memory budget: the response is counted separately.
   hits_memory_.Release();
-  reply_(std::move(result_));
+  return std::move(result_);
 }
 
 }  // namespace vectron::gateway

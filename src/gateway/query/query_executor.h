@@ -6,8 +6,10 @@
 #include <vector>
 
 #include "base/runtime.h"
+#include "base/task.h"
 #include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/query/wait_group.h"
 #include "model/limits.h"
 
 namespace vectron::gateway {
@@ -23,16 +25,15 @@ namespace vectron::gateway {
 // If the root of a tree is a fusion or a formula, the records (payloads and vectors) of its hits
 // are fetched at the end and checked against the filters again. If a point was deleted or has
 // changed, all stages are rerun, this time reading the records together with the hits.
-//
-// Its callbacks keep the executor alive until it has replied.
-class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
+class QueryExecutor {
  public:
-  // `gateway` must outlive the executor.
+  // `gateway` must outlive the executor. `nodes` are the plan for `trees`.
   QueryExecutor(DataGateway* gateway, Runtime* runtime, const Limits& limits,
-                std::string collection, std::vector<QueryTree> trees, Select select,
-                RequestOptions options, Callback<SearchResult> reply);
+                std::string collection, std::vector<QueryTree> trees,
+                std::vector<std::unique_ptr<QueryNode>> nodes, Select select,
+                RequestOptions options);
 
-  void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
+  Task<SearchResult> Run();
 
  private:
   // A batch of searches that return the same payload fields and vectors (`select`).
@@ -64,15 +65,13 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
     RecordsResult result;
   };
 
-  void Fail(const Status& status) { reply_(status); }
   Budget* budget() const { return options_.budget.get(); }
 
-  void PlanSearches();
   Status PlanNode(QueryNode* node);
-  void ComputeIdfWeights();
+  Task<> ComputeIdfWeights();
   IdfCall& IdfCallFor(const QueryNode& node);
 
-  void RunStage();
+  Task<> RunStages();
   Status PlanStage();
   // Handles a node whose prefetches are done. Adds the node's search or scroll to the current
   // stage, or completes the node immediately if it needs neither.
@@ -80,17 +79,18 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   Status FuseOrRescore(QueryNode* node);
   Status AddSearch(QueryNode* node);
   Status AddScroll(QueryNode* node);
-  void SendStage();
+  void SendStage(WaitGroup* calls);
   Status ProcessStage();
   Status CompleteNode(QueryNode* node, std::vector<ScoredRecord> hits);
 
-  // Fetches the records for the next batch of top-level queries, starting at nodes_[first].
-  void FetchRecords(size_t first);
-  // Copies the fetched records into the hits. Returns false if a hit's record is missing or newer.
+  // Fetches the records of the hits that have none yet. Returns false if one is missing or newer
+  // than its hit.
+  Task<bool> FetchRecords();
+  void SendFetches(WaitGroup* calls);
   StatusOr<bool> AttachRecords();
-  // Reruns all stages, reading the records together with the hits.
-  void RerunWithInlineRecords();
-  void SendResults();
+  // Prepares to run all stages again, reading the records together with the hits.
+  void ResetForInlineRecords();
+  StatusOr<SearchResult> TakeResults();
 
   const std::vector<PointId>& ReferencedIds(const QueryNode& node) const;
   // Returns the filter that the node's hits must match, including the filters of its ancestors and
@@ -105,14 +105,13 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   std::vector<QueryTree> trees_;
   Select select_;  // Its vector names are sorted.
   RequestOptions options_;
-  Callback<SearchResult> reply_;
 
   std::vector<std::unique_ptr<QueryNode>> nodes_;  // In post-order.
   CollectionConfig config_;
   PayloadSchema payload_schema_;
   // For each query, the points that it specifies by id. They are excluded from its results.
   std::vector<std::vector<PointId>> referenced_ids_;
-  bool reads_records_inline_ = false;      // Set by RerunWithInlineRecords.
+  bool reads_records_inline_ = false;      // Set by ResetForInlineRecords.
   LogIndex first_read_index_{UINT64_MAX};  // The lowest SearchResult::read_index.
 
   std::vector<IdfCall> idf_calls_;

@@ -30,40 +30,26 @@ Status ExampleNotFound(const PointId& id) {
                    fmt::format("{}. {}", std::string(status.message()), kHint), details);
 }
 
-class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
+class VectorLookup {
  public:
   VectorLookup(DataGateway* gateway, std::string collection,
                const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
-               RequestOptions options, Callback<VectorLookupResult> done)
+               RequestOptions options)
       : gateway_(gateway),
         collection_(std::move(collection)),
         nodes_(*nodes),
-        options_(std::move(options)),
-        done_(std::move(done)) {
+        options_(std::move(options)) {
     result_.referenced_ids.resize(query_count);
     result_.memory = std::make_shared<MemoryCharge>(options_.budget);
   }
 
-  void Start() {
-    sources_.try_emplace({collection_, {}});
-    for (const auto& node : nodes_) sources_.try_emplace(KeyOf(LocationOf(*node->tree)));
-    auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
-      status.ok() ? self->GetPoints() : self->done_(status);
-    });
-    for (auto& [key, source] : sources_) {
-      const std::string& name = key.first;
-      const bool is_queried_collection = name == collection_;
-      gateway_->FindCollection(
-          name, options_,
-          calls->AddCall(&source.info, [name = name, is_queried_collection](const Status& status) {
-            if (is_queried_collection || ReasonOf(status) != Reason::kCollectionNotFound) {
-              return status;
-            }
-            return MakeError(Reason::kCollectionNotFound,
-                             fmt::format("Not found: Collection {} not found", name));
-          }));
-    }
-    calls->DoneAdding();
+  Task<VectorLookupResult> Run() {
+    VECTRON_CO_RETURN_IF_ERROR(
+        co_await AwaitAll([&](WaitGroup* calls) { FindCollections(calls); }));
+    VECTRON_CO_RETURN_IF_ERROR(co_await AwaitAll([&](WaitGroup* calls) { GetPoints(calls); }));
+    VECTRON_CO_RETURN_IF_ERROR(
+        RunWithBudget(options_.budget.get(), [&] { return SubstituteVectors(); }));
+    co_return std::move(result_);
   }
 
  private:
@@ -87,7 +73,25 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     return tree.lookup_from.value_or(LookupLocation{collection_, tree.vector_name});
   }
 
-  void GetPoints() {
+  void FindCollections(WaitGroup* calls) {
+    sources_.try_emplace({collection_, {}});
+    for (const auto& node : nodes_) sources_.try_emplace(KeyOf(LocationOf(*node->tree)));
+    for (auto& [key, source] : sources_) {
+      const std::string& name = key.first;
+      const bool is_queried_collection = name == collection_;
+      gateway_->FindCollection(
+          name, options_,
+          calls->AddCall(&source.info, [name = name, is_queried_collection](const Status& status) {
+            if (is_queried_collection || ReasonOf(status) != Reason::kCollectionNotFound) {
+              return status;
+            }
+            return MakeError(Reason::kCollectionNotFound,
+                             fmt::format("Not found: Collection {} not found", name));
+          }));
+    }
+  }
+
+  void GetPoints(WaitGroup* calls) {
     for (const auto& node : nodes_) {
       const LookupLocation from = LocationOf(*node->tree);
       Source& source = sources_.at(KeyOf(from));
@@ -102,12 +106,6 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         source.vector_names.push_back(from.vector_name);
       }
     }
-    auto calls = WaitGroup::Begin([self = shared_from_this()](Status status) {
-      if (status.ok())
-        status =
-            RunWithBudget(self->options_.budget.get(), [&] { return self->SubstituteVectors(); });
-      status.ok() ? self->done_(std::move(self->result_)) : self->done_(status);
-    });
     for (auto& [key, source] : sources_) {
       if (source.ids.empty()) continue;
       std::vector<std::string>& names = source.vector_names;
@@ -119,7 +117,6 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       gateway_->Get(key.first, DeduplicateIds(std::move(source.ids)), select, std::move(options),
                     calls->AddCall(&source.found));
     }
-    calls->DoneAdding();
   }
 
   Status SubstituteVectors() {
@@ -215,19 +212,17 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   const std::string collection_;
   const std::vector<std::unique_ptr<QueryNode>>& nodes_;
   const RequestOptions options_;
-  Callback<VectorLookupResult> done_;
   std::map<SourceKey, Source> sources_;
   VectorLookupResult result_;
 };
 
 }  // namespace
 
-void LookUpVectors(DataGateway* gateway, std::string collection,
-                   const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
-                   RequestOptions options, Callback<VectorLookupResult> done) {
-  std::make_shared<VectorLookup>(gateway, std::move(collection), nodes, query_count,
-                                 std::move(options), std::move(done))
-      ->Start();
+Task<VectorLookupResult> LookUpVectors(DataGateway* gateway, std::string collection,
+                                       const std::vector<std::unique_ptr<QueryNode>>* nodes,
+                                       size_t query_count, RequestOptions options) {
+  VectorLookup lookup(gateway, std::move(collection), nodes, query_count, std::move(options));
+  co_return co_await lookup.Run();
 }
 
 }  // namespace vectron::gateway

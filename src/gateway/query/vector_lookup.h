@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "base/task.h"
 #include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
 
@@ -22,9 +23,9 @@ struct VectorLookupResult {
 // Replaces the point ids in the queries (see VectorInput) with those points' vectors, which may
 // come from other collections. `nodes` are the nodes of the query plan, and are modified in place.
 // Errors: COLLECTION_NOT_FOUND; POINT_NOT_FOUND; INVALID_ARGUMENT if a point has no value for the
-// vector field. `gateway` and `nodes` must stay valid until `done` runs.
-void LookUpVectors(DataGateway* gateway, std::string collection,
-                   const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
-                   RequestOptions options, Callback<VectorLookupResult> done);
+// vector field. `gateway` and `nodes` must stay valid until the task ends.
+Task<VectorLookupResult> LookUpVectors(DataGateway* gateway, std::string collection,
+                                       const std::vector<std::unique_ptr<QueryNode>>* nodes,
+                                       size_t query_count, RequestOptions options);
 
 }  // namespace vectron::gateway

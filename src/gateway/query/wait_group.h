@@ -9,6 +9,7 @@
 #include "base/callback.h"
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/task.h"
 
 namespace vectron::gateway {
 
@@ -74,5 +75,16 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
   Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);
 };
+
+// `co_await AwaitAll(start)` runs start(calls) with a WaitGroup*, and evaluates to the group's
+// Status once the calls that it added have completed.
+template <typename Start>
+auto AwaitAll(Start start) {
+  return AwaitCall([start](WaitGroup::DoneCallback done) {
+    const auto calls = WaitGroup::Begin(std::move(done));
+    start(calls.get());
+    calls->DoneAdding();
+  });
+}
 
 }  // namespace vectron::gateway
