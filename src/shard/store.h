@@ -65,8 +65,7 @@ class Store {
     std::string dir;
     // The shard's vector fields and hash range. A new store saves this descriptor; it may be null
     // if the replica will receive it through Raft. An existing store uses its saved descriptor
-    // instead. Only the oldest on-disk format, which saved an incomplete descriptor, takes the
-    // missing parts from this one.
+    // instead.
     ShardDescriptorPtr descriptor;
     size_t write_buffer_bytes = 0;  // For the vectors column family.
     bool create_if_missing = false;
