@@ -22,11 +22,6 @@ find_package(Boost 1.81 CONFIG REQUIRED)
 find_package(OpenSSL REQUIRED)
 if(VECTRON_BUILD_TESTS)
   find_package(GTest REQUIRED)
-endif()
-if(VECTRON_BUILD_BENCHMARKS)
-  find_package(benchmark REQUIRED)
-endif()
-if(VECTRON_BUILD_TESTS OR VECTRON_BUILD_BENCHMARKS)
   find_package(gRPC CONFIG REQUIRED)  # an independent client; the server does not link it
 endif()
 
