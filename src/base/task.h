@@ -15,10 +15,8 @@
 // Coroutines for operations that make several asynchronous calls in sequence (ADR 2):
 //
 //   Task<uint64_t> CountPoints(DataGateway* gateway, std::string collection) {
-//     VECTRON_CO_ASSIGN_OR_RETURN(CountResult result, co_await AwaitCall<CountResult>([&](auto
-//     done) {
-//       gateway->Count(collection, {}, {}, std::move(done));
-//     }));
+//     const auto count = [&](auto done) { gateway->Count(collection, {}, {}, std::move(done)); };
+//     VECTRON_CO_ASSIGN_OR_RETURN(CountResult result, co_await AwaitCall<CountResult>(count));
 //     co_return result.count;
 //   }
 //
