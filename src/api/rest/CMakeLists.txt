@@ -67,6 +67,7 @@ vectron_test(rest_test
     cluster_routes_test.cc
     console_routes_test.cc
     qdrant_json/decode_budget_test.cc
+    qdrant_json/json_reader_test.cc
     http/cors_test.cc
     http/media_type_test.cc
     http/multipart_test.cc

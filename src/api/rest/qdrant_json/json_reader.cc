@@ -5,6 +5,8 @@
 #include <simdjson.h>
 
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <charconv>
 #include <cmath>
 
@@ -32,6 +34,45 @@ bool IsJsonNumber(std::string_view text) {
   if (*p == '0' && p + 1 != end && IsDigit(p[1])) return false;
   while (p != end && IsDigit(*p)) ++p;
   return p == end || *p != '.' || (p + 1 != end && IsDigit(p[1]));
+}
+
+// Parses the usual form of a vector's component: a JSON number without an exponent. Returns its
+// end, or null if the text is anything else or is too close to halfway between two floats.
+//
+// The digits are divided by an exact power of ten (Clinger, "How to Read Floating Point Numbers
+// Accurately", section 5). The quotient is off by at most two doubles, so it almost always rounds
+// to the same float as the number does.
+const char* ParsePlainFloat(const char* p, const char* limit, float* value) {
+  static constexpr std::array kPowersOfTen = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                              1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
+                                              1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+  int64_t digits = 0;
+  const auto read_digits = [&]() -> size_t {
+    constexpr int64_t kDigitsMax = INT64_MAX / 10 - 1;
+    const char* const first = p;
+    for (; p != limit && IsDigit(*p) && digits <= kDigitsMax; ++p)
+      digits = digits * 10 + (*p - '0');
+    return p - first;
+  };
+  const bool is_negative = p != limit && *p == '-';
+  p += is_negative ? 1 : 0;
+  const size_t integer_length = read_digits();
+  if (integer_length == 0 || (integer_length > 1 && *(p - integer_length) == '0')) return nullptr;
+  size_t fraction_length = 0;
+  if (p != limit && *p == '.') {
+    ++p;
+    fraction_length = read_digits();
+    if (fraction_length == 0 || fraction_length >= kPowersOfTen.size()) return nullptr;
+  }
+  if (p != limit && (IsDigit(*p) || *p == 'e' || *p == 'E')) return nullptr;
+
+  const double quotient = static_cast<double>(digits) / kPowersOfTen[fraction_length];
+  constexpr int64_t kHalfway = int64_t{1} << 28;  // A double has 29 more bits than a float.
+  constexpr int64_t kErrorMax = 4;
+  const int64_t extra_bits = std::bit_cast<int64_t>(quotient) & (2 * kHalfway - 1);
+  if (std::abs(extra_bits - kHalfway) <= kErrorMax) return nullptr;
+  *value = std::copysign(static_cast<float>(quotient), is_negative ? -1.0f : 1.0f);
+  return p;
 }
 
 // Appends `key` to an error path, truncating long keys.
@@ -186,6 +227,10 @@ Status JsonReader::ReadFloat(float* value) {
   scanner_.SkipSpace();
   const char* const begin = text_.data() + scanner_.offset();
   const char* const limit = text_.data() + text_.size();
+  if (const char* const end = ParsePlainFloat(begin, limit, value)) {
+    scanner_.Advance(static_cast<size_t>(end - begin));
+    return OkStatus();
+  }
   const auto [end, error] = std::from_chars(begin, limit, *value);
   if (error == std::errc() && std::isfinite(*value) &&
       IsJsonNumber({begin, static_cast<size_t>(end - begin)})) {

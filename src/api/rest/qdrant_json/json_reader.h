@@ -15,8 +15,8 @@ namespace vectron::api::rest {
 // a DOM. Each value is validated as it is read. Errors are INVALID_ARGUMENT and include the
 // location: "points[3].vector[7]: expected a number at byte 1234".
 //
-// Numbers are parsed with std::from_chars, so a float is rounded once from its decimal digits.
-// Parsing through double would round twice.
+// A float is the one nearest to its decimal digits, as with std::from_chars. Converting the nearest
+// double would round twice.
 //
 // Duplicate members are rejected as ambiguous. `text` must be UTF-8 (see CheckUtf8) and must
 // outlive the reader. Reading fails once the current request's work budget (base/budget.h) is
