@@ -2,6 +2,7 @@
 
 #include <sys/random.h>
 
+#include <array>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -24,9 +25,14 @@ class PosixRuntime final : public Runtime {
   void SleepFor(Duration duration) override { std::this_thread::sleep_for(duration); }
 
   uint64_t NewSeed() override {
-    uint64_t seed = 0;
-    VECTRON_CHECK(getrandom(&seed, sizeof(seed), 0) == sizeof(seed));
-    return seed;
+    // Every request takes one for its id, so fetch the 256 bytes that getrandom returns at once.
+    thread_local std::array<uint64_t, 32> seeds;
+    thread_local size_t unused_count = 0;
+    if (unused_count == 0) {
+      VECTRON_CHECK(getrandom(seeds.data(), sizeof(seeds), 0) == sizeof(seeds));
+      unused_count = seeds.size();
+    }
+    return seeds[--unused_count];
   }
 
   Thread StartThread(const std::string& name, ThreadPriority priority,

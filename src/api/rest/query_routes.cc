@@ -57,6 +57,16 @@ Status WriteHits(const ParsedQuery& query, const gateway::SearchResult& result, 
   return OkStatus();
 }
 
+// Returns a guess at the size of the hits' JSON, which is close unless they have vectors.
+size_t EstimateJsonBytes(const gateway::SearchResult& result) {
+  constexpr size_t kBytesPerHit = 96;
+  size_t bytes = 0;
+  for (const auto& hits : result.results) {
+    for (const ScoredRecord& hit : hits) bytes += kBytesPerHit + hit.record.payload.size();
+  }
+  return bytes;
+}
+
 // Returns the JSON fields that the response object has in addition to "result".
 std::string ExtraMembersJson(const Call& call, const gateway::SearchResult& result,
                              bool allow_partial) {
@@ -88,6 +98,7 @@ void RunQueries(const RestContext& context, const CallPtr& call,
                                               allow_partial](const gateway::SearchResult& result) {
         AddSessionHeader(call, result.token);
         std::string out;
+        out.reserve(EstimateJsonBytes(result));
         JsonWriter json(&out);
         const bool is_batch =
             shape == ResponseShape::kPointsBatch || shape == ResponseShape::kListBatch;
