@@ -32,8 +32,11 @@ struct ReadOptions {
   // Optional flag that the caller sets to cancel the read. Must stay valid until the callback runs.
   const std::atomic<bool>* cancelled = nullptr;
   // If true, an in-process worker must not run the read on the calling thread, because that thread
-  // has other requests to serve.
+  // has other requests that could run in parallel.
   bool must_offload = false;
+  // If true, the calling thread has other requests, but its peers serve their own share. A handoff
+  // then gains nothing, unless several collections or tenants have to take turns.
+  bool is_thread_busy = false;
   // The work units (a measure of CPU cost, see base/budget.h) and memory that the request may still
   // use. The worker's own limits apply as well.
   std::optional<uint64_t> work_max = {};

@@ -52,9 +52,9 @@ struct RequestOptions {
   Consistency consistency = Consistency::kLinearizable;
   SessionToken session;        // Used with Consistency::kSession.
   bool allow_partial = false;  // Searches only: skip shards that do not respond.
-  // Reads only. If true, the work must not run inline, because the calling thread has other
-  // requests to serve.
+  // Reads only. See cluster::ReadOptions.
   bool must_offload = false;
+  bool is_thread_busy = false;
   // Writes only. The client's exactly-once session, which lets the client retry safely after the
   // gateway has stopped retrying. If the session id is 0, the gateway uses one of its own sessions.
   WriteSession write_session;

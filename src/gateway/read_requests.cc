@@ -240,6 +240,7 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
                             .deadline = deadline,
                             .cancelled = options.cancelled,
                             .must_offload = options.must_offload,
+                            .is_thread_busy = options.is_thread_busy,
                             .work_max = options.budget->work_left(),
                             .memory_bytes_max = options.budget->memory_bytes_left(),
                             .tenant = std::string(tenant)};

@@ -607,7 +607,13 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       return !hosted->shard->IsTenantWarm(request.read.tenant);
     return std::is_same_v<Request, cluster::CountRequest>;
   };
-  if (read_index.has_value() && !request.read.must_offload && is_small && !may_block()) {
+  // A network thread serves connections in turn. Only the executor is fair to collections and
+  // tenants.
+  const bool takes_turns =
+      contention_.Record(SchedulingKeyOf(hosted->collection->name)) || !request.read.tenant.empty();
+  const bool must_offload =
+      request.read.must_offload || (request.read.is_thread_busy && takes_turns);
+  if (read_index.has_value() && !must_offload && is_small && !may_block()) {
     // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
       if (auto response = run(*hosted, request, *read_index, is_small)) {

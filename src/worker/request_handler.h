@@ -15,6 +15,7 @@
 #include "worker/admission_control.h"
 #include "worker/cluster_time.h"
 #include "worker/compactor.h"
+#include "worker/contention_detector.h"
 #include "worker/index_threads.h"
 #include "worker/recall_monitor.h"
 #include "worker/request_tracker.h"
@@ -154,6 +155,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   const Limits limits_;
   const Environment environment_;
   const std::shared_ptr<WriteQueue> write_queue_ = std::make_shared<WriteQueue>();
+  ContentionDetector contention_;
   // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> is_verifying_{false};
   std::atomic<uint64_t> total_reserved_bytes_{0};  // Memory reserved for the writes in flight.

@@ -3,10 +3,12 @@
 #include <filesystem>
 #include <future>
 #include <limits>
+#include <thread>
 
 #include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "shard/shard_descriptor.h"
+#include "worker/contention_detector.h"
 #include "worker/testing/worker_fixture.h"
 
 namespace vectron::worker {
@@ -498,6 +500,27 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   MutexLock lock(mutex);
   while (completed < sent) ended.Wait(mutex);
   EXPECT_GT(rejected, 0);
+}
+
+TEST_F(WorkerTest, BusyThreadHandsOffSearchesOnlyWhileCollectionsCompete) {
+  StartWith({Collection("a", {16}), Collection("b", {32})});
+  const auto runs_inline = [&](uint64_t shard, bool is_thread_busy = true) {
+    SearchQuery query;
+    query.vector = {0, 1, 0, 1};
+    std::promise<std::thread::id> thread;
+    auto result = thread.get_future();
+    worker_->Search({RouteTo(shard), {.is_thread_busy = is_thread_busy}, std::vector{query}, {}},
+                    [thread = std::move(thread)](StatusOr<cluster::SearchResponse> found) mutable {
+                      EXPECT_TRUE(found.ok()) << found.status();
+                      thread.set_value(std::this_thread::get_id());
+                    });
+    return result.get() == std::this_thread::get_id();
+  };
+  EXPECT_TRUE(runs_inline(16));
+  EXPECT_FALSE(runs_inline(32));
+  EXPECT_FALSE(runs_inline(16));
+  for (uint32_t i = 0; i < ContentionDetector::kWindow; ++i) runs_inline(16, false);
+  EXPECT_TRUE(Eventually([&] { return runs_inline(16); }));
 }
 
 TEST_F(WorkerTest, CancelledSearchesStop) {

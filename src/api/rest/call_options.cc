@@ -114,7 +114,7 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
   options.deadline = call.request().received_at + default_timeout;
   options.cancelled = call.exchange().client_disconnected();
   options.normalize_cosine = true;
-  options.must_offload = call.request().must_offload;
+  options.is_thread_busy = call.request().is_thread_busy;
   std::vector<QueryParam> seen;
   for (const auto& [name, value] : call.query()) {
     const auto param = ParamFromName(name);

@@ -459,7 +459,7 @@ void HttpConnection::HandleRequest() {
 }
 
 void HttpConnection::RunHandler(HttpRequest request) {
-  request.must_offload = loop_->HasWaitingTasks();
+  request.is_thread_busy = loop_->HasWaitingTasks();
   auto exchange = std::make_shared<ConnectionExchange>(std::move(request), loop_,
                                                        SharedFromThis(this), request_number_);
   exchange_ = exchange;

@@ -60,7 +60,7 @@ class HttpServerTest : public ::testing::Test {
     }
     if (request.target == "/block") SystemRuntime().SleepFor(milliseconds(600));
     if (request.target == "/offload")
-      return exchange->Respond({.body = request.must_offload ? "yes" : "no"});
+      return exchange->Respond({.body = request.is_thread_busy ? "yes" : "no"});
     if (request.target == "/large") {
       return exchange->Respond({.body = std::string(32 << 20, 'x')});
     }

@@ -54,9 +54,8 @@ struct HttpRequest {
   // If `body` arrived compressed, the limit on its decompressed size. Otherwise 0.
   size_t decompressed_bytes_max = 0;
   bool accepts_gzip = false;
-  // Whether the connection's thread has other requests to serve. A handler should then hand its
-  // work to an executor, which takes turns among tenants rather than among connections.
-  bool must_offload = false;
+  // Whether the connection's thread has other requests to serve.
+  bool is_thread_busy = false;
   std::string id = {};  // See ChooseRequestId.
 };
 

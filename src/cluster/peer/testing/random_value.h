@@ -180,7 +180,7 @@ class RandomFiller {
   void Fill(const std::atomic<bool>**) {}
   void Fill(cluster::ReadOptions* read) {
     FillFields(read);
-    read->must_offload = false;
+    read->must_offload = read->is_thread_busy = false;
     read->tenant = random_.Below(2) == 0 ? "" : RandomTenant();
   }
 
