@@ -3,10 +3,14 @@
 
 #include <algorithm>
 #include <atomic>
+#include <future>
+#include <memory>
 #include <set>
 #include <thread>
 
 #include "base/runtime.h"
+#include "base/testing/eventually.h"
+#include "base/testing/manual_runtime.h"
 #include "base/thread.h"
 #include "cluster/testing/admin_request.h"
 #include "gateway/testing/gateway_fixture.h"
@@ -215,16 +219,50 @@ TEST_F(GatewayTest, ReturnsOverloadedAndNotFoundErrorsWithoutRetrying) {
   EXPECT_EQ(ReasonOf(Write(OverwritePayload{Ids(0, 1), "{}"})->status), Reason::kPointNotFound);
 }
 
-TEST_F(GatewayTest, StopsRetryingAtDeadline) {
+class GatewayDeadlineTest : public GatewayFixture {
+ protected:
+  void SetUp() override { gateway_ = cluster_.NewGateway(runtime_); }
+  void TearDown() override { gateway_.reset(); }
+
+  // Calls start(options, done), then moves the clock to the request's deadline and no further. A
+  // request that waits to retry after its deadline therefore never responds.
+  template <typename Result, typename Start>
+  StatusOr<Result> RunUntilDeadline(const Start& start) {
+    const Deadline deadline = runtime_.Now() + milliseconds(100);
+    const auto response = std::make_shared<std::promise<StatusOr<Result>>>();
+    std::future<StatusOr<Result>> future = response->get_future();
+    start(RequestOptions{.deadline = deadline},
+          [response](StatusOr<Result> result) { response->set_value(std::move(result)); });
+    const bool has_responded = Eventually([&] {
+      if (runtime_.Now() < deadline) runtime_.Advance(milliseconds(1));
+      return future.wait_for(milliseconds(0)) == std::future_status::ready;
+    });
+    if (!has_responded) return Internal("no response by the deadline");
+    return future.get();
+  }
+
+  vectron::testing::ManualRuntime runtime_;
+};
+
+TEST_F(GatewayDeadlineTest, StopsRetryingAtDeadline) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "no quorum")}, 1000);
-  const auto result = Write(PointsOnLine(0, 3), WithTimeout(milliseconds(100)));
+  const auto result = RunUntilDeadline<MergedWriteResult>([&](RequestOptions options, auto done) {
+    gateway_->Write(kName, PointsOnLine(0, 3), std::move(options), std::move(done));
+  });
+  ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_EQ(ReasonOf(result->status), Reason::kUnavailable);
   EXPECT_THAT(MessageOf(result->status), HasSubstr("no quorum"));
   EXPECT_EQ(result->not_done, Ids(0, 3));
-  const auto search = Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50)));
-  EXPECT_EQ(ReasonOf(search.status()), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(-1))).status()),
+  EXPECT_GT(cluster_.Writes().size(), 1u);
+
+  const std::vector<SearchQuery> queries = {{.vector = {1, 1}}};
+  const auto search = RunUntilDeadline<SearchResult>([&](RequestOptions options, auto done) {
+    gateway_->Search(kName, queries, {}, std::move(options), std::move(done));
+  });
+  EXPECT_EQ(ReasonOf(search.status()), Reason::kUnavailable) << search.status();
+  EXPECT_GT(cluster_.Reads().size(), 1u);
+  EXPECT_EQ(ReasonOf(Search(queries, {}, {.deadline = runtime_.Now() - milliseconds(1)}).status()),
             Reason::kDeadlineExceeded);
 }
 
