@@ -94,7 +94,7 @@ lint: ## check C++ formatting, run clang-tidy and thread-safety analysis, and co
 	@scripts/build release benchmarks
 
 asan tsan: ## run the unit tests under a sanitizer
-	@scripts/install-deps build
+	@scripts/install-deps build demo
 	@scripts/build $@
 	@ctest --preset $@ -j $(JOBS) --progress
 

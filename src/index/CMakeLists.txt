@@ -107,7 +107,7 @@ vectron_test(index_test
     testing/fixtures.cc
     testing/synthetic_datasets.cc
     vectors_on_disk_test.cc
-  DEPS vectron_index vectron_texmex roaring::roaring
+  DEPS vectron_index roaring::roaring ZLIB::ZLIB
   SINGLE_THREADED
   SHARDS 4
   TIMEOUT 600)
@@ -123,5 +123,5 @@ vectron_test(index_threads_test
     stress_test.cc
     testing/fixtures.cc
     vector_store_test.cc
-  DEPS vectron_index vectron_texmex
+  DEPS vectron_index ZLIB::ZLIB
   TIMEOUT 300)

@@ -14,9 +14,9 @@
 #include "base/budget.h"
 #include "base/random.h"
 #include "base/runtime.h"
+#include "index/search_trace.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
-#include "texmex.h"
 
 namespace vectron::index {
 namespace {
@@ -217,20 +217,27 @@ TEST(Index, ScoresMatchMetricDefinitions) {
   EXPECT_EQ(*index->Distance(std::vector<float>{0, 0, 0.5f}, 0), 5.5f);
 }
 
-TEST(Index, FindsTrueNeighborsInSiftsmall) {
-  const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 10'000);
-  const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
-  const auto truth = IvecsFile::Open(testing::DataPath("siftsmall/siftsmall_groundtruth.ivecs"));
-  if (!base.ok() || !queries.ok() || !truth.ok()) GTEST_SKIP() << base.status();
+TEST(Index, FindsTrueNeighborsInRealData) {
+  const auto base = testing::FashionMnist("train", 10'000);
+  const auto queries = testing::FashionMnist("t10k", 100);
+  ASSERT_TRUE(base.ok()) << base.status();
+  ASSERT_TRUE(queries.ok()) << queries.status();
   const auto index = MakeIndex(OptionsOf(static_cast<uint32_t>((*base)[0].size())));
-  const auto slots = PutAll(*index, *base);
+  PutAll(*index, *base);
   IndexAll(*index);
   size_t found = 0;
-  for (size_t i = 0; i < queries->size(); ++i) {
-    const auto nearest = truth->Row(i).first(10);
-    for (const Hit& hit : SearchOrDie(*index, (*queries)[i], {})) {
-      found += std::count(nearest.begin(), nearest.end(), static_cast<int32_t>(hit.slot)) > 0;
+  for (const auto& query : *queries) {
+    std::vector<double> distances;
+    for (const auto& vector : *base) {
+      distances.push_back(testing::TrueDistance(Metric::kL2, query, vector));
     }
+    std::vector<double> nearest(10);
+    std::partial_sort_copy(distances.begin(), distances.end(), nearest.begin(), nearest.end());
+    const SearchTrace trace;
+    for (const Hit& hit : SearchOrDie(*index, query, {})) {
+      found += distances[hit.slot] <= nearest.back();
+    }
+    EXPECT_STREQ(trace.plan(), "hnsw");
   }
   EXPECT_GE(static_cast<double>(found) / static_cast<double>(10 * queries->size()), 0.98);
 }

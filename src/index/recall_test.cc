@@ -248,9 +248,10 @@ TEST(Recall, StatsReportFallbackRate) {
 // Uses real vectors with a different scale and offset per dimension, so that the quantizer can
 // neither store the components losslessly as bytes nor use the same step for all dimensions.
 TEST(Recall, QuantizationKeepsRecallOnRealDataWithMixedScales) {
-  const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 4000);
-  const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
-  if (!base.ok() || !queries.ok()) GTEST_SKIP() << base.status();
+  const auto base = testing::FashionMnist("train", 4000);
+  const auto queries = testing::FashionMnist("t10k", 100);
+  ASSERT_TRUE(base.ok()) << base.status();
+  ASSERT_TRUE(queries.ok()) << queries.status();
   // Orders of magnitude between the widest dimension and the narrowest.
   for (const double orders : {1.0, 4.0}) {
     const auto scaled = [&](Vectors vectors) {
@@ -272,7 +273,8 @@ TEST(Recall, QuantizationKeepsRecallOnRealDataWithMixedScales) {
       IndexAll(*codes);
       IndexAll(*floats);
       for (const uint32_t ef : {32u, 64u, 128u}) {
-        EXPECT_GE(Recall(*codes, data.queries, ef), Recall(*floats, data.queries, ef) - 0.01)
+        EXPECT_GE(testing::RecallAt10(*codes, data.queries, ef),
+                  testing::RecallAt10(*floats, data.queries, ef) - 0.01)
             << MetricName(metric) << ", " << orders << " orders, ef " << ef;
       }
       EXPECT_LT(codes->Stats().fallback_rate, 0.1) << MetricName(metric) << ", " << orders;

@@ -1,15 +1,19 @@
 #include "index/testing/fixtures.h"
 
+#include <gtest/gtest.h>
+#include <zlib.h>
+
 #include <algorithm>
 #include <cmath>
 #include <cstdlib>
 #include <fstream>
 #include <sstream>
+#include <string_view>
 
 #include "base/check.h"
 #include "base/runtime.h"
 #include "index/hnsw_index.h"
-#include "texmex.h"
+#include "index/search_trace.h"
 
 namespace vectron::index::testing {
 namespace {
@@ -51,16 +55,25 @@ Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed) {
   return vectors;
 }
 
-std::string DataPath(const std::string& name) {
-  const char* data_dir = std::getenv("VECTRON_DATA");
-  // If the variable is unset, put its name in the path so that it appears in the error.
-  return std::string(data_dir != nullptr ? data_dir : "$VECTRON_DATA") + "/" + name;
-}
-
-StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max) {
-  VECTRON_ASSIGN_OR_RETURN(const VectorFile file, VectorFile::Open(DataPath(name)));
-  Vectors vectors(std::min(file.count(), count_max), std::vector<float>(file.dimension()));
-  for (size_t i = 0; i < vectors.size(); ++i) file.CopyRow(i, vectors[i]);
+StatusOr<Vectors> FashionMnist(const std::string& split, size_t count) {
+  constexpr size_t kHeaderBytes = 16;
+  constexpr size_t kSide = 28;
+  const std::string path = "/usr/share/datasets/fashion-mnist/" + split + "-images-idx3-ubyte.gz";
+  std::vector<uint8_t> bytes(kHeaderBytes + count * kSide * kSide);
+  const std::unique_ptr<gzFile_s, int (*)(gzFile)> file(gzopen(path.c_str(), "rb"), gzclose);
+  if (file == nullptr || gzfread(bytes.data(), bytes.size(), 1, file.get()) != 1) {
+    return Internal("cannot read " + path + ": run scripts/install-deps test");
+  }
+  Vectors vectors(count);
+  for (size_t i = 0; i < count; ++i) {
+    for (size_t y = 0; y < kSide; y += 2) {
+      for (size_t x = 0; x < kSide; x += 2) {
+        const uint8_t* const pixel = &bytes[kHeaderBytes + (i * kSide + y) * kSide + x];
+        const int mean = (pixel[0] + pixel[1] + pixel[kSide] + pixel[kSide + 1]) / 4;
+        vectors[i].push_back(static_cast<float>(mean));
+      }
+    }
+  }
   return vectors;
 }
 
@@ -106,6 +119,7 @@ void ConsolidateAll(VectorIndex& index, int steps_max) {
 StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
     IndexOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of) {
+  options.full_scan_threshold_components = 0;  // As in MakeIndex.
   options.runtime = &SystemRuntime();
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(options, path));
   if (options.vector_source == nullptr) {
@@ -162,10 +176,13 @@ std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>&
 double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef) {
   size_t expected_count = 0;
   size_t found = 0;
+  size_t graph_search_count = 0;
   for (const auto& query : queries) {
     SearchOptions options;
     options.ef = ef;
+    const SearchTrace trace;
     const auto hits = SearchOrDie(index, query, options);
+    graph_search_count += std::string_view(trace.plan()) == "hnsw";
     options.exact = true;
     for (const Hit& truth : SearchOrDie(index, query, options)) {
       ++expected_count;
@@ -173,6 +190,7 @@ double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef)
                            [&](const Hit& hit) { return hit.slot == truth.slot; });
     }
   }
+  EXPECT_GE(graph_search_count * 10, queries.size() * 9) << "the recall is not that of the graph";
   return static_cast<double>(found) / static_cast<double>(expected_count);
 }
 

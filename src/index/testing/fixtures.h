@@ -22,10 +22,10 @@ Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t c
 // Like ClusteredVectors, but rounded to integers in 0..255.
 Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed);
 
-// Locate and read files of the TEXMEX datasets (such as SIFT1M), which are in the directory
-// $VECTRON_DATA. Tests are skipped if the files are missing.
-std::string DataPath(const std::string& name);
-StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max);
+// Returns the first `count` images of Fashion-MNIST, which Debian's package dataset-fashion-mnist
+// installs. `split` is "train" (60,000 images) or "t10k" (10,000). To save time, each image is
+// halved in size, to 14 x 14 integers in 0..255.
+StatusOr<Vectors> FashionMnist(const std::string& split, size_t count);
 
 // Creates an index that uses graph search even when it is small enough for a brute-force scan,
 // because most tests are meant to exercise the graph.
@@ -58,7 +58,8 @@ size_t CountUnreachable(const VectorIndex& index);
 
 std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>& query,
                              const SearchOptions& options);
-// Returns recall@10 at the given `ef`, averaged over `queries`.
+// Returns recall@10 at the given `ef`, averaged over `queries`. Fails the test unless nine in ten
+// of them search the graph, because a broken graph makes searches fall back to an exact scan.
 double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef);
 
 // Returns the distance as defined for Hit, computed in doubles.
