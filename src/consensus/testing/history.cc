@@ -17,32 +17,45 @@ std::string Describe(const Operation& operation) {
   const std::string value =
       operation.value == kAbsent ? "nothing" : std::to_string(operation.value);
   const std::string end = operation.end == kNever ? "?" : std::to_string(operation.end);
-  return fmt::format("{} {} within {}..{}", operation.kind == Kind::kWrite ? "write" : "read",
-                     value, operation.begin, end);
+  const std::string condition =
+      operation.expected.has_value() ? fmt::format(" in place of {}", *operation.expected) : "";
+  return fmt::format("{} {}{} within {}..{}", operation.kind == Kind::kWrite ? "write" : "read",
+                     value, condition, operation.begin, end);
+}
+
+// Returns, by value, the earliest end of a read or a compare-and-set that saw it.
+std::map<uint64_t, int64_t> FirstObservations(const std::vector<Operation>& operations) {
+  std::map<uint64_t, int64_t> ends;
+  for (const Operation& operation : operations) {
+    const uint64_t seen =
+        operation.kind == Kind::kRead ? operation.value : operation.expected.value_or(kAbsent);
+    if (seen == kAbsent || operation.end == kNever) continue;
+    int64_t& end = ends.emplace(seen, operation.end).first->second;
+    end = std::min(end, operation.end);
+  }
+  return ends;
 }
 
 // A write with an unknown outcome has no end time, so each such write doubles the search space.
-// This function drops the write if no read saw its value. Otherwise, it sets the write's end time
-// to the earliest end of a read that saw the value. Deletes (writes of kAbsent) are left unchanged.
-std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operations) {
-  std::map<uint64_t, int64_t> first_read_end;  // Value -> earliest end of a read that returned it.
-  for (const Operation& operation : operations) {
-    if (operation.kind != Kind::kRead || operation.value == kAbsent) continue;
-    const auto [pos, is_new] = first_read_end.emplace(operation.value, operation.end);
-    if (!is_new) pos->second = std::min(pos->second, operation.end);
-  }
-  std::vector<Operation> resolved;
-  for (Operation operation : operations) {
-    // An unfinished read constrains nothing.
-    if (operation.kind == Kind::kRead && operation.end == kNever) continue;
-    if (operation.kind == Kind::kWrite && operation.end == kNever && operation.value != kAbsent) {
-      const auto seen = first_read_end.find(operation.value);
-      if (seen == first_read_end.end()) continue;
+// This function drops the write if nothing saw its value. Otherwise, it sets the write's end time
+// to the earliest end of an operation that did. Deletes (writes of kAbsent) are left unchanged.
+std::vector<Operation> ResolveUnknownWrites(std::vector<Operation> operations) {
+  // A compare-and-set that turns out to have taken effect has seen a value too.
+  for (bool has_new_observations = true; std::exchange(has_new_observations, false);) {
+    const std::map<uint64_t, int64_t> ends = FirstObservations(operations);
+    for (Operation& operation : operations) {
+      if (operation.kind != Kind::kWrite || operation.end != kNever) continue;
+      const auto seen = ends.find(operation.value);
+      if (seen == ends.end()) continue;
       operation.end = seen->second;
+      has_new_observations |= operation.expected.has_value();
     }
-    resolved.push_back(operation);
   }
-  return resolved;
+  // An unfinished read constrains nothing either.
+  std::erase_if(operations, [](const Operation& operation) {
+    return operation.end == kNever && (operation.kind == Kind::kRead || operation.value != kAbsent);
+  });
+  return operations;
 }
 
 // Searches by backtracking for a linearization of the operations on one point (a database record,
@@ -97,6 +110,7 @@ class LinearizationSearch {
     for (const size_t i : candidates) {
       const Operation& operation = operations_[i];
       if (operation.kind == Kind::kRead && operation.value != value) continue;
+      if (operation.expected.value_or(value) != value) continue;
       if (operation.end == kNever && !std::exchange(may_delete, false)) continue;
       const size_t first_before = first_unplaced_;
       is_placed_[i] = true;
@@ -183,6 +197,9 @@ StatusOr<History> ReadHistory(std::istream& lines) {
     if (entry["point"].get(point) != simdjson::SUCCESS) return malformed();
     if (entry["write"].get(value) == simdjson::SUCCESS) {
       add(point, Kind::kWrite, value);
+      if (entry["expected"].error() == simdjson::NO_SUCH_FIELD) continue;
+      if (entry["expected"].get(value) != simdjson::SUCCESS) return malformed();
+      history[point].back().expected = value;
     } else if (entry["delete"].error() == simdjson::SUCCESS) {
       add(point, Kind::kWrite, kAbsent);
     } else if (entry["read"].is_null()) {

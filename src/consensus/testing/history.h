@@ -13,7 +13,7 @@
 namespace vectron::history {
 
 // Linearizability checker for histories of client operations. Each point (a record in a collection,
-// identified by its ID) is modeled as a read/write register.
+// identified by its ID) is modeled as a register with reads, writes and compare-and-set.
 
 // The value of a point that does not exist.
 inline constexpr uint64_t kAbsent = 0;
@@ -31,6 +31,9 @@ struct Operation {
   uint64_t value = kAbsent;
   int64_t begin = 0;
   int64_t end = kNever;
+  // Makes a write a compare-and-set, which takes effect only at an instant when the point has this
+  // value. Deletes cannot have one.
+  std::optional<uint64_t> expected = std::nullopt;
 
   bool operator==(const Operation&) const = default;
 };
@@ -51,6 +54,7 @@ std::optional<Violation> FindViolation(const History& history);
 
 // Parses a history with one JSON operation per line, as written by tests/cluster:
 //   {"point": 7, "write": 12, "begin": 100, "end": 250}     "end": null if unknown
+//   {"point": 7, "write": 13, "expected": 12, "begin": 250, "end": 255}
 //   {"point": 7, "delete": true, "begin": 260, "end": 270}
 //   {"point": 7, "read": 12, "begin": 300, "end": 310}      "read": null if absent
 //   {"search": {"7": 12}, "points": [7, 8], "begin": 320, "end": 330}

@@ -57,6 +57,32 @@ TEST(HistoryTest, RejectsNonLinearizableHistories) {
       {{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 6, 13, 14}}));
 }
 
+// The fifth field is the value that a compare-and-set expects.
+TEST(HistoryTest, CompareAndSetIsAtomic) {
+  EXPECT_TRUE(IsLinearizable({{kWrite, 5, 0, 1}, {kWrite, 7, 2, 9, 6}, {kWrite, 6, 3, 9, 5}}));
+  // Two winners, although each could have read the value before either wrote.
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, 1}, {kWrite, 6, 2, 9, 5}, {kWrite, 7, 2, 9, 5}}));
+  // It overwrites a value that a concurrent write has stored.
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, 1},
+                               {kWrite, 6, 2, 9, 5},
+                               {kWrite, 7, 3, 4},
+                               {kRead, 7, 5, 6},
+                               {kRead, 6, 10, 11}}));
+}
+
+TEST(HistoryTest, CompareAndSetWithUnknownOutcomeCountsOnlyIfSeen) {
+  std::vector<Operation> race = {
+      {kWrite, 5, 0, 1}, {kWrite, 6, 2, 9, 5}, {kWrite, 7, 2, kNever, 5}};
+  EXPECT_TRUE(IsLinearizable(race));
+  race.push_back({kRead, 7, 10, 11});
+  EXPECT_FALSE(IsLinearizable(race));
+  // The read shows that all three writes took effect.
+  EXPECT_TRUE(IsLinearizable({{kWrite, 5, 0, kNever},
+                              {kWrite, 6, 1, kNever, 5},
+                              {kWrite, 7, 2, kNever, 6},
+                              {kRead, 7, 3, 4}}));
+}
+
 // Generates linearizable histories of one point, then makes one read in each return a stale value.
 TEST(HistoryTest, DetectsStaleReadsInRandomHistories) {
   int detected_count = 0;
@@ -111,12 +137,14 @@ TEST(HistoryTest, ChecksLongHistoriesQuickly) {
 TEST(HistoryTest, ParsesJsonLines) {
   std::istringstream lines(
       "{\"point\": 7, \"write\": 12, \"begin\": 100, \"end\": null}\n"
+      "{\"point\": 7, \"write\": 13, \"expected\": 12, \"begin\": 8, \"end\": 9}\n"
       "{\"point\": 7, \"delete\": true, \"begin\": 1, \"end\": 2}\n"
       "{\"point\": 7, \"read\": null, \"begin\": 3, \"end\": 4}\n"
       "{\"search\": {\"7\": 12}, \"points\": [7, 8], \"begin\": 5, \"end\": 6}\n");
   const auto history = ReadHistory(lines);
   ASSERT_TRUE(history.ok()) << history.status();
   EXPECT_EQ(history->at(7), (std::vector<Operation>{{kWrite, 12, 100, kNever},
+                                                    {kWrite, 13, 8, 9, 12},
                                                     {kWrite, kAbsent, 1, 2},
                                                     {kRead, kAbsent, 3, 4},
                                                     {kRead, 12, 5, 6}}));
