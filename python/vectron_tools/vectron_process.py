@@ -14,6 +14,9 @@ from vectron_tools import BUILD_DIR
 from vectron_tools.polling import wait_until
 
 CLIENT_VARIABLES = ("VECTRON_API_KEY", "VECTRON_CA_CERT")
+# With this environment, a few hundred points reach the code for large shards: searches use the
+# graph, and shards split at 1/256 of the usual size. See src/base/test_config.h.
+SMALL_THRESHOLDS = {"VECTRON_TEST_SMALL_THRESHOLDS": "1"}
 
 
 class ServerFailed(Exception):
@@ -21,8 +24,9 @@ class ServerFailed(Exception):
 
 
 def environment(extra=None):
-    """Returns this process's environment without VECTRON_* settings, plus `extra`."""
-    return {k: v for k, v in os.environ.items() if not k.startswith("VECTRON_")} | dict(extra or {})
+    """Returns this process's environment without the server's settings, plus `extra`."""
+    kept = {k for k in os.environ if not k.startswith("VECTRON_") or k in SMALL_THRESHOLDS}
+    return {k: v for k, v in os.environ.items() if k in kept} | dict(extra or {})
 
 
 def bench_binary(binary):
@@ -235,6 +239,14 @@ class Server:
         if status != 200:
             raise ServerFailed(f"{method} {path}: {status} {response}")
         return response["result"]
+
+    def plans(self, collection, **query):
+        """Returns the set of plans, such as "hnsw" or "scan", with which the shards run a query."""
+        path = f"/collections/{collection}/points/query"
+        status, response = self.http("POST", path, query | {"explain": True})
+        if status != 200:
+            raise ServerFailed(f"POST {path}: {status} {response}")
+        return {each["plan"] for each in response["explanations"]}
 
     def _open(self, request, timeout_s):
         # The CA bundle is read every time, because it changes during a certificate rotation.

@@ -4,6 +4,7 @@ vectron_library(vectron_base
     budget.cc
     cgroup.cc
     check.cc
+    coverage_mark.cc
     disk_space.cc
     error.cc
     fair_executor.cc
@@ -17,6 +18,7 @@ vectron_library(vectron_base
     periodic_task.cc
     runtime.cc
     sha256.cc
+    test_config.cc
     thread.cc
     thread_pool.cc
     timer_queue.cc

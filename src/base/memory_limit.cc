@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "base/coverage_mark.h"
 #include "base/logging.h"
 
 namespace vectron {
@@ -94,6 +95,7 @@ uint64_t MemoryLimit::GrowthBytesLeft() const {
 
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
   if (bytes < GrowthBytesLeft()) return OkStatus();
+  CoverageMark("short_of_memory");
   const uint64_t recovery_mib = recovery_reserved_bytes_ >> 20;
   const std::string recovery_note =
       recovery_mib == 0 ? std::string()

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/coverage_mark.h"
 
 namespace vectron::consensus {
 namespace {
@@ -87,6 +88,7 @@ std::optional<SnapshotRestorer::Restore> SnapshotRestorer::OnPersisted() {
 void SnapshotRestorer::OnApplied(LogIndex applied, RoundContext* round) {
   VECTRON_CHECK(restoring_.has_value() && stage_ == Stage::kApplying);
   VECTRON_CHECK(applied == restoring_->snapshot.index);
+  CoverageMark("snapshot_installed");
   stage_ = Stage::kInstalling;
   round->batch.InstallSnapshot(group_, restoring_->snapshot);
   round->batch.SetHardState(group_, restoring_->hard_state);

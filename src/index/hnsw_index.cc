@@ -9,6 +9,8 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/coverage_mark.h"
+#include "base/test_config.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/vector_restorer.h"
 #include "index/memory/slab.h"
@@ -97,6 +99,14 @@ Status ValidateOptions(const IndexOptions& options) {
   return OkStatus();
 }
 
+IndexOptions WithTestConfig(IndexOptions options) {
+  if (const TestConfig* const test = ActiveTestConfig()) {
+    options.full_scan_threshold_components = test->full_scan_threshold_components;
+    options.bulk_backlog_min = test->bulk_backlog_min;
+  }
+  return options;
+}
+
 }  // namespace
 
 // A snapshot of an HnswIndex. Vectors that were live when the snapshot was taken stay in the graph
@@ -150,7 +160,7 @@ StatusOr<std::unique_ptr<VectorIndex>> VectorIndex::Load(const IndexOptions& opt
 }
 
 HnswIndex::HnswIndex(const IndexOptions& options)
-    : core_(options, BestKernels()),
+    : core_(WithTestConfig(options), BestKernels()),
       builder_(core_.graph, core_.live, removing_, core_.slot_count, options.ef_construction),
       bulk_builder_(core_, builder_),
       consolidator_({core_.epochs, core_.graph, builder_, core_.live, removing_,
@@ -179,7 +189,10 @@ Status HnswIndex::Reserve(uint64_t slots) {
 }
 
 StatusOr<Slot> HnswIndex::AllocateSlot() {
-  if (const auto free = free_.Take()) return *free;
+  if (const auto free = free_.Take()) {
+    CoverageMark("slot_reused");
+    return *free;
+  }
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
   if (slot >= core_.options.slots_max) {
     return MakeError(Reason::kOverloaded, fmt::format("the index has used all of its {} slots",
@@ -429,6 +442,7 @@ std::vector<Slot> HnswIndex::FinishLoad() {
   std::vector<Slot> missing;
   if (restorer_ != nullptr) missing = std::exchange(restorer_, nullptr)->Finish();
   RebuildEntryPoints();
+  if (core_.indexed_vector_count > 0) CoverageMark("graph_loaded_from_checkpoint");
   return missing;
 }
 

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/coverage_mark.h"
+#include "base/test_config.h"
 #include "model/resharding.h"
 #include "model/tenant.h"
 
@@ -162,6 +164,10 @@ class CollectionPlanner {
     if (!wish.has_value()) return;
     std::string reason = may_begin ? WhyNotReady(wish->sources) : "other collections go first";
     if (reason.empty()) reason = Place(*wish);
+    if (reason.empty() && collection_.requested_shard_count == 0 &&
+        FullnessOf(view_, wish->sources) > 1) {
+      CoverageMark("split_by_size");
+    }
     if (wish->is_optional && !reason.empty()) return;
     v1::ReshardingStatus& status = AddStatus(wish->sources);
     status.set_stage(v1::ReshardingStatus::STAGE_WAITING);
@@ -423,7 +429,8 @@ Footprint ShardSizeMax(const ClusterView& view) {
   const uint64_t capacity = view.typical_memory_bytes();
   if (capacity == 0) return {kMemoryBytesMax, kDiskBytesMax};
   const uint64_t usable_bytes = capacity - std::min(capacity, kProcessBytes);
-  return {std::clamp(usable_bytes / 4, kMemoryBytesMin, kMemoryBytesMax), kDiskBytesMax};
+  const uint64_t memory_bytes = std::clamp(usable_bytes / 4, kMemoryBytesMin, kMemoryBytesMax);
+  return {memory_bytes / TestValueOr(&TestConfig::shard_memory_divisor, 1), kDiskBytesMax};
 }
 
 Status CheckShardCountFits(const ClusterView& view, const cluster::CollectionInfo& collection,

@@ -11,6 +11,7 @@
 #include <limits>
 
 #include "backup/object_store.h"
+#include "base/test_config.h"
 #include "model/shard_file.h"
 #include "placement/labels.h"
 #include "server/access_settings.h"
@@ -777,6 +778,7 @@ EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
   // environment.
   StringSet known_names = {"VECTRON_CONFIG", "VECTRON_URL",     "VECTRON_GRPC",
                            "VECTRON_BINARY", "VECTRON_CA_CERT", "VECTRON_TLS_SERVER_NAME"};
+  known_names.insert(kTestConfigVariable);
   for (const Setting& setting : ServeSettings()) {
     const std::string name = EnvironmentVariableName(setting.name);
     known_names.insert(name);

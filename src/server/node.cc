@@ -15,6 +15,7 @@
 #include "base/cgroup.h"
 #include "base/logging.h"
 #include "base/sync_call.h"
+#include "base/test_config.h"
 #include "base/thread.h"
 #include "cluster/peer/hello.h"
 #include "consensus/host.h"
@@ -91,6 +92,10 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   memory.ClampToFraction(&options.backlog_bytes_max, kQueueDivisor);
   memory.ClampToFraction(&options.log_cache_bytes, kQueueDivisor);
   options.seed = seed;
+  if (const TestConfig* const test = ActiveTestConfig()) {
+    options.flush_threshold_bytes = test->flush_threshold_bytes;
+    options.log_segment_bytes = test->log_segment_bytes;
+  }
   return options;
 }
 
@@ -113,6 +118,10 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.quarantine_dir = dir.quarantine_path();
   options.disk_reserve_bytes = config.disk_reserve_bytes;
   options.compaction_delay_max = std::chrono::seconds(config.compaction_delay_seconds_max);
+  if (const TestConfig* const test = ActiveTestConfig()) {
+    options.compaction_delay_max =
+        std::min(options.compaction_delay_max, test->compaction_delay_max);
+  }
   options.limits = config.limits;
   options.store_open_files_max = files.store_open_files_max;
   options.search_concurrency = config.search_threads;
@@ -203,6 +212,10 @@ Node::~Node() {
 
 StatusOr<std::unique_ptr<Node>> Node::Listen(Runtime* runtime, const ServeConfig& config,
                                              const DataDir* dir) {
+  if (ActiveTestConfig() != nullptr) {
+    VECTRON_LOG_WARN("{} is set: this node is slow, and only suitable for tests",
+                     kTestConfigVariable);
+  }
   std::unique_ptr<Node> node(new Node(runtime, config, dir));
   MetricsRegistry* const metrics = node->metrics_.get();
   VECTRON_ASSIGN_OR_RETURN(node->client_tls_,

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/coverage_mark.h"
 #include "base/logging.h"
 #include "base/responder.h"
 #include "base/thread.h"
@@ -153,6 +154,7 @@ void Compactor::RunDueCompactions() {
     const std::optional<ShardId> shard = PopDueShard();
     if (!shard) break;
     jobs.push_back(Begin(*shard, {}, kAutomaticTruncationTimeout));
+    if (jobs.back()->status.ok()) CoverageMark("compacted_automatically");
   }
   Finish(jobs);
   const TimePoint end = environment_.runtime->Now();

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/logging.h"
 #include "base/retry_window.h"
+#include "base/test_config.h"
 #include "model/payload/filter_index_options.h"
 #include "storage/files.h"
 #include "storage/quarantine.h"
@@ -305,6 +306,11 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   options.is_joining = !is_initial_member;
   options.start_index = desired.info.start_index;
   options.unindexed_scan_max = options_.unindexed_scan_max;
+  if (const TestConfig* const test = ActiveTestConfig()) {
+    options.checkpoint_interval = options.checkpoint_wait_max = test->checkpoint_interval;
+    options.checkpoint_changed_min = test->checkpoint_changed_min;
+    options.checkpoint_changed_fraction = test->checkpoint_changed_fraction;
+  }
   // If the Raft log exists, the shard's files must exist too, because they are created before the
   // log. Only a tombstoned replica can have a log without files, and it is never opened.
   options.must_exist = environment_.host->HasLog(GroupOf(key.shard));

@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/coverage_mark.h"
+
 namespace vectron::index {
 namespace {
 
@@ -171,6 +173,7 @@ void BulkBuilder::RunTask() {
 void BulkBuilder::Insert(const Insertion& insertion, LinkScratch* scratch) {
   if (insertion.batch != nullptr &&
       InsertFromCandidates(*insertion.batch, insertion.position, scratch)) {
+    CoverageMark("inserted_in_bulk");
     return;
   }
   builder_.InsertNode(core_.MakeBuildScorer(), insertion.entry.slot, scratch);

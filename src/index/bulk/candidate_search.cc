@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/random.h"
+#include "base/test_config.h"
 
 namespace vectron::index {
 namespace {
@@ -29,7 +30,7 @@ constexpr size_t kLeaderCopyBytesMax = size_t{32} << 20;
 // the cell size grows with the square root of the number of nodes.
 uint64_t CellSizeFor(uint64_t slot_count) {
   constexpr uint64_t kCellsPerMemberMax = 64;
-  uint64_t size = kCellSizeMin;
+  uint64_t size = TestValueOr(&TestConfig::bulk_cell_size_min, kCellSizeMin);
   while (slot_count / size > size * kCellsPerMemberMax) size *= 2;
   return size;
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/test_config.h"
+
 namespace vectron::index {
 namespace {
 
@@ -64,12 +66,13 @@ void PlanRescoring(const IndexOptions& index, const SearchOptions& search, const
 // machine. Only their ratios matter.
 class FilterCosts {
  public:
-  FilterCosts(const IndexOptions& index, const SearchFacts& facts)
+  FilterCosts(const IndexOptions& index, const SearchFacts& facts, uint64_t scan_factor)
       : matches_(static_cast<double>(std::max<uint64_t>(facts.matches.value_or(0), 1))),
         node_count_(static_cast<double>(std::max<uint64_t>(facts.node_count, 1))),
         selectivity_(std::min(matches_ / node_count_, 1.0)),
         degree_(2.0 * index.m),
         cache_lines_(static_cast<double>(facts.row_bytes) / 64),
+        scan_factor_(static_cast<double>(scan_factor)),
         has_bitmap_(facts.has_bitmap_filter) {}
 
   FilterPlan Cheapest(size_t ef) const {
@@ -108,7 +111,8 @@ class FilterCosts {
   double Cost(FilterPlan plan, size_t beam_width) const {
     const auto ef = static_cast<double>(beam_width);
     if (plan == FilterPlan::kScan) {
-      return (has_bitmap_ ? 0 : node_count_ * kFilterCheckCost) + matches_ * ScanCostPerMatch();
+      return (has_bitmap_ ? 0 : node_count_ * kFilterCheckCost) +
+             scan_factor_ * matches_ * ScanCostPerMatch();
     }
     if (plan == FilterPlan::kTwoHop) {
       // About half of the matching neighbors that a search encounters were already visited.
@@ -123,6 +127,7 @@ class FilterCosts {
   const double selectivity_;
   const double degree_;
   const double cache_lines_;  // Per row.
+  const double scan_factor_;
   const bool has_bitmap_;
 };
 
@@ -145,7 +150,8 @@ void PlanFilter(const IndexOptions& index, const SearchOptions& search, const Se
   // A graph search computes this many distances per unit of ef, with random memory access.
   constexpr uint64_t kDistancesPerEf = 8;
   const bool is_auto = search.filter_plan == FilterPlan::kAuto;
-  const FilterCosts costs(index, facts);
+  const uint64_t scan_factor = TestValueOr(&TestConfig::filtered_scan_cost_factor, 1);
+  const FilterCosts costs(index, facts, scan_factor);
   const FilterPlan strategy = is_auto ? costs.Cheapest(plan->ef) : search.filter_plan;
   if (strategy == FilterPlan::kInline) {
     plan->inline_nodes_min = kInlineNodesMin;
@@ -164,7 +170,7 @@ void PlanFilter(const IndexOptions& index, const SearchOptions& search, const Se
     plan->far_two_hop_ef = std::min<size_t>(far_ef, facts.slot_count + 1);
   }
   const bool has_few_matches =
-      is_auto && facts.has_bitmap_filter && matches <= kDistancesPerEf * plan->ef;
+      is_auto && facts.has_bitmap_filter && scan_factor * matches <= kDistancesPerEf * plan->ef;
   plan->is_scan = has_few_matches || (plan->inline_nodes_min == 0 && plan->two_hop_ef == 0);
 }
 

@@ -1,0 +1,45 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+
+namespace vectron {
+
+// The environment variable that turns on the test configuration if it is "1".
+inline constexpr char kTestConfigVariable[] = "VECTRON_TEST_SMALL_THRESHOLDS";
+
+// Small replacements for the thresholds above which the server works differently. With them, a few
+// hundred points reach in seconds the code that otherwise needs a large shard. They change no
+// format and no guarantee, but make the server slower. Modeled on TigerBeetle's `test_min`.
+//
+// Each field replaces or scales a value in the place that it names. The values are in
+// test_config.cc.
+struct TestConfig {
+  uint64_t full_scan_threshold_components;  // index::IndexOptions
+  uint64_t filtered_scan_cost_factor;       // index/search/search_plan.cc
+  uint64_t bulk_backlog_min;                // index::IndexOptions
+  uint64_t bulk_cell_size_min;              // index/bulk/candidate_search.cc
+  uint64_t train_count_min;                 // index/code_store.cc
+
+  std::chrono::milliseconds checkpoint_interval;  // shard::ShardOptions
+  uint64_t checkpoint_changed_min;                // shard::ShardOptions
+  double checkpoint_changed_fraction;             // shard::ShardOptions
+  std::chrono::seconds compaction_delay_max;      // worker::WorkerOptions
+
+  uint64_t flush_threshold_bytes;  // consensus::HostOptions
+  uint64_t log_segment_bytes;      // consensus::HostOptions
+
+  uint64_t shard_memory_divisor;  // Divides the memory of placement::ShardSizeMax.
+};
+
+// Returns null unless the test configuration is on, which is fixed for the life of the process.
+// Thread-safe.
+const TestConfig* ActiveTestConfig();
+
+// Returns `field` of the test configuration if that is on, and otherwise `normal`.
+inline uint64_t TestValueOr(uint64_t TestConfig::*field, uint64_t normal) {
+  const TestConfig* const test = ActiveTestConfig();
+  return test != nullptr ? test->*field : normal;
+}
+
+}  // namespace vectron
