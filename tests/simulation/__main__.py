@@ -6,6 +6,8 @@ import sys
 
 from simulation import runner
 
+MARKS_SEED_COUNT_MIN = 18  # A run of this many seeds must reach every coverage mark.
+
 
 def main():
     parser = argparse.ArgumentParser(prog="simulation", description=__doc__)
@@ -34,6 +36,12 @@ def main():
         f"{len(results) - len(failed)} of {len(results)} seeds passed, "
         f"at {speed:.1f} times real time on each core" + (f"; failed: {failed}" if failed else "")
     )
+    counts = {name: sum(name in r.marks for r in results) for name in runner.coverage_marks()}
+    print("seeds that reached each mark:", ", ".join(f"{k} {v}" for k, v in counts.items()))
+    missed = [name for name, count in counts.items() if count == 0]
+    if missed and len(results) >= MARKS_SEED_COUNT_MIN:
+        print(f"FAILED: no seed reached {', '.join(missed)}")
+        return 1
     return 1 if failed else 0
 
 

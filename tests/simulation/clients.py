@@ -1,15 +1,19 @@
 """Clients that record what they observe, and the models that their observations must fit."""
 
 import dataclasses
+import heapq
 import itertools
 import json
 import math
+import statistics
 import subprocess
 
 from metadata_workload import ALIAS, MetadataWorkload
 
 from simulation.cluster import Response
 from simulation.world import MS, SECOND, Failure
+
+TOLERANCE = 0.01  # of a distance
 
 
 def may_have_applied(response):
@@ -115,7 +119,7 @@ class Version:
 
 
 class Documents:
-    """Inserts and changes many points. Checks filtered counts, scrolls and exact searches.
+    """Inserts and changes many points. Checks filtered counts, scrolls and searches.
 
     A point is changed only while its state is certain, so the model needs no search for an order.
     """
@@ -123,8 +127,15 @@ class Documents:
     NAME = "documents"
     PATH = f"/collections/{NAME}"
     DIMENSION = 8
-    SETTINGS = ()
+    # In so sparse a graph, a few hundred points are enough for a search to depend on good links.
+    SETTINGS = (("hnsw_config", {"m": 4, "ef_construct": 48}),)
     COLORS = ("red", "green", "blue")
+    LIMIT = 5  # of a search
+    # The parameters of searches. If the beam is wider than the graph, the result is exact.
+    EXACT = (("exact", True),)
+    WIDE = (("hnsw_ef", 4_096), ("quantization", {"ignore": True}))
+    NARROW = (("hnsw_ef", 16),)
+    RECALL_MIN = 0.8  # of narrow searches
 
     def __init__(self, cluster):
         self._cluster = cluster
@@ -136,10 +147,11 @@ class Documents:
         changes += [self._set_payload, self._overwrite_payload, self._clear_payload]
         frequent = [self.insert, self._count, self._search] * 3 + changes
         self.operations = frequent * 2 + [self._index, self.read_all]  # like those of Registers
+        self.operations += [self._insert_batch] * cluster.has_small_thresholds
 
-    def insert(self, node):
+    def insert(self, node, count=6):
         points = []
-        for _ in range(6):
+        for _ in range(count):
             payload = {"color": self._rng.choice(self.COLORS), "edits": 0}
             points.append({"id": len(self._versions), "vector": self._vector(), "payload": payload})
             self._versions.append([Version(None, 0)])
@@ -159,6 +171,26 @@ class Documents:
         if found:
             raise Failure(f"a scroll returned points that nobody wrote: {found}")
         return True
+
+    def check_graphs(self, node):
+        """Checks the recall of the graphs that `node` searches. Returns whether it searched them.
+
+        A search that cannot reach every point falls back to a scan, so this stays false for a graph
+        that has come apart.
+        """
+        recalls = []
+        for params in [self.WIDE] + [self.NARROW] * 10:
+            plans, recall = self._query(node, self._vector(), params)
+            if plans != {"hnsw"}:
+                return False
+            recalls.append(recall)
+        if (recall := statistics.mean(recalls[1:])) < self.RECALL_MIN:
+            raise Failure(f"graph searches through {node.name} have a recall of {recall:.2f}")
+        return True
+
+    def _insert_batch(self, node):
+        """Inserts enough points to be indexed in bulk."""
+        return self.insert(node, 40)
 
     def _vector(self):
         return [self._rng.randrange(1_000) for _ in range(self.DIMENSION)]
@@ -257,18 +289,31 @@ class Documents:
     def _search(self, node):
         """Searches for the vector of a recently written point."""
         query = self._rng.choice(self._certain[-6:])["vector"] if self._certain else self._vector()
-        body = {"query": query, "limit": 5, "params": {"exact": True}}
+        params = self._rng.choice([self.EXACT, self.WIDE, self.NARROW])
+        plans, _ = self._query(node, query, params, self._rng.choice([None, None, "red"]))
+        return plans is not None
+
+    def _query(self, node, query, params, color=None):
+        """Checks a search, and returns its set of plans and its recall. Both are None on an error."""
+        body = {"query": query, "limit": self.LIMIT, "params": dict(params), "explain": True}
+        if color:
+            body["filter"] = {"must": [{"key": "color", "match": {"value": color}}]}
         response = self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)
         if response.status != 200:
-            return False
+            return None, None
         hits = [(hit["id"], hit["score"]) for hit in response.body["result"]["points"]]
         distances = {
-            point_id: [math.dist(query, p["vector"]) if p else math.inf for p in states]
+            point_id: [
+                math.dist(query, p["vector"]) if p and (not color or _has(p, color)) else math.inf
+                for p in states
+            ]
             for point_id, states in enumerate(self._possible_states(response))
         }
-        if problem := _check_nearest(hits, distances, body["limit"]):
-            raise Failure(f"an exact search for {query} found {hits}, but {problem}")
-        return True
+        if problem := _check_hits(hits, distances, self.LIMIT, is_exact=params != self.NARROW):
+            raise Failure(f"the search {body} found {hits}, but {problem}")
+        bound = max(heapq.nsmallest(self.LIMIT, map(max, distances.values())), default=math.inf)
+        recall = sum(score < bound + TOLERANCE for _, score in hits) / self.LIMIT
+        return {each["plan"] for each in response.body["explanations"]}, recall
 
     def _index(self, node):
         """Adds or drops a payload index, which must not change any result."""
@@ -278,16 +323,17 @@ class Documents:
         return self._cluster.request(node, "DELETE", f"{self.PATH}/index/color").status == 200
 
 
-def _check_nearest(hits, distances, limit):
+def _check_hits(hits, distances, limit, is_exact):
     """Returns what is wrong with the (id, score) `hits`, given each point's possible distances."""
-    tolerance = 0.01
     found, scores = dict(hits), [score for _, score in hits]
     if len(found) < len(hits) or len(hits) > limit or scores != sorted(scores):
         return "they are repeated, too many or out of order"
     for point_id, score in hits:
-        if not any(abs(score - d) < tolerance for d in distances.get(point_id, [])):
+        if not any(abs(score - d) < TOLERANCE for d in distances.get(point_id, [])):
             return f"point {point_id} is not at that distance"
-    farthest = scores[-1] - tolerance if len(hits) == limit else math.inf
+    if not is_exact and len(hits) == limit:
+        return None
+    farthest = scores[-1] - TOLERANCE if len(hits) == limit else math.inf
     for point_id, possible in distances.items():
         if point_id not in found and max(possible) < farthest:
             return f"point {point_id} is nearer"

@@ -24,13 +24,14 @@ class Node(Machine):
         self.arguments = []
         self.may_exit = False  # whether a fault is a reason for the server to give up
         self._binary = cluster.binary
+        self._memory_flag = f"--memory-limit-bytes={cluster.memory_limit_bytes}"
         self._stop_count = 0
 
     def serve(self):
         ports = {"http": HTTP_PORT, "grpc": GRPC_PORT, "internal": INTERNAL_PORT}
         listen = [f"--{name}-listen={self.ip}:{port}" for name, port in ports.items()]
         # The path of the data directory is the same in every run.
-        fixed = ["--data-dir=/proc/self/cwd/data", "--insecure", "--memory-limit-bytes=4GiB"]
+        fixed = ["--data-dir=/proc/self/cwd/data", "--insecure", self._memory_flag]
         if not self.process and not self._stop_count:
             self.start([self._binary, "serve", *listen, *fixed, *self.arguments], self._on_exit)
 
@@ -81,11 +82,17 @@ class Cluster:
         (directory / "vectron").symlink_to(build / "vectron")
         (directory / "os.so").symlink_to(build / "tests/libsimulated_os.so")
         self.binary = "../vectron"
+        # The other runs keep the thresholds of production, and so have long logs to replay.
+        self.has_small_thresholds = world.rng.random() < 0.75
+        # With small thresholds and little memory, the shards of the documents split by size.
+        is_tight = self.has_small_thresholds and world.rng.random() < 0.6
+        self.memory_limit_bytes = 320 << 20 if is_tight else 4 << 30
         self.environment = {
             "LD_PRELOAD": "../os.so",
             "PLANTED_BUG": planted_bug,
             "TZ": "UTC",
             "VECTRON_TEST_NEXT_RELEASE": "1",  # support one more cluster version
+            "VECTRON_TEST_SMALL_THRESHOLDS": str(int(self.has_small_thresholds)),
         }
         node_count = world.rng.choice([3, 3, 3, 3, 4, 5])
         self.nodes = [Node(self, f"node-{i + 1}") for i in range(node_count)]

@@ -7,6 +7,7 @@ from collections import defaultdict
 from simulation.clients import Documents, Registers
 from simulation.cluster import OLD_RELEASE_FLAG, Node
 from simulation.disk import SECTOR_BYTES
+from simulation.machine import MEMORY_USED_BYTES
 from simulation.world import MS, SECOND
 
 NODE_COUNT_MAX = 6
@@ -37,6 +38,9 @@ class Faults:
             self.names = [self._rng.choice(["partition_during_switch", "lost_responses_at_switch"])]
         if self.is_destructive:
             self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
+        # By chance alone, too few runs would reach its coverage mark.
+        if cluster.has_small_thresholds and not self.is_for_switches:
+            self.names.append("memory_shortage")
         self._victim = self._rng.choice(cluster.nodes)
         self._victim.may_exit = cluster.may_lose_data = self.is_destructive
         # By node and attribute of its disk: the normal value, then those of the faults in progress.
@@ -63,6 +67,16 @@ class Faults:
         if process := self._cluster.any_node().process:
             with process.paused():
                 self._wait()
+
+    def memory_shortage(self):
+        """The memory usage of nodes approaches or passes the level at which they reject data."""
+        nodes, percent = self._some_nodes(), self._rng.choice([65, 81, 81, 95, 95])
+        for node in nodes:
+            self._world.log("fault", f"{node.name} uses {percent}% of its memory")
+            node.memory_used_bytes = self._cluster.memory_limit_bytes * percent // 100
+        self._wait()
+        for node in nodes:
+            node.memory_used_bytes = MEMORY_USED_BYTES
 
     def clock_jump(self):
         jump = self._rng.choice([-1, 1]) * 10 ** self._rng.randint(8, 14)

@@ -17,19 +17,20 @@ from simulation.world import SECOND, Failure
 
 # See os/simulator.h.
 REQUEST = struct.Struct("iiqqQ")
-REPLY = struct.Struct("6q")
+REPLY = struct.Struct("7q")
 IDLE, CONNECT, WRITE, TRUNCATE, SYNC = range(5)
 NEVER = 2**62 - 1
 
 BOOT_TIME = 1_000 * SECOND  # the monotonic clock at the start
 WALL_OFFSET = 1_800_000_000 * SECOND
+MEMORY_USED_BYTES = 40 << 20  # what a process seems to use, except during a fault
 TURN_TIMEOUT_S = 120  # real time
 
 # What the trace leaves out of the server's output.
 TIMESTAMP = re.compile(r"^\d{4}-\S+ ")
 STARTUP_NOISE = re.compile(
     r"--insecure:|ignoring environment|memory limit \d|may only have|to bootstrap|bootstrapping"
-    r"|^  (data|REST|console|gRPC) |^Press Ctrl-C"
+    r"|^  (data|REST|console|gRPC) |^Press Ctrl-C|only suitable for tests"
 )
 
 
@@ -44,6 +45,7 @@ class Machine:
         self.disk = Disk(self.world, self.directory / "data")
         self.is_on = True
         self.wall_offset = WALL_OFFSET
+        self.memory_used_bytes = MEMORY_USED_BYTES
         self.tick_phase = self.world.rng.randrange(self.world.tick)
         self.process = None
         self.socket_prefix = f"{directory.name}/{self.ip}"
@@ -235,9 +237,8 @@ class Process:
         disk, error, latency = self.machine.disk, 0, 0
         while True:
             state = (BOOT_TIME + self._world.now, self.machine.wall_offset)
-            message = self._exchange(
-                REPLY.pack(error, latency, *state, disk.free_bytes, disk.read_failure_period)
-            )
+            state += (disk.free_bytes, disk.read_failure_period, self.machine.memory_used_bytes)
+            message = self._exchange(REPLY.pack(error, latency, *state))
             if not message:
                 self._child.wait()
                 self._read_output()

@@ -1,6 +1,6 @@
 """Shows that the simulator finds bugs: plants some in a copy of the source, and runs seeds.
 
-The copy is built once, with all bugs. The environment variable PLANTED_BUG turns one of them on.
+The copy is built once, with all chosen bugs. The environment variable PLANTED_BUG turns one on.
 """
 
 import argparse
@@ -133,6 +133,34 @@ BUGS = {
         ),
     ],
     "apply_overtaken_batch": [unless_bug("shard/write_stage.cc", "last_write > read_index")],
+    "compare_before_turn": [
+        Edit(
+            "worker/request_handler.cc",
+            "    status.ok() ? self->AwaitTurn(call)",
+            """WriteStep& step = std::get<AtomicBatch>(call->request.op).steps.front();
+            auto* const upsert = std::get_if<UpsertPoints>(&step.op);
+            if (BUG && upsert != nullptr && !upsert->condition.empty()) {
+              const auto page = call->hosted->shard->Scroll(
+                  {.limit = 1, .filter = upsert->condition}, {}, {.tenant = step.tenant()});
+              if (page.ok() && !page->records.empty()) upsert->condition = FilterRef();
+            }
+            OLD""",
+        ),
+    ],
+    "omit_links_to_new_node": [
+        Edit(
+            "index/graph/graph_builder.cc",
+            "      AddLink(scorer, neighbor, l, slot, scratch);",
+            "if (!BUG) OLD",
+        ),
+    ],
+    "skip_graph_repair": [
+        Edit(
+            "index/graph/consolidator.cc",
+            "    repairs += phase_ == Phase::kReparent",
+            "if (!BUG) OLD",
+        ),
+    ],
     "fetch_hits_after_batch": [
         Edit(
             "gateway/query/query_executor.cc",
@@ -153,12 +181,12 @@ BUGS = {
 }
 
 
-def planted_sources():
-    """Returns the text of each source file that has a bug, by path."""
+def planted_sources(names=BUGS):
+    """Returns the text of each source file that has one of the bugs, by path."""
     sources = {}
-    for name, edits in BUGS.items():
+    for name in names:
         is_on = f'(std::string_view(std::getenv("PLANTED_BUG")) == "{name}")'
-        for edit in edits:
+        for edit in BUGS[name]:
             path = f"src/{edit.path}"
             text = sources.get(path) or (ROOT / path).read_text()
             if text.count(edit.old) != 1:
@@ -169,9 +197,9 @@ def planted_sources():
     return sources
 
 
-def build_copy(directory):
+def build_copy(directory, names):
     """Builds the server with the bugs, and returns the build directory."""
-    sources = planted_sources()
+    sources = planted_sources(names)
     listing = subprocess.check_output(
         ["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True
     )
@@ -207,9 +235,10 @@ def main():
     args = parser.parse_args()
     if unknown := set(args.bugs) - set(BUGS):
         parser.error(f"unknown bugs: {', '.join(unknown)}")
-    build = build_copy(ROOT / "build/planted")
+    names = args.bugs or BUGS
+    build = build_copy(ROOT / "build/planted", names)
     missed_count = 0
-    for name in args.bugs or BUGS:
+    for name in names:
         caught = first_catch(build, name, args.seeds, args.jobs)
         if caught:
             print(f"{name}: caught by seed {caught.seed}: {caught.failure.splitlines()[0][:120]}")

@@ -7,6 +7,7 @@ import itertools
 import multiprocessing
 import os
 import pathlib
+import re
 import resource
 import signal
 import sys
@@ -19,16 +20,24 @@ from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
 ADDR_NO_RANDOMIZE = 0x40000
+SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
 
-# `failure` is a message, and `trace_path` is set if the trace was written.
+# `failure` is a message, and `trace_path` is set if the trace was written. `marks` are the coverage
+# marks that the run reached.
 Result = collections.namedtuple(
-    "Result", "seed digest node_count simulated_s real_s failure trace_path"
+    "Result", "seed digest node_count simulated_s real_s failure trace_path marks"
 )
 
 
 def parse_seeds(text):
     first, _, last = text.partition("-")
     return range(int(first), int(last or first) + 1)
+
+
+def coverage_marks():
+    """Returns the names of the server's coverage marks (src/base/coverage_mark.h)."""
+    texts = (path.read_text() for path in SOURCE.rglob("*") if path.suffix in (".cc", ".h"))
+    return sorted({name for text in texts for name in re.findall(r'CoverageMark\("(\w+)"', text)})
 
 
 def run_seeds(build, seeds, job_count, traces, planted_bug=""):
@@ -80,4 +89,6 @@ def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
         trace_path = traces / f"seed-{seed}.log"
         trace_path.write_text("\n".join([*world.trace, failure or "passed", ""]))
     real_s = time.monotonic() - start
-    return Result(seed, world.digest(), node_count, world.now / SECOND, real_s, failure, trace_path)
+    marks = set(re.findall(r"coverage mark: (\w+)", "\n".join(world.trace)))
+    simulated_s = world.now / SECOND
+    return Result(seed, world.digest(), node_count, simulated_s, real_s, failure, trace_path, marks)

@@ -6,6 +6,7 @@ from simulation.tenants import Chunks, Expiring
 from simulation.world import MS, SECOND, Failure
 
 FAULT_PHASE = 8 * SECOND  # in which faults begin
+INITIAL_POINT_COUNT = 400  # of the documents, if the thresholds are small
 
 
 def run(cluster, check_history):
@@ -20,6 +21,10 @@ def run(cluster, check_history):
     workloads = [registers, documents, *[chunks] * has_tenants]
     for workload in workloads:
         _create_collection(cluster, workload)
+    if cluster.has_small_thresholds:
+        world.wait_until(
+            "the first points", lambda: documents.insert(cluster.any_node(), INITIAL_POINT_COUNT)
+        )
 
     stop = Stop(world)
 
@@ -138,6 +143,10 @@ def _await_recovery(cluster, workloads, id_sets):
                 documents.insert(node) and all(workload.read_all(node) for workload in workloads)
             ),
         )
+        if cluster.has_small_thresholds:
+            cluster.world.wait_until(
+                f"{node.name} to search graphs", lambda node=node: documents.check_graphs(node)
+            )
     cluster.world.wait_until("a comparison of the replicas", lambda: _are_replicas_equal(cluster))
     cluster.world.wait_until(
         "a healthy cluster", lambda: cluster.admin("status", "--check")[0] == 0

@@ -8,6 +8,7 @@ from simulation.machine import BOOT_TIME, WALL_OFFSET
 from simulation.world import MS, SECOND, Failure
 
 QUOTA_POINTS = 12
+NO_VERSION = 2**53  # which no document has
 SEARCH = {"query": [1, 1], "limit": 100}
 FUSION = ("query", {"prefetch": [SEARCH, SEARCH], "query": {"fusion": "rrf"}})  # path and body
 
@@ -48,7 +49,20 @@ class Chunks(Workload):
         return self._batch(node, self._rng.randint(1, 4)) == 200
 
     def _compare_and_set(self, node):
-        return self._batch(node, self._rng.randint(1, 4), is_conditional=True) in (200, 409)
+        """Sends two batches that expect the same version. Returns whether one succeeded."""
+        world, statuses = self._cluster.world, []
+        tenant, document = self._rng.choice(self.TENANTS), self._rng.choice(self.DOCUMENTS)
+        if not self._last_seen.get(register := self._register(tenant, document)):
+            self._batch(node, 1, tenant, document)
+        expected = self._last_seen.get(register) or NO_VERSION
+
+        def send(node):
+            statuses.append(self._batch(node, self._rng.randint(1, 4), tenant, document, expected))
+
+        world.spawn(send, self._cluster.any_node())
+        send(node)
+        world.wait_until("a batch to end", lambda: len(statuses) == 2)
+        return 200 in statuses
 
     def _exceed_quota(self, node):
         if (status := self._batch(node, QUOTA_POINTS + 1)) == 200:
@@ -68,9 +82,9 @@ class Chunks(Workload):
         world.wait_until("a batch to end", lambda: batch.dead)
         return has_read
 
-    def _batch(self, node, count, is_conditional=False, tenant=None):
+    def _batch(self, node, count, tenant=None, document=None, expected=None):
         tenant = tenant or self._rng.choice(self.TENANTS)
-        document = self._rng.choice(self.DOCUMENTS)
+        document = document or self._rng.choice(self.DOCUMENTS)
         register, version = self._register(tenant, document), next(self._versions)
         payload = {"tenant": tenant, "document": document, "version": version, "count": count}
         # Some ids are those of the old version, and the first always is.
@@ -80,20 +94,19 @@ class Chunks(Workload):
             ("delete", {"filter": _match("document", document)}),
             ("upsert", {"points": points}),
         ]
-        expected = self._last_seen.get(register) or 0
-        if is_conditional:
+        entry = {"point": register, "write": version}
+        if expected:
+            entry["expected"] = expected
             condition = {"update_mode": "update_only", "update_filter": _match("version", expected)}
             steps.insert(0, ("upsert", {"points": points[:1], **condition}))
         body = {
             "operations": [{name: step | {"shard_key": tenant}} for name, step in steps],
-            "abort_on_failed_condition" if is_conditional else "atomic": True,
+            "abort_on_failed_condition" if expected else "atomic": True,
         }
         response = self._cluster.request(node, "POST", f"{self.PATH}/points/batch", body)
-        self._record_write({"point": register, "write": version}, response)
+        self._record_write(entry, response)
         if response.status == 200:
             self._last_seen[register] = version
-            if is_conditional:
-                self._record({"point": register, "read": expected}, response)
         return response.status
 
     def _delete_tenant(self, node):

@@ -1,4 +1,4 @@
-"""About a minute's worth of seeds. `make simulate` runs more."""
+"""As many seeds as it takes to reach every coverage mark. `make simulate` runs more."""
 
 import os
 import pathlib
@@ -28,7 +28,7 @@ def simulate(binary, seeds):
     return re.findall(r"trace (\w+)", output)
 
 
-def test_seeds_pass_and_repeat_in_another_process(binary):
+def test_seeds_pass_reach_every_mark_and_repeat_in_another_process(binary):
     hashes = simulate(binary, "1-18")
     assert len(set(hashes)) == 18
     assert simulate(binary, "17-18") == hashes[-2:]

@@ -102,6 +102,7 @@ ssize_t read(int fd, void* data, size_t size) {
 }
 
 ssize_t pread(int fd, void* data, size_t size, off_t offset) {
+  UpdateMemoryUsageFile();  // The server keeps it open.
   return FailsRead(fd) ? -1 : REAL(pread)(fd, data, size, offset);
 }
 

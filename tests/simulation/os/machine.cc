@@ -19,6 +19,7 @@
 #include <string>
 #include <string_view>
 #include <thread>
+#include <utility>
 
 #include "scheduler.h"
 #include "simulator.h"
@@ -36,8 +37,12 @@ bool IsKernelFile(std::string_view path) {
 
 // Returns a descriptor for a substitute of the kernel's file. Most have none.
 int OpenKernelFile(std::string_view path) {
+  if (path == "/proc/self/statm") {
+    const int fd = fcntl(UpdateMemoryUsageFile(), F_DUPFD_CLOEXEC, 0);
+    lseek(fd, 0, SEEK_SET);
+    return fd;
+  }
   std::string content;
-  if (path == "/proc/self/statm") content = "20000 20000 10000\n";
   if (path == "/proc/sys/kernel/random/boot_id") content = Setting("SIMULATION_BOOT_ID");
   if (content.empty()) {
     errno = ENOENT;
@@ -74,6 +79,17 @@ void EmulateTimeStampCounter(int, siginfo_t*, void* context) {
 #endif
 
 }  // namespace
+
+int vectron::simulation::UpdateMemoryUsageFile() {
+  static const int fd = memfd_create("statm", MFD_CLOEXEC);
+  static int64_t shown_bytes = -1;
+  const int64_t bytes = LatestReply().memory_used_bytes;
+  if (std::exchange(shown_bytes, bytes) == bytes) return fd;
+  const std::string pages = std::to_string(bytes / sysconf(_SC_PAGESIZE));
+  const std::string content = pages + " " + pages + " 0\n";  // Total, resident, and of files.
+  if (pwrite(fd, content.data(), content.size(), 0) < 0) _exit(EXIT_FAILURE);
+  return fd;
+}
 
 // It would use the processor's random number instructions.
 unsigned std::random_device::_M_getval() { return static_cast<unsigned>(NextRandom()); }

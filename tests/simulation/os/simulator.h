@@ -41,6 +41,7 @@ struct Reply {
   int64_t wall_offset_ns;  // CLOCK_REALTIME minus CLOCK_MONOTONIC.
   int64_t disk_free_bytes;
   int64_t read_failure_period;  // One in this many file reads fails, or none if it is 0.
+  int64_t memory_used_bytes;
 };
 
 // Sends `request` and blocks the whole process until the reply arrives.
@@ -49,6 +50,9 @@ const Reply& LatestReply();
 
 // Returns the environment variable `name`, which machine.py sets.
 const char* Setting(const char* name);
+
+// Makes the substitute for /proc/self/statm show the latest memory usage. Returns its descriptor.
+int UpdateMemoryUsageFile();
 
 // Returns the next value of the process's seeded random sequence.
 uint64_t NextRandom();
