@@ -18,8 +18,8 @@ def make_cluster(binary, tmp_path):
     """
     clusters = []
 
-    def make(node_count=3, *args, name="cluster", node_args=()):
-        cluster = local_cluster.Cluster(binary, tmp_path / name, args, node_args=node_args)
+    def make(node_count=3, *args, name="cluster", env=None, node_args=()):
+        cluster = local_cluster.Cluster(binary, tmp_path / name, args, env, node_args)
         clusters.append(cluster)
         return cluster.up(node_count)
 

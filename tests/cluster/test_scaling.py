@@ -8,6 +8,7 @@ import threading
 import workload
 
 from vectron_tools.polling import wait_until
+from vectron_tools.vectron_process import SMALL_THRESHOLDS
 
 PATH = "/collections/c"
 WORDS = ["raft", "shard", "vector", "index", "graph", "quorum", "leader"]
@@ -181,15 +182,14 @@ def test_shards_follow_the_data(make_cluster):
 
 
 def test_payload_indexes_count_toward_the_size_of_a_shard(make_cluster):
-    node = make_cluster(1, "--memory-limit-bytes=320MiB").nodes[0]
+    node = make_cluster(1, "--memory-limit-bytes=1GiB", env=SMALL_THRESHOLDS).nodes[0]
     create(node, 0)
     node.call("PUT", f"{PATH}/index", {"field_name": "tags", "field_schema": "keyword"})
-    for first in range(0, 3_000, 500):
-        points = [
-            point(i) | {"payload": {"tags": [f"{i}-{tag:032}" for tag in range(40)]}}
-            for i in range(first, first + 500)
-        ]
-        node.call("PUT", f"{PATH}/points", {"points": points})
+    points = [
+        point(i) | {"payload": {"tags": [f"{i}-{tag:032}" for tag in range(40)]}}
+        for i in range(100)
+    ]
+    node.call("PUT", f"{PATH}/points", {"points": points})
     wait_until(lambda: shard_count(node) > 1, "a split")
 
 

@@ -22,12 +22,23 @@ def run_bench(binary):
 
 
 @pytest.fixture(scope="module")
-def loaded_server(shared_server, vectors, tmp_path_factory):
+def graph_server(binary, tmp_path_factory):
+    """A running server that searches the graphs even of small collections."""
+    directory, env = tmp_path_factory.mktemp("graph"), vectron_process.SMALL_THRESHOLDS
+    flags = ["--memory-limit-bytes=4GiB"]
+    with vectron_process.Server(
+        binary, directory / "data", directory / "log", flags, env
+    ) as server:
+        yield server.start()
+
+
+@pytest.fixture(scope="module")
+def loaded_server(graph_server, vectors, tmp_path_factory):
     """Loads the collection `small`. Returns (server, ground truth file, output of `ingest`)."""
     truth = tmp_path_factory.mktemp("truth") / "truth.ivecs"
     subprocess.run(
         [
-            vectron_process.bench_binary(shared_server.binary),
+            vectron_process.bench_binary(graph_server.binary),
             "groundtruth",
             "--base",
             vectors.base,
@@ -42,7 +53,7 @@ def loaded_server(shared_server, vectors, tmp_path_factory):
         check=True,
         timeout=120,
     )
-    result = shared_server.bench(
+    result = graph_server.bench(
         "ingest",
         "--create",
         "--collection",
@@ -62,7 +73,7 @@ def loaded_server(shared_server, vectors, tmp_path_factory):
         "--wait-indexed",
         "--quiet",
     )
-    return shared_server, truth, result
+    return graph_server, truth, result
 
 
 def test_unknown_command_is_reported(run):
@@ -107,6 +118,8 @@ def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded_server, vec
     sweep = server.bench(*common, "--ef-sweep", "10,200")["runs"]
     assert [run["ef"] for run in sweep] == [10, 200]
     assert sweep[0]["recall_at_10"] <= sweep[1]["recall_at_10"]
+    for ef in (10, target["ef"], 200):
+        assert server.plans("small", query=vectors.rows[0], params={"hnsw_ef": ef}) == {"hnsw"}
 
 
 def test_bench_and_admin_support_manhattan_distance(run_bench, server, vectors, tmp_path):

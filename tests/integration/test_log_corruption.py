@@ -9,11 +9,11 @@ import shutil
 import pytest
 
 from vectron_tools import vectron_process
+from vectron_tools.polling import wait_until
 
 COLLECTION = {"vectors": {"size": 2, "distance": "Dot"}}
-POINT_BYTES = 900_000
-# Number of points that is enough to fill one 64 MiB log segment.
-POINTS_PER_SEGMENT = 80
+POINT_BYTES = 4_000
+POINT_COUNT = 24  # With small thresholds, they fill one log segment and half of another.
 
 
 def upsert(server, point):
@@ -65,17 +65,20 @@ CORRUPTIONS = {
 @pytest.fixture(scope="module")
 def two_segments(binary, tmp_path_factory):
     """Returns (data directory, point count) after kill -9, with writes in the second segment."""
-    directory = tmp_path_factory.mktemp("two")
-    server = vectron_process.Server(binary, directory / "data", directory / "log").start()
-    code, body = server.http("PUT", "/collections/c", COLLECTION)
-    assert code == 200, body
-    point = 0
-    while len(segments(server.data_dir)) < 2 or segments(server.data_dir)[-1].stat().st_size < 3e6:
-        assert point < 3 * POINTS_PER_SEGMENT
-        upsert(server, point)
-        point += 1
-    server.kill9()
-    return server.data_dir, point
+
+    def write():
+        directory, env = tmp_path_factory.mktemp("two"), vectron_process.SMALL_THRESHOLDS
+        data = directory / "data"
+        with vectron_process.Server(binary, data, directory / "log", env=env) as server:
+            server.start().call("PUT", "/collections/c", COLLECTION)
+            for point in range(POINT_COUNT):
+                upsert(server, point)
+            server.kill9()
+        # The server may have truncated its log meanwhile.
+        sizes = [path.stat().st_size for path in segments(data)]
+        return len(sizes) == 2 and sizes[-1] > 3 * POINT_BYTES and data
+
+    return wait_until(write, "a log of two segments"), POINT_COUNT
 
 
 def server_on_copy(make_server, two_segments):

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from vectron_tools.polling import wait_until
+from vectron_tools.vectron_process import SMALL_THRESHOLDS
 
 DIMENSION = 96
 COUNT = 1300  # An index is quantized only once it has 1,024 vectors.
@@ -13,6 +14,7 @@ RANDOM = random.Random(1)
 ROWS = [[round(RANDOM.gauss(0, 1), 3) for _ in range(DIMENSION)] for _ in range(COUNT + 5)]
 QUERIES = ROWS[COUNT:]
 BINARY = {"binary": {"always_ram": True}}
+EVEN = {"must": [{"key": "even", "match": {"value": True}}]}
 
 
 def call(server, method, path, body=None):
@@ -23,8 +25,7 @@ def call(server, method, path, body=None):
 
 def search(server, query, **params):
     """Returns {id: score} for the ten nearest points that have even ids."""
-    even = {"must": [{"key": "even", "match": {"value": True}}]}
-    body = {"query": query, "filter": even, "params": params}
+    body = {"query": query, "filter": EVEN, "params": params}
     return {
         hit["id"]: hit["score"] for hit in call(server, "POST", "/points/query", body)["points"]
     }
@@ -47,14 +48,19 @@ def wait_for_estimation_error(server, low, high):
 
 
 def assert_finds_the_nearest(server, **params):
+    wait_until(lambda: call(server, "GET", "")["status"] == "green", "the index")
     found = 0
     for query in QUERIES:
         exact = search(server, query, exact=True)
+        (plan,) = server.plans("quantized", query=query, filter=EVEN, params=params)
+        assert plan.startswith("hnsw" if server.env else "scan"), plan
         found += len(exact.items() & search(server, query, **params).items())
     assert found >= 0.95 * 10 * len(QUERIES)
 
 
-def test_low_bit_codes_survive_a_restart_and_can_be_changed(server):
+@pytest.mark.parametrize("env", [{}, SMALL_THRESHOLDS], ids=["scan", "graph"])
+def test_low_bit_codes_survive_a_restart_and_can_be_changed(make_server, env):
+    server = make_server("--memory-limit-bytes=4GiB", env=env).start()
     vectors = {"size": DIMENSION, "distance": "Dot", "on_disk": True}
     call(server, "PUT", "", {"vectors": vectors, "quantization_config": BINARY, "shard_number": 1})
     assert call(server, "GET", "")["config"]["quantization_config"] == BINARY

@@ -12,6 +12,7 @@ import pytest
 from access import API_KEY, Caller, scoped_jwt
 
 from vectron_tools.polling import wait_until
+from vectron_tools.vectron_process import SMALL_THRESHOLDS
 
 OWN_IDS = [1, 2, 3, 4]
 OTHER_IDS = [3, 4, 11, 12, 13, 14]
@@ -350,33 +351,27 @@ def test_another_tenant_cannot_revive_a_revoked_token(manager):
 
 
 def test_large_tenant_spreads_over_shards_and_keeps_its_recall(make_server):
-    server = make_server("--api-key", API_KEY, "--memory-limit-bytes=512MiB").start()
-    # The short vectors are searched, and the long ones fill the shard.
-    filler = {"size": 2_048, "distance": "Dot", "hnsw_config": {"m": 4, "ef_construct": 4}}
-    settings = {"vectors": {"": {"size": 2, "distance": "Euclid"}, "filler": filler}}
-    collection, rng = Collection(Caller(server, API_KEY), **settings), np.random.default_rng(1)
-    vectors = rng.standard_normal((13_000, 2))
-    for first in range(0, len(vectors), 200):
-        points = [
-            {"id": i, "vector": {"": vectors[i].tolist(), "filler": [i] + [1] * 2_047}}
-            for i in range(first, first + 200)
-        ]
-        collection.put("large", points)
+    flags = ["--api-key", API_KEY, "--memory-limit-bytes=1GiB"]
+    server = make_server(*flags, env=SMALL_THRESHOLDS).start()
+    collection, rng = Collection(Caller(server, API_KEY)), np.random.default_rng(1)
+    vectors = rng.standard_normal((6_000, 2))
+    collection.put("large", [{"id": i, "vector": {"": v.tolist()}} for i, v in enumerate(vectors)])
 
     def search(tenant, query):
-        return collection.send("POST", "/points/query", {"query": query, "explain": True}, tenant)[
-            1
-        ]
+        body = {"query": query, "params": {"hnsw_ef": 16}, "explain": True}
+        return collection.send("POST", "/points/query", body, tenant)[1]
 
     wait_until(lambda: len(search("large", [0, 0])["explanations"]) > 1, "a split", timeout_s=120)
     assert len(search("acme", [0, 0])["explanations"]) == 1
     assert collection.manage("GET", "/tenants/large")["points_count"] == len(vectors)
-    found = 0
+    wait_until(lambda: collection.manage("GET", "")["status"] == "green", "the graphs")
+    found, plans = 0, []
     for query in rng.standard_normal((20, 2)):
         truth = np.argsort(np.linalg.norm(vectors - query, axis=1))[:10]
-        found += len(
-            {hit["id"] for hit in search("large", query.tolist())["result"]["points"]} & set(truth)
-        )
+        response = search("large", query.tolist())
+        found += len({hit["id"] for hit in response["result"]["points"]} & set(truth))
+        plans += [each["plan"] for each in response["explanations"]]
     assert found >= 190
+    assert set(plans) <= {"hnsw_inline_filter", "hnsw_two_hop"}
     assert collection.manage("DELETE", "/tenants/large")["changed_count"] == len(vectors)
     assert collection.manage("POST", "/points/count", {})["count"] == len(OWN_IDS)

@@ -1,5 +1,6 @@
 """This build reads the data directories and backups of all releases. See release_fixture.py."""
 
+import contextlib
 import math
 import shutil
 
@@ -22,21 +23,31 @@ def archive(request):
 
 
 @pytest.fixture(scope="module", params=["data directory", "backup"])
-def server(request, archive, binary, tmp_path_factory):
+def source(request):
+    return request.param
+
+
+@contextlib.contextmanager
+def serve(archive, source, binary, root, env):
     """A server with the fixture's contents. `has_changes` is false if they are from the backup."""
-    root = tmp_path_factory.mktemp("release")
     shutil.unpack_archive(archive, root)
-    has_changes = request.param == "data directory"
+    has_changes = source == "data directory"
     directory = root / ("data" if has_changes else "new")
     flags = [f"--backup-target=default={root}/data/backups"]
     with vectron_process.Server(
-        binary, directory, root / "log", flags, fixture.ENVIRONMENT
+        binary, directory, root / "log", flags, fixture.ENVIRONMENT | env
     ) as server:
         server.start()
         if not has_changes:
             server.call("POST", "/backups/fixture/verify?wait=true", {})
             server.call("POST", "/backups/fixture/restore?wait=true", {"api_keys": True})
         server.has_changes, server.secret = has_changes, (root / "secret").read_text()
+        yield server
+
+
+@pytest.fixture(scope="module")
+def server(archive, source, binary, tmp_path_factory):
+    with serve(archive, source, binary, tmp_path_factory.mktemp("release"), {}) as server:
         yield server
 
 
@@ -65,6 +76,22 @@ def test_dense_indexes_find_the_nearest_points(server, field):
         vector = fixture.image(number)
         nearest = min(points, key=lambda id: math.dist(points[id]["vector"][field], vector))
         assert query(server, PRODUCTS, query=vector, using=field, limit=10)[0] == nearest
+
+
+def test_the_stored_graphs_are_searched(archive, source, binary, tmp_path):
+    with serve(archive, source, binary, tmp_path, vectron_process.SMALL_THRESHOLDS) as server:
+        assert "coverage mark: graph_loaded_from_checkpoint" in server.log()
+        points = fixture.products(server.has_changes)
+        for field in ("image", "small"):
+            found_count = 0
+            for vector in map(fixture.image, range(5000, 5020)):
+                body = {"query": vector, "using": field, "limit": 5, "params": {"hnsw_ef": 16}}
+                assert server.plans("shop", **body) == {"hnsw"}
+                distances = {id: math.dist(p["vector"][field], vector) for id, p in points.items()}
+                bound = sorted(distances.values())[4]
+                found_count += sum(distances[id] <= bound for id in query(server, PRODUCTS, **body))
+            assert found_count >= 95
+        test_no_index_had_to_be_rebuilt(server)
 
 
 def test_other_vector_indexes(server):
