@@ -110,6 +110,8 @@ class Bench:
         found = self.search(server, target_recall=TARGET_RECALL, clients=2)
         ef = found["ef"]
         result = {"ef": ef, "recall": found[f"recall_at_{K}"], "closed": {}, "open": {}}
+        query = texmex.VectorReader(self.data.queries).row(0)
+        result["plans"] = sorted(server.plans(COLLECTION, query=query, params={"hnsw_ef": ef}))
         for clients in (1, 2, 8):
             print_status(f"closed loop, {clients} clients, ef {ef}")
             result["closed"][clients] = self.closed_loop(server, ef, clients, self.run_seconds)

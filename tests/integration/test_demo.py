@@ -1,6 +1,7 @@
 """Runs scripts/demo and the single-node benchmark on a small data set."""
 
 import json
+import os
 import pathlib
 import subprocess
 
@@ -98,12 +99,14 @@ def test_standalone_benchmark_measures_recall_and_crash_recovery(binary, texmex_
         ],
         capture_output=True,
         text=True,
+        env=os.environ | vectron_process.SMALL_THRESHOLDS,
         timeout=400,
         check=False,
     )
     assert completed.returncode == 0, completed.stdout + completed.stderr
     result = json.loads(out.read_text())
     assert result["search"]["recall"] >= 0.95
+    assert result["search"]["plans"] == ["hnsw"]
     assert result["kills"]["count"] == 2
     assert all(outcome["ok"] for outcome in result["kills"]["outcomes"])
     assert {"MISSED", "met"} & set(completed.stdout.split())
