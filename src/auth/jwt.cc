@@ -93,21 +93,14 @@ bool IsWithinEdits(std::string_view a, std::string_view b, size_t edit_count) {
 // Returns the restricting claim that the issuer of the claim `name` probably meant, or "".
 std::string_view IntendedClaim(std::string_view name) {
   static constexpr std::pair<std::string_view, std::string_view> kClaimsByWord[] = {
-      {"access", "access"},
-      {"collection", "access"},
-      {"permission", "access"},
-      {"readonly", "access"},
-      {"tenant", "tenant"},
-      {"payload", "tenant"},
-      {"valueexists", "value_exists"},
-      {"exp", "exp"},
-      {"expire", "exp"},
-      {"expiration", "exp"},
-      {"expat", "exp"},
-      {"validuntil", "exp"},
-      {"notafter", "exp"},
-      {"nbf", "nbf"},
-      {"notbefore", "nbf"}};
+      {"access", "access"},     {"collection", "access"},
+      {"permission", "access"}, {"readonly", "access"},
+      {"tenant", "tenant"},     {"shardkey", "tenant"},
+      {"payload", "tenant"},    {"valueexists", "value_exists"},
+      {"exp", "exp"},           {"expire", "exp"},
+      {"expiration", "exp"},    {"expat", "exp"},
+      {"validuntil", "exp"},    {"notafter", "exp"},
+      {"nbf", "nbf"},           {"notbefore", "nbf"}};
   std::string letters;
   for (const unsigned char c : name) {
     if (absl::ascii_isalpha(c)) letters += absl::ascii_tolower(c);
@@ -123,26 +116,25 @@ std::string_view IntendedClaim(std::string_view name) {
   return {};
 }
 
-// Unknown claims are allowed (RFC 7519, section 4). However, ignoring a misspelled restriction
-// would grant more than the issuer intended. A token without 'access' has full access, so it may
-// have only claims that are known not to be meant as permissions.
-Status CheckForMisspelledClaims(simdjson::dom::object claims) {
+// Unknown claims are allowed (RFC 7519, section 4), but ignoring one that is meant as a restriction
+// would grant more than the issuer intended. No list has every word for a tenant, so a token with
+// an unknown claim gets neither manage access nor more than one tenant. Call after ReadAccess.
+Status ReadUnknownClaims(simdjson::dom::object claims, Principal* principal) {
   static constexpr std::string_view kKnownClaims[] = {
       "access", "tenant", "tenant_limits", "value_exists", "subject", "sub",  "iss",  "aud",
       "azp",    "exp",    "nbf",           "iat",          "jti",     "name", "email"};
-  Claim access;
-  const bool has_access = FindClaim(claims, "access", &access);
   for (const auto [name, value] : claims) {
     if (std::find(std::begin(kKnownClaims), std::end(kKnownClaims), name) != std::end(kKnownClaims))
       continue;
+    const std::string_view shown = principal->unknown_claim.emplace(name.substr(0, 64));
     if (const std::string_view intended = IntendedClaim(name); !intended.empty()) {
-      return InvalidArgument(
-          fmt::format("the unknown claim '{}' looks like a restriction; use '{}'",
-                      name.substr(0, 64), intended));
+      return InvalidArgument(fmt::format(
+          "the unknown claim '{}' looks like a restriction; use '{}'", shown, intended));
     }
-    if (has_access) continue;
+    if (principal->permissions.global != Access::kManage) continue;
     return InvalidArgument(fmt::format(
-        "the unknown claim '{}' may be meant as a restriction; add 'access'", name.substr(0, 64)));
+        "the unknown claim '{}' may be meant as a restriction; remove it, or limit 'access'",
+        shown));
   }
   return OkStatus();
 }
@@ -161,7 +153,7 @@ Status ReadCollectionAccess(Claim entry, Principal* principal) {
   // Reject unknown keys. An unknown key might restrict access, as 'payload' did in older Qdrant
   // versions, so ignoring it would grant more access than the issuer intended.
   for (const auto [key, value] : members) {
-    if (key == "collection" || key == "access" || value.is_null()) continue;
+    if (key == "collection" || key == "access" || (key == "payload" && value.is_null())) continue;
     return InvalidArgument(fmt::format("'{}' is not supported in an entry of 'access'", key));
   }
   // "prw" allows reading and writing points. "rw" also allows changing payload indexes.
@@ -207,8 +199,9 @@ StatusOr<Principal::RequiredPoint> ReadRequiredPoint(Claim claim) {
   std::string_view collection;
   simdjson::dom::array matches;
   if (claim["collection"].get(collection) != simdjson::SUCCESS ||
-      claim["matches"].get(matches) != simdjson::SUCCESS) {
-    return InvalidArgument("expected a 'collection' and a list of 'matches'");
+      claim["matches"].get(matches) != simdjson::SUCCESS ||
+      claim.get_object().value_unsafe().size() != 2) {
+    return InvalidArgument("expected only a 'collection' and a list of 'matches'");
   }
   std::vector<FilterRef> conditions;
   for (const Claim match : matches) {
@@ -260,7 +253,6 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret,
   }
   VECTRON_RETURN_IF_ERROR(CheckValidityPeriod(claims, now_ms));
   if (!audience.empty()) VECTRON_RETURN_IF_ERROR(CheckAudience(claims, audience));
-  VECTRON_RETURN_IF_ERROR(CheckForMisspelledClaims(claims));
   // A token without a subject is identified by its claims, which its holder cannot vary.
   Principal principal{.name = "jwt", .client = ClientIdOf(text)};
   std::string_view subject;
@@ -276,6 +268,7 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret,
     // As in Qdrant, a token without an 'access' claim has full access.
     principal.permissions.global = Access::kManage;
   }
+  VECTRON_RETURN_IF_ERROR(ReadUnknownClaims(claims, &principal));
   if (FindClaim(claims, "value_exists", &claim)) {
     StatusOr<Principal::RequiredPoint> required_point = ReadRequiredPoint(claim);
     if (!required_point.ok()) return Annotate(required_point.status(), "value_exists");

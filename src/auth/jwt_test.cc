@@ -59,6 +59,8 @@ TEST(JwtTest, RejectsClaimsThatLookLikeMisspelledRestrictions) {
   }
   EXPECT_TRUE(Verify(SignJwt(R"({"access":"r","scope":"openid","ext":1})")).ok());
   EXPECT_FALSE(Verify(SignJwt(R"({"access":"r","valid_until":1})")).ok());
+  EXPECT_FALSE(Verify(SignJwt(R"({"access":"r","shard_key":"a"})")).ok());
+  EXPECT_FALSE(Verify(SignJwt(R"({"access":"m","org":"a"})")).ok());
 }
 
 TEST(JwtTest, ChecksTheAudienceIfOneIsConfigured) {
@@ -108,7 +110,9 @@ TEST(JwtTest, RejectsInvalidAndUnsupportedClaims) {
            R"({"access":"rw"})",
            R"({"access":[{"collection":"a"}]})",
            R"({"access":[{"collection":"a","access":"r","payload":{"user":1}}]})",
+           R"({"access":[{"collection":"a","access":"r","tenant":null}]})",
            R"({"value_exists":{"collection":"users"}})",
+           R"({"value_exists":{"collection":"users","matches":[],"shard_key":"a"}})",
            // A token without "access" gets manage access, which a tenant's token must not have.
            R"({"tenant":"a"})",
            R"({"access":"r","tenant":null})",

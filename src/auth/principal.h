@@ -30,6 +30,8 @@ struct Principal {
     FilterRef filter;
   };
   std::optional<RequiredPoint> required_point = std::nullopt;
+  // The name of a JWT claim that the server does not understand, and that may name a tenant.
+  std::optional<std::string> unknown_claim = std::nullopt;
 
   // `collection` must be the collection's real name, not an alias. Permissions never name aliases.
   Access AccessTo(const std::string& collection) const {

@@ -156,7 +156,13 @@ Status Session::Guard::Admit(const std::string& name, const cluster::CollectionI
 
 Status Session::CheckTenants(const std::string& name, const cluster::CollectionInfo& info,
                              const Tenants& tenants) const {
-  if (!tenant().has_value()) return OkStatus();
+  if (!tenant().has_value()) {
+    if (!info.config.is_multitenant || !principal_.unknown_claim.has_value()) return OkStatus();
+    return MakeError(Reason::kPermissionDenied,
+                     fmt::format("the token's unknown claim '{}' may be meant to name a tenant of "
+                                 "collection '{}'; add the claim 'tenant', or remove the other",
+                                 *principal_.unknown_claim, name));
+  }
   if (!info.config.is_multitenant) {
     return MakeError(
         Reason::kPermissionDenied,

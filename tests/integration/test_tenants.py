@@ -167,6 +167,18 @@ def test_credential_cannot_name_another_tenant(shared, method, path, body):
     assert shared.send(method, path, body)[0] == 403
 
 
+@pytest.mark.parametrize(
+    ("claim", "status"),
+    [("shard_key", 401), ("shardKeys", 401), ("org_id", 403), ("namespace", 403), ("", 403)],
+)
+def test_token_that_may_name_a_tenant_does_not_get_all(shared, claim, status):
+    caller = Caller(shared.manager.server, scoped_jwt("prw", shared.name, **{claim: "acme"}))
+    assert caller.status("POST", f"{shared.path}/points/scroll", {}) == status
+    assert caller.status("DELETE", f"{shared.path}/tenants/globex") == status
+    bound_status = shared.send("POST", "/points/scroll", {}, **{claim: "acme"})[0]
+    assert bound_status == (200 if status == 403 else 401)
+
+
 def test_cursor_of_another_tenant_stays_within_own_tenant(shared):
     page = shared.manage("POST", "/points/scroll", {"shard_key": ["acm", "globex"], "limit": 1})
     found = shared.send("POST", "/points/scroll", {"offset": page["next_page_offset"]})[1]
