@@ -82,6 +82,49 @@ std::vector<HashRange> SplitBetweenTenants(const Group& shard, double fullness, 
   return ranges;
 }
 
+// Whether the shard may have points in `range`.
+bool MayHavePointsIn(const Group& shard, const HashRange& range) {
+  const cluster::ReplicaReport* const report = shard.leader_report();
+  return report == nullptr || (report->stats.point_count > 0 && ShareOf(shard, range) > 0);
+}
+
+// Equal ranges of hashes do not have equal amounts of data if the collection has tenants.
+Status CheckEqualRangesFitTenants(const ClusterView& view, Groups shards, uint32_t count) {
+  const std::vector<HashRange> goal = SplitHashSpace(count);
+  const auto begins_at = [](const std::vector<HashRange>& ranges, uint64_t hash) {
+    return std::any_of(ranges.begin(), ranges.end(),
+                       [hash](const HashRange& range) { return range.first == hash; });
+  };
+  const std::vector<HashRange> minimum = SplitHashSpace(shards[0].collection->config.shard_count);
+  for (size_t i = 1; i < shards.size() && count >= shards.size(); ++i) {
+    const uint64_t bound = shards[i].shard->range.first;
+    const HashRange tenant = TenantRangeAt(bound);
+    if (bound == tenant.first || begins_at(minimum, bound) || begins_at(goal, bound) ||
+        !MayHavePointsIn(shards[i - 1], tenant) || !MayHavePointsIn(shards[i], tenant)) {
+      continue;
+    }
+    return InvalidArgument(
+        fmt::format("a large tenant is spread over shards {} and {}, and {} equal shards would put "
+                    "it into one; its shards split by themselves as it grows",
+                    shards[i - 1].group.value(), shards[i].group.value(), count));
+  }
+  double allowed_fullness = 1;
+  for (const Group& shard : shards)
+    allowed_fullness = std::max(allowed_fullness, FullnessOf(view, {&shard, 1}));
+  for (const HashRange& range : goal) {
+    double fullness = 0;
+    for (const Group& shard : shards) {
+      if (shard.leader_report() == nullptr || !shard.shard->range.Overlaps(range)) continue;
+      fullness += ShareOf(shard, range) * FullnessOf(view, {&shard, 1});
+    }
+    if (fullness <= allowed_fullness) continue;
+    return InvalidArgument(fmt::format(
+        "the tenants differ so much in size that one of {} equal shards would be too large",
+        count));
+  }
+  return OkStatus();
+}
+
 // A resharding that should happen.
 struct Wish {
   Groups sources;
@@ -445,9 +488,12 @@ Status CheckShardCountFits(const ClusterView& view, const cluster::CollectionInf
   if (capacity_bytes > 0 && shard_count > std::max<uint64_t>(count_max, collection.shards.size())) {
     return InvalidArgument(fmt::format("the workers have memory for at most {} shards", count_max));
   }
-  const double fullness = FullnessOf(view, ShardsOf(view, collection));
-  if (shard_count == 0 || shard_count >= fullness || shard_count >= collection.shards.size()) {
-    return OkStatus();
+  if (shard_count == 0 || shard_count > kShardCountMax) return OkStatus();  // See the catalog.
+  const Groups shards = ShardsOf(view, collection);
+  const double fullness = FullnessOf(view, shards);
+  if (shard_count >= fullness || shard_count >= shards.size()) {
+    return collection.config.is_multitenant ? CheckEqualRangesFitTenants(view, shards, shard_count)
+                                            : OkStatus();
   }
   return InvalidArgument(
       fmt::format("the collection needs at least {} shards on workers with this much memory",

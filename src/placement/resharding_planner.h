@@ -28,7 +28,7 @@ void PlanReshardings(const ClusterView& view, size_t count_max, const std::set<G
 Footprint ShardSizeMax(const ClusterView& view);
 
 // Returns INVALID_ARGUMENT if `shard_count` shards would be so large that they split again, or
-// so many that they fill the workers.
+// so many that they fill the workers, or if more shards would reunite a tenant that has split.
 Status CheckShardCountFits(const ClusterView& view, const cluster::CollectionInfo& collection,
                            uint32_t shard_count);
 

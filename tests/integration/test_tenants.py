@@ -385,5 +385,8 @@ def test_large_tenant_spreads_over_shards_and_keeps_its_recall(make_server):
         plans += [each["plan"] for each in response["explanations"]]
     assert found >= 190
     assert set(plans) <= {"hnsw_inline_filter", "hnsw_two_hop"}
+    body = {"shard_number": 16}
+    status, response = collection.manager.send("PUT", f"{collection.path}/reshard", body)
+    assert status == 400 and "large tenant" in response["status"]["error"]
     assert collection.manage("DELETE", "/tenants/large")["changed_count"] == len(vectors)
     assert collection.manage("POST", "/points/count", {})["count"] == len(OWN_IDS)
