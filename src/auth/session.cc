@@ -194,8 +194,12 @@ Status Session::CheckRateLimits(Access access, const cluster::CollectionInfo& in
   // A request that its tenant's limit rejects must not use up the limit that all tenants share.
   for (const std::string& name : tenants) {
     if (is_tenant_administration_ && !tenant().has_value()) break;
-    VECTRON_RETURN_IF_ERROR(
-        count(gateway::EffectiveLimits(info, name, &principal_.tenant_limits), name));
+    const Status status =
+        count(gateway::EffectiveLimits(info, name, &principal_.tenant_limits), name);
+    if (status.ok()) continue;
+    ErrorDetails details = DetailsOf(status);
+    details.emplace_back("tenant", name);
+    return MakeError(ReasonOf(status), std::string(status.message()), details);
   }
   const model::StrictMode& mode = info.attributes.strict_mode;
   return mode.enabled() ? count(mode, "") : OkStatus();
@@ -207,19 +211,46 @@ Status Session::RequireGlobalAccess(Access access) {
   return status;
 }
 
-template <typename T>
-void Session::AttachGuard(Operation operation, const std::string& collection,
-                          RequestOptions* options, Callback<T>* done) {
+template <typename Method, typename T, typename... Args>
+void Session::Forward(Operation operation, Method method, std::string collection,
+                      RequestOptions options, Callback<T> done, Args... args) {
   // A write by filter first reads the matching points. Authorize those reads as writes.
   const bool is_write =
-      operation == Operation::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
+      operation == Operation::kWrite || options.origin == RequestOptions::Origin::kFilteredWrite;
   trace_.OnCall(is_write ? Operation::kWrite : operation);
-  options->trace = {shared_from_this(), &trace_};
-  options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
-  options->client = principal_.client;
-  options->tenant_limits = &principal_.tenant_limits;
-  if (tenant().has_value() && options->tenants.empty()) options->tenants = {*tenant()};
-  *done = WithDenialAudit(collection, std::move(*done));
+  options.trace = {shared_from_this(), &trace_};
+  options.guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
+  options.client = principal_.client;
+  options.tenant_limits = &principal_.tenant_limits;
+  if (tenant().has_value() && options.tenants.empty()) options.tenants = {*tenant()};
+  done = WithDenialAudit(collection, std::move(done));
+  ResolveAndCall(method, std::move(collection), std::move(options), std::move(done),
+                 std::move(args)...);
+}
+
+template <typename Method, typename T, typename... Args>
+void Session::ResolveAndCall(Method method, std::string collection, RequestOptions options,
+                             Callback<T> done, Args... args) {
+  const auto choice = fallbacks_.Substitute(&options, &args...);
+  if (!choice.has_value()) {
+    return (gateway_->*method)(std::move(collection), std::move(args)..., std::move(options),
+                               std::move(done));
+  }
+  auto resume = [self = shared_from_this(), method, collection, options, done = std::move(done),
+                 ... args = std::move(args)](const Status& status) mutable {
+    if (!status.ok()) return done(status);
+    self->ResolveAndCall(method, std::move(collection), std::move(options), std::move(done),
+                         std::move(args)...);
+  };
+  fallbacks_.Decide(gateway_, std::move(collection), *choice, std::move(options),
+                    std::move(resume));
+}
+
+template <typename T>
+void Session::Deny(Operation operation, Access access, const std::string& collection,
+                   Callback<T> done) {
+  trace_.OnCall(operation);
+  WithDenialAudit(collection, std::move(done))(CheckCollection(access, collection, collection));
 }
 
 // Auditing ------------------------------------------------------------------
@@ -356,25 +387,28 @@ void Session::CountTenantPoints(gateway::CollectionInfoWithStats report, Deadlin
 
 void Session::FindCollection(std::string name, RequestOptions options,
                              Callback<cluster::CollectionInfo> done) {
-  AttachGuard(Operation::kFindCollection, name, &options, &done);
-  gateway_->FindCollection(std::move(name), std::move(options), std::move(done));
+  Forward(Operation::kFindCollection, &Gateway::FindCollection, std::move(name), std::move(options),
+          std::move(done));
 }
 
 // Writes --------------------------------------------------------------------
 
 void Session::Write(std::string collection, WriteOp op, RequestOptions options,
                     Callback<gateway::MergedWriteResult> done) {
-  AttachGuard(Operation::kWrite, collection, &options, &done);
   // Deny a caller that cannot write to any collection right away. Guard::Admit would deny it too,
   // but only after the collection lookup, which may need a request to the placement driver.
   if (principal_.HighestAccess() < Access::kWrite) {
-    return done(CheckCollection(Access::kWrite, collection, collection));
+    return Deny(Operation::kWrite, Access::kWrite, collection, std::move(done));
   }
-  if (std::holds_alternative<DeleteTenant>(op)) MarkTenantAdministration();
+  if (std::holds_alternative<DeleteTenant>(op) ||
+      options.origin == RequestOptions::Origin::kKeyChange) {
+    MarkTenantAdministration();
+  }
   uint64_t& session = options.write_session.session;
   if (tenant().has_value() && session != 0) session = SessionIdOf(*tenant(), session);
   done = WithRemovalAudit(collection, op, /*has_filter=*/false, std::move(done));
-  gateway_->Write(std::move(collection), std::move(op), std::move(options), std::move(done));
+  Forward(Operation::kWrite, &Gateway::Write, std::move(collection), std::move(options),
+          std::move(done), std::move(op));
 }
 
 Callback<gateway::MergedWriteResult> Session::OnWriteByFilter(
@@ -419,69 +453,62 @@ Callback<gateway::MergedWriteResult> Session::WithRemovalAudit(
 void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots, TextRole role,
                     RequestOptions options, Callback<gateway::EmbedResult> done) {
   const Access access = role == TextRole::kDocument ? Access::kWrite : Access::kRead;
-  AttachGuard(access == Access::kWrite ? Operation::kWrite : Operation::kQuery, collection,
-              &options, &done);
+  const Operation operation = access == Access::kWrite ? Operation::kWrite : Operation::kQuery;
   // See Write.
   if (principal_.HighestAccess() < access)
-    return done(CheckCollection(access, collection, collection));
-  gateway_->Embed(std::move(collection), std::move(slots), role, std::move(options),
-                  std::move(done));
+    return Deny(operation, access, collection, std::move(done));
+  Forward(operation, &Gateway::Embed, std::move(collection), std::move(options), std::move(done),
+          std::move(slots), role);
 }
 
 // Reads ---------------------------------------------------------------------
 
 void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                      RequestOptions options, Callback<gateway::SearchResult> done) {
-  AttachGuard(Operation::kSearch, collection, &options, &done);
-  gateway_->Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
-                   std::move(done));
+  Forward(Operation::kSearch, &Gateway::Search, std::move(collection), std::move(options),
+          std::move(done), std::move(queries), std::move(select));
 }
 
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
                   RequestOptions options, Callback<gateway::RecordsResult> done) {
-  AttachGuard(Operation::kGet, collection, &options, &done);
-  gateway_->Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
-                std::move(done));
+  Forward(Operation::kGet, &Gateway::Get, std::move(collection), std::move(options),
+          std::move(done), std::move(ids), std::move(select));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,
                      RequestOptions options, Callback<gateway::RecordsResult> done) {
-  AttachGuard(Operation::kScroll, collection, &options, &done);
-  gateway_->Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
-                   std::move(done));
+  Forward(Operation::kScroll, &Gateway::Scroll, std::move(collection), std::move(options),
+          std::move(done), std::move(query), std::move(select));
 }
 
 void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
                     Callback<gateway::CountResult> done) {
-  AttachGuard(Operation::kCount, collection, &options, &done);
-  gateway_->Count(std::move(collection), std::move(filter), std::move(options), std::move(done));
+  Forward(Operation::kCount, &Gateway::Count, std::move(collection), std::move(options),
+          std::move(done), std::move(filter));
 }
 
 void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                         Callback<gateway::MergedAggregationResult> done) {
-  AttachGuard(Operation::kAggregate, collection, &options, &done);
-  gateway_->Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
+  Forward(Operation::kAggregate, &Gateway::Aggregate, std::move(collection), std::move(options),
+          std::move(done), std::move(query));
 }
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchResult> done) {
-  AttachGuard(Operation::kQuery, collection, &options, &done);
-  gateway_->Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
-                  std::move(done));
+  Forward(Operation::kQuery, &Gateway::Query, std::move(collection), std::move(options),
+          std::move(done), std::move(queries), std::move(select));
 }
 
 void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                           RequestOptions options, Callback<gateway::GroupsResult> done) {
-  AttachGuard(Operation::kQuery, collection, &options, &done);
-  gateway_->QueryGroups(std::move(collection), std::move(query), std::move(select),
-                        std::move(options), std::move(done));
+  Forward(Operation::kQuery, &Gateway::QueryGroups, std::move(collection), std::move(options),
+          std::move(done), std::move(query), std::move(select));
 }
 
 void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                           RequestOptions options, Callback<gateway::DistanceMatrixResult> done) {
-  AttachGuard(Operation::kQuery, collection, &options, &done);
-  gateway_->QueryMatrix(std::move(collection), std::move(query), std::move(options),
-                        std::move(done));
+  Forward(Operation::kQuery, &Gateway::QueryMatrix, std::move(collection), std::move(options),
+          std::move(done), std::move(query));
 }
 
 // Cluster administration ----------------------------------------------------

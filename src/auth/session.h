@@ -14,6 +14,7 @@
 #include "auth/access_control.h"
 #include "auth/principal.h"
 #include "base/mutex.h"
+#include "gateway/fallback_resolver.h"
 #include "gateway/gateway.h"
 
 namespace vectron::auth {
@@ -40,6 +41,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done);
   bool is_authenticated() const { return is_authenticated_.load(); }
   ClientId client() const { return principal_.client; }
+  // The tenant that the credential is bound to, if any.
+  const std::optional<std::string>& tenant() const { return principal_.permissions.tenant; }
   const model::TenantLimits& tenant_limits() const { return principal_.tenant_limits; }
   // Marks the request as one that inspects, exports or deletes a tenant. The tenant's rate limits
   // then apply only to its own credentials, so that it cannot lock out an administrator.
@@ -134,11 +137,20 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Status CheckRateLimits(Access access, const cluster::CollectionInfo& info,
                          const Tenants& tenants);
 
-  // Sets the Guard through which the gateway authorizes the call, supplies the principal's tenant
-  // and the trace, and wraps `done` to audit a denial.
+  // Calls the gateway's method(collection, args..., options, done). Sets the Guard through which
+  // the gateway authorizes the call, supplies the principal's tenant and the trace, and wraps
+  // `done` to audit a denial.
+  template <typename Method, typename T, typename... Args>
+  void Forward(gateway::Operation operation, Method method, std::string collection,
+               gateway::RequestOptions options, Callback<T> done, Args... args);
+  // Makes the call once it has chosen a tenant for each shard key with a fallback.
+  template <typename Method, typename T, typename... Args>
+  void ResolveAndCall(Method method, std::string collection, gateway::RequestOptions options,
+                      Callback<T> done, Args... args);
+  // Fails a call for which the principal lacks `access` to every collection.
   template <typename T>
-  void AttachGuard(gateway::Operation operation, const std::string& collection,
-                   gateway::RequestOptions* options, Callback<T>* done);
+  void Deny(gateway::Operation operation, Access access, const std::string& collection,
+            Callback<T> done);
   // These wrap `done` so that it writes to the audit log. WithDenialAudit records only denials.
   // WithChangeAudit records every outcome.
   template <typename T>
@@ -160,7 +172,6 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void CountTenantPoints(gateway::CollectionInfoWithStats report, Deadline deadline,
                          Callback<gateway::CollectionInfoWithStats> done);
   void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
-  const std::optional<std::string>& tenant() const { return principal_.permissions.tenant; }
 
   AccessControl& control_;
   gateway::Gateway* const gateway_;  // May be null unless RequestAuthInfo::needs_gateway was set.
@@ -170,6 +181,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   gateway::RequestTrace trace_;
   Guard read_guard_{this, Access::kRead};
   Guard write_guard_{this, Access::kWrite};
+  gateway::FallbackResolver fallbacks_;
 
   std::atomic<bool> is_authenticated_;
   std::atomic<bool> was_denied_{false};

@@ -103,7 +103,8 @@ void ProposalQueue::Expire(TimePoint now) {
   std::erase_if(appended_, [&](const AppendedProposal& proposal) {
     if (proposal.waiter->deadline() > now) return false;
     proposal.waiter->Complete(MakeError(
-        Reason::kOutcomeUnknown, "the write was not applied in time; it may still be applied"));
+        Reason::kOutcomeUnknown, "the write was not applied in time; it may still be applied",
+        {{"log_index", std::to_string(proposal.index.value())}}));
     return true;
   });
 }

@@ -8,10 +8,12 @@ vectron_library(vectron_gateway
     collection_requests.cc
     core.cc
     decode_budget.cc
+    fallback_resolver.cc
     filtered_write.cc
     gateway.cc
     gateway_metrics.cc
     verify_or_compact_request.cc
+    locate_points.cc
     merge.cc
     partial_write.cc
     query/distance_matrix.cc

@@ -25,7 +25,8 @@ std::vector<TenantUsage> MergeTenants(const std::vector<Part<AggregationOperatio
   for (const Part<AggregationOperation>* part : parts) {
     for (const TenantUsage& usage : part->outcome->aggregation.tenants) {
       TenantUsage& sum = sums[usage.tenant];
-      sum = {usage.tenant, sum.point_count + usage.point_count, sum.size_bytes + usage.size_bytes};
+      sum = {usage.tenant, sum.point_count + usage.point_count, sum.size_bytes + usage.size_bytes,
+             std::max(sum.key, usage.key)};
       if (sums.size() > limit) sums.erase(std::prev(sums.end()));
     }
   }

@@ -71,6 +71,19 @@ StatusOr<std::vector<AliasEntry>> AliasEntriesOf(const std::vector<cluster::Coll
   return entries;
 }
 
+// Until the cluster version allows markers, shard keys are not stored, and this succeeds without
+// one.
+void SetKeyState(Gateway* gateway, std::string collection, const std::string& tenant,
+                 KeyState state, Deadline deadline, Callback<bool> done) {
+  gateway->Write(std::move(collection), ChangeIdSet{KeyMarkerOf(tenant, state)},
+                 {.deadline = deadline, .origin = RequestOptions::Origin::kKeyChange},
+                 [done = std::move(done)](const StatusOr<MergedWriteResult>& result) mutable {
+                   const Status& status = result.ok() ? result->status : result.status();
+                   status.ok() || ReasonOf(status) == Reason::kUnsupported ? done(true)
+                                                                           : done(status);
+                 });
+}
+
 }  // namespace
 
 void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
@@ -86,34 +99,50 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
   BuildPayloadIndex(gateway, std::move(change), deadline).Start(std::move(done));
 }
 
-void CreateShardKey(Gateway* gateway, std::string collection, uint32_t replication_factor,
-                    Deadline deadline, Callback<bool> done) {
-  gateway->FindCollection(
-      collection, {.deadline = deadline},
-      [=, done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
-        if (!info.ok()) return done(info.status());
-        if (!info->config.is_multitenant) return done(NotMultitenantError(collection));
-        if (replication_factor <= info->config.replication_factor) return done(true);
-        done(MakeError(
-            Reason::kUnsupported,
-            "all tenants have the replication factor of their collection; raise that instead"));
-      });
+void CreateShardKey(Gateway* gateway, std::string collection, std::string tenant, KeyState state,
+                    uint32_t replication_factor, Deadline deadline, Callback<bool> done) {
+  auto create = [=, done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
+    if (!info.ok()) return done(info.status());
+    if (replication_factor > info->config.replication_factor) {
+      return done(MakeError(
+          Reason::kUnsupported,
+          "all tenants have the replication factor of their collection; raise that instead"));
+    }
+    SetKeyState(gateway, collection, tenant, state, deadline, std::move(done));
+  };
+  gateway->FindCollection(std::move(collection), {.deadline = deadline}, std::move(create));
+}
+
+// The marker comes first, so that no write can arrive between the two steps and survive.
+void DeleteShardKey(Gateway* gateway, std::string collection, std::string tenant, Deadline deadline,
+                    Callback<bool> done) {
+  auto delete_data = [=, done = std::move(done)](const StatusOr<bool>& marked) mutable {
+    if (!marked.ok()) return done(marked.status());
+    gateway->Write(collection, DeleteTenant{tenant}, {.deadline = deadline},
+                   [done = std::move(done)](const StatusOr<MergedWriteResult>& result) mutable {
+                     const Status& status = result.ok() ? result->status : result.status();
+                     if (status.ok()) return done(true);
+                     done(PartialWriteError(
+                         status, "the key is deleted, but its data may remain; retry the request",
+                         result.ok() ? result->changed_count : 0));
+                   });
+  };
+  SetKeyState(gateway, std::move(collection), tenant, KeyState::kDeleted, deadline,
+              std::move(delete_data));
 }
 
 void ListShardKeys(Gateway* gateway, std::string collection, Deadline deadline,
-                   Callback<Tenants> done) {
+                   Callback<std::vector<TenantUsage>> done) {
   static constexpr uint32_t kCountMax = 100'000;
   auto list = [=, done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
     if (!info.ok()) return done(info.status());
-    if (!info->config.is_multitenant) return done(Tenants());
+    if (!info->config.is_multitenant) return done(std::vector<TenantUsage>());
     gateway->Aggregate(
         collection, {TenantAggregation{.limit = kCountMax + 1}}, {.deadline = deadline},
         [done = std::move(done)](const StatusOr<MergedAggregationResult>& result) mutable {
           if (!result.ok()) return done(result.status());
-          Tenants names;
-          for (const TenantUsage& usage : result->aggregation.tenants)
-            names.push_back(usage.tenant);
-          if (names.size() <= kCountMax) return done(std::move(names));
+          const std::vector<TenantUsage>& tenants = result->aggregation.tenants;
+          if (tenants.size() <= kCountMax) return done(tenants);
           done(MakeError(Reason::kResponseTooLarge,
                          fmt::format("there are more than {} tenants; list them in pages with GET "
                                      "/collections/NAME/tenants",

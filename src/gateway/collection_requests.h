@@ -29,14 +29,18 @@ enum class IndexWait { kUntilCreated, kUntilBuilt };
 void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, IndexWait wait,
                         Deadline deadline, Callback<uint64_t> done);
 
-// These two serve Qdrant's requests for shard keys. A tenant needs no creation, so the first only
-// checks that the collection is multi-tenant and has at least `replication_factor` replicas.
-void CreateShardKey(Gateway* gateway, std::string collection, uint32_t replication_factor,
-                    Deadline deadline, Callback<bool> done);
+// These three serve Qdrant's requests for shard keys. A tenant needs no creation, but it then
+// exists without data, and responses keep the type of its key, `state`. The collection must have at
+// least `replication_factor` replicas.
+void CreateShardKey(Gateway* gateway, std::string collection, std::string tenant, KeyState state,
+                    uint32_t replication_factor, Deadline deadline, Callback<bool> done);
+// Deletes the tenant, and rejects its writes until its key is created again.
+void DeleteShardKey(Gateway* gateway, std::string collection, std::string tenant, Deadline deadline,
+                    Callback<bool> done);
 // Lists all tenants, or none if the collection is not multi-tenant. Fails with RESPONSE_TOO_LARGE
 // if there are too many for one response.
 void ListShardKeys(Gateway* gateway, std::string collection, Deadline deadline,
-                   Callback<Tenants> done);
+                   Callback<std::vector<TenantUsage>> done);
 
 struct AliasEntry {
   std::string alias;

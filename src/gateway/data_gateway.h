@@ -67,8 +67,8 @@ struct RequestOptions {
   std::optional<uint64_t> timeout_s;  // The timeout that the client specified, if any.
   // Who issued the request: a client, or the server itself, either as part of a write by filter or
   // as another internal read, such as a stage of a query. kInternalRead requests are exempt from
-  // strict mode (a collection's limits on requests).
-  enum class Origin : uint8_t { kClient, kFilteredWrite, kInternalRead };
+  // strict mode (a collection's limits on requests). kKeyChange writes a key marker (KeyMarkerOf).
+  enum class Origin : uint8_t { kClient, kFilteredWrite, kInternalRead, kKeyChange };
   Origin origin = Origin::kClient;
   // The request's work and memory limits. Set by the gateway and shared by all reads that make up a
   // query.

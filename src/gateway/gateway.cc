@@ -10,6 +10,7 @@
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
+#include "gateway/locate_points.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/query/distance_matrix.h"
 #include "gateway/query/query_dispatch.h"
@@ -61,7 +62,14 @@ class GatewayImpl final : public Gateway {
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<MergedWriteResult> done) override {
     options.deadline = WriteDeadline(options.deadline);
-    if (Status status = QualifyWrite(options.tenants, &op); !status.ok()) return done(status);
+    if (MustLocatePoints(op, options.tenants)) {
+      return LocatePointsAndWrite(this, std::move(collection), std::move(op), std::move(options),
+                                  std::move(done));
+    }
+    // A marker's name is qualified already, and is not one that a client may use.
+    if (options.origin != RequestOptions::Origin::kKeyChange) {
+      if (Status status = QualifyWrite(options.tenants, &op); !status.ok()) return done(status);
+    }
     // The guard must see every tenant that the write names, wherever it does so.
     if (Tenants tenants = TenantsOf(op); !tenants.empty()) options.tenants = std::move(tenants);
     const bool needs_count = CountPointsWithVectors(op) > 0 && HasSizeLimit(collection);

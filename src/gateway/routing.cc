@@ -45,6 +45,7 @@ CollectionView WithShardsOf(const CollectionView& collection, const CollectionVi
                             bool is_switched) {
   auto map = std::make_shared<cluster::ClusterMap>();
   map->version = newer.map->version;
+  map->cluster_version = newer.map->cluster_version;
   cluster::CollectionInfo& info =
       map->collections.emplace(collection->config.name, *collection.info).first->second;
   info.shards = newer->shards;

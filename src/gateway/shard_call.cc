@@ -176,7 +176,7 @@ void ShardCall::Fail() {
   // entry, and retries are deduplicated, so they are the result of all attempts.
   const Reason reason = ReasonOf(error_);
   const bool is_outcome = reason == Reason::kPointNotFound || reason == Reason::kQuotaExceeded ||
-                          reason == Reason::kConditionFailed;
+                          reason == Reason::kConditionFailed || !RejectedTenantsOf(error_).empty();
   if (maybe_applied_ && !is_outcome) return GiveUp();
   maybe_applied_ = false;
   owner()->OnFinished(this, AnnotateWithShard(*shard_, error_));

@@ -38,13 +38,14 @@ std::string FormatPointIds(const std::vector<PointId>& ids) {
   std::string text = ids.size() == 1 ? "point " : "points ";
   for (size_t i = 0; i < std::min(ids.size(), kShown); ++i) {
     text += fmt::format("{}{}", i == 0 ? "" : ", ", ids[i].ToString());
+    if (ids[i].has_tenant()) text += fmt::format(" of '{}'", ids[i].tenant());
   }
   if (ids.size() > kShown) text += fmt::format(" and {} more", ids.size() - kShown);
   return text;
 }
 
-// Builds the status of a failed write. `worst` is the most severe error of any shard: an unknown
-// outcome takes precedence over a definite failure. The id lists in `result` must be complete.
+// Builds the status of a failed write. `worst` is the most severe error of any shard. The id
+// lists in `result` must be complete.
 Status FailedWriteStatus(const MergedWriteResult& result, const Status& worst) {
   const bool is_partial = !result.token.seen.empty();  // Some shard committed its part.
   // If a shard committed but `done` is empty, the write is a ChangeIdSet or a DeleteTenant, so
@@ -109,6 +110,10 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split
 
 void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
+  if (options.origin == RequestOptions::Origin::kKeyChange) {
+    const Status status = RequireFeature(kStoredShardKeys, part.collection().map->cluster_version);
+    if (!status.ok()) return done(status);
+  }
   // After a split, only the shards know whether their source has applied the batch.
   if (const auto* batch = std::get_if<AtomicBatch>(&part.input); batch && !part.maybe_applied()) {
     if (Status status = CheckBatchFits(*batch, part.range()); !status.ok()) return done(status);
@@ -147,36 +152,78 @@ size_t WriteOperation::MemoryBytesPerShard() const {
 }
 
 void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>& parts) {
-  if (ticket_.identity.session != 0) core.sessions().End(ticket_);
-  MergedWriteResult result;
-  const Status* worst = nullptr;
-  for (const Part<WriteOperation>* part : parts) {
+  std::vector<WriteOp> rest;
+  for (Part<WriteOperation>* part : parts) {
     if (part->outcome.ok()) {
-      result.changed_count += part->outcome->changed_count;
-      result.step_counts = part->outcome->step_counts;
-      result.token.seen.emplace_back(part->shard().id, part->outcome->index);
+      result_.changed_count += part->outcome->changed_count;
+      result_.step_counts = part->outcome->step_counts;
+      result_.token.seen.emplace_back(part->shard().id, part->outcome->index);
       if (options.expected_versions != nullptr) {
-        result.committed_parts.push_back({IdsOf(part->input), *part->outcome});
+        result_.committed_parts.push_back({IdsOf(part->input), *part->outcome});
       }
-    } else if (worst == nullptr ||
-               (IsOutcomeUnknown(part->outcome.status()) && !IsOutcomeUnknown(*worst))) {
-      worst = &part->outcome.status();
+      continue;
     }
+    if (worst_.ok() || (IsOutcomeUnknown(part->outcome.status()) && !IsOutcomeUnknown(worst_)))
+      worst_ = part->outcome.status();
+    TakeBlamelessPoints(part, &rest);
   }
-  if (worst != nullptr) {
-    for (const Part<WriteOperation>* part : parts) {
-      auto& list = part->outcome.ok()                         ? result.done
-                   : IsOutcomeUnknown(part->outcome.status()) ? result.unknown
-                                                              : result.not_done;
-      std::vector<PointId> ids = IdsOf(part->input);
-      std::move(ids.begin(), ids.end(), std::back_inserter(list));
-    }
-    result.status = FailedWriteStatus(result, *worst);
+  if (worst_.ok()) return Reply(core);
+  for (const Part<WriteOperation>* part : parts) {
+    auto& list = part->outcome.ok()                         ? result_.done
+                 : IsOutcomeUnknown(part->outcome.status()) ? result_.unknown
+                                                            : result_.not_done;
+    std::vector<PointId> ids = IdsOf(part->input);
+    std::move(ids.begin(), ids.end(), std::back_inserter(list));
   }
-  reply_(std::move(result));
+  rest.empty() ? Reply(core) : StartNextRound(core, std::move(rest));
+}
+
+void WriteOperation::TakeBlamelessPoints(Part<WriteOperation>* part,
+                                         std::vector<WriteOp>* rest) const {
+  constexpr int kRoundsMax = 64;
+  const Tenants rejected = RejectedTenantsOf(part->outcome.status());
+  if (rejected.empty() || round_ + 1 == kRoundsMax) return;
+  const auto is_rejected = [&](const auto& item) {
+    return std::find(rejected.begin(), rejected.end(), IdOf(item).tenant()) != rejected.end();
+  };
+  std::visit(
+      [&]<typename Op>(Op& op) {
+        if constexpr (HasItems<Op>) {
+          auto items = std::exchange(ItemsOf(op), {});
+          Op others = op;
+          for (auto& item : items)
+            ItemsOf(is_rejected(item) ? op : others).push_back(std::move(item));
+          if (!ItemsOf(others).empty()) rest->emplace_back(std::move(others));
+        }
+      },
+      part->input);
+}
+
+void WriteOperation::StartNextRound(Core& core, std::vector<WriteOp> rest) {
+  RestoreInput(std::move(rest));
+  WriteOperation next(collection, std::move(op_), options, std::move(reply_));
+  next.options.tenants = TenantsOf(next.op_);
+  // The shards remember the rejection under the old session. Any fixed mapping will do.
+  next.session_ = session_;
+  next.session_.session = (session_.session * 0x9e3779b97f4a7c15 + 0x632be59bd9b4e019) | 1;
+  next.ticket_ = ticket_;
+  next.round_ = round_ + 1;
+  next.result_ = std::move(result_);
+  next.worst_ = worst_;
+  RunOperation(&core, std::move(next));
+}
+
+void WriteOperation::Reply(Core& core) {
+  if (ticket_.identity.session != 0) core.sessions().End(ticket_);
+  if (!worst_.ok()) result_.status = FailedWriteStatus(result_, worst_);
+  reply_(std::move(result_));
 }
 
 void WriteOperation::Fail(Core& core, Status status) {
+  if (round_ > 0) {
+    for (PointId& id : IdsOf(op_)) result_.not_done.push_back(std::move(id));
+    return Reply(core);
+  }
   if (ticket_.identity.session != 0) core.sessions().End(ticket_);
   reply_(std::move(status));
 }

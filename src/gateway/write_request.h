@@ -11,6 +11,10 @@ namespace vectron::gateway {
 // A write that FanOut splits into parts, one per shard. The whole write is validated before any
 // part is sent. Each shard applies its part atomically. All parts carry the same session id and
 // sequence number, which the shards use to deduplicate retries.
+//
+// If a shard rejects its part because of some tenants (TenantRejection), the points of the others
+// are sent again, in another *round*. Its session derives from that of the round before, so a
+// client's retry of the whole write is still applied once.
 class WriteOperation : public OperationBase {
  public:
   using Input = WriteOp;
@@ -37,12 +41,21 @@ class WriteOperation : public OperationBase {
   void Fail(Core& core, Status status);
 
  private:
+  // Moves the points of the tenants that have not caused the part's error to `rest`.
+  void TakeBlamelessPoints(Part<WriteOperation>* part, std::vector<WriteOp>* rest) const;
+  void StartNextRound(Core& core, std::vector<WriteOp> rest);
+  void Reply(Core& core);
+
   WriteOp op_;
   std::optional<ShardStats> stored_;
   std::vector<FilterRef> original_filters_;  // FiltersOf the write, as the client sent them.
   Callback<MergedWriteResult> reply_;
   WriteSession session_;
   WriteSessionManager::Ticket ticket_;  // Empty if the client supplied its own session.
+  // These cover all rounds so far.
+  int round_ = 0;
+  MergedWriteResult result_;
+  Status worst_;  // An unknown outcome takes precedence over a definite failure.
 };
 
 }  // namespace vectron::gateway

@@ -19,7 +19,7 @@ using ClusterVersion = uint32_t;
 
 // The versions that this build supports.
 inline constexpr ClusterVersion kClusterVersionMin = 1;
-inline constexpr ClusterVersion kClusterVersionMax = 1;
+inline constexpr ClusterVersion kClusterVersionMax = 2;
 
 // A version-gated feature is anything that an older node would reject, ignore or evaluate
 // differently, such as a catalog command, a shard command format, a file format, text analyzer
@@ -31,6 +31,9 @@ struct Feature {
 
 // Version 1 is the baseline and includes everything. The features of later versions are listed
 // here, as `inline constexpr Feature` values. Once a version is released, they must not change.
+inline constexpr Feature kExactTenantUsage{2, "exact sizes of tenants"};
+inline constexpr Feature kStoredShardKeys{2, "stored shard keys"};
+inline constexpr Feature kNodeCompaction{2, "compaction of former replicas"};
 
 // Use this to choose between an old and a new format or behavior.
 constexpr bool IsEnabled(const Feature& feature, ClusterVersion version) {

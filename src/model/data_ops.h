@@ -90,7 +90,7 @@ struct ChangeIdSet {
   std::string source = {};        // For kRename.
 };
 
-// Deletes all points and id sets of a tenant.
+// Deletes all points and id sets of a tenant, and its key marker unless that is KeyState::kDeleted.
 struct DeleteTenant {
   std::string tenant;
 };
@@ -252,6 +252,8 @@ struct Record {
   std::vector<NamedVector> vectors;
   std::string payload;                         // Empty if there is none.
   std::optional<OrderValue> order_value = {};  // Set by a scroll with `order_by`.
+  // Whether the tenant's name is a string although it consists of digits. See KeyState::kString.
+  bool has_string_key = false;
 };
 
 inline size_t ContentBytes(const NamedVector& vector) {

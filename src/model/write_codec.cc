@@ -194,13 +194,16 @@ void EncodeTenantUsage(const std::vector<TenantUsage>& usages, TenantUsageMessag
     message->set_tenant(usage.tenant);
     message->set_point_count(usage.point_count);
     message->set_size_bytes(usage.size_bytes);
+    message->set_key(static_cast<uint32_t>(usage.key));
   }
 }
 
 std::vector<TenantUsage> DecodeTenantUsage(const TenantUsageMessages& messages) {
   std::vector<TenantUsage> usages;
-  for (const internal::TenantUsage& message : messages)
-    usages.push_back({message.tenant(), message.point_count(), message.size_bytes()});
+  for (const internal::TenantUsage& message : messages) {
+    usages.push_back({message.tenant(), message.point_count(), message.size_bytes(),
+                      static_cast<KeyState>(message.key())});
+  }
   return usages;
 }
 

@@ -67,6 +67,7 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   command->set_via_alias(header.catalog.via_alias);
   command->set_max_mod_index(header.max_mod_index);
   command->set_time_s(header.time_s);
+  command->set_counts_exact_usage(header.usage_rule == UsageRule::kExact);
   EncodeTenantUsage(header.quotas, command->mutable_quotas());
   if (header.range != HashRange{}) EncodeRange(header.range, command->mutable_range());
   if (header.descriptor != nullptr) {
@@ -98,8 +99,10 @@ std::string EncodeHandoverCommand(pb::Handover handover, const ShardDescriptor& 
   return command.SerializeAsString();
 }
 
-std::string EncodeFeedCommand(pb::FeedBatch batch, const ShardDescriptor& descriptor) {
+std::string EncodeFeedCommand(pb::FeedBatch batch, const ShardDescriptor& descriptor,
+                              UsageRule usage_rule) {
   pb::ShardCommand command = CommandWith(descriptor);
+  command.set_counts_exact_usage(usage_rule == UsageRule::kExact);
   *command.mutable_feed() = std::move(batch);
   return command.SerializeAsString();
 }
@@ -135,6 +138,7 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   header.range_version = message->range_version();
   header.max_mod_index = message->max_mod_index();
   header.time_s = message->time_s();
+  if (message->counts_exact_usage()) header.usage_rule = UsageRule::kExact;
   header.quotas = DecodeTenantUsage(message->quotas());
   header.catalog = {message->catalog_version(), message->via_alias()};
   if (message->has_range()) header.range = DecodeRange(message->range());

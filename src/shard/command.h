@@ -17,6 +17,14 @@
 
 namespace vectron::shard {
 
+// How a tenant's size is counted. A write with kExact converts the entries of its tenants for good.
+enum class UsageRule : uint8_t {
+  // Cluster version 1: an id in a set has 32 bytes and a vector's component 4, and the vectors of a
+  // removed field count until their point is written again.
+  kEstimate,
+  kExact,
+};
+
 // Parameters stored in a log entry alongside the write, so that all replicas apply it identically.
 struct CommandHeader {
   // Maximum size to which SetPayload or OverwritePayload may grow a payload.
@@ -41,6 +49,7 @@ struct CommandHeader {
   HashRange range = {};                  // See cluster::WriteRequest::range.
   std::vector<TenantUsage> quotas = {};  // See cluster::WriteRequest::quotas.
   uint32_t time_s = 0;                   // See RecordHeader::written_at_s.
+  UsageRule usage_rule = UsageRule::kEstimate;
 };
 
 struct Command {
@@ -68,7 +77,8 @@ std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descri
 
 // These entries carry the descriptor too.
 std::string EncodeHandoverCommand(internal::Handover handover, const ShardDescriptor& descriptor);
-std::string EncodeFeedCommand(internal::FeedBatch batch, const ShardDescriptor& descriptor);
+std::string EncodeFeedCommand(internal::FeedBatch batch, const ShardDescriptor& descriptor,
+                              UsageRule usage_rule = UsageRule::kEstimate);
 
 // Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
 // version.

@@ -467,6 +467,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
                                                      ShardDescriptorPtr* required_descriptor) {
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
+  UsageRule usage_rule = UsageRule::kEstimate;
   for (const CommittedEntry& entry : entries) {
     if (stage->memory_bytes() >= kBatchBytesMax ||
         stage->scan_bytes() >= options_.scan_bytes_before_yield)
@@ -495,7 +496,10 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
                                      ? std::holds_alternative<ChangeIdSet>(*command.op) ||
                                            std::holds_alternative<DeleteTenant>(*command.op)
                                      : command.handover.has_value() || command.feed.has_value();
-    if (needs_own_batch && !results.empty()) break;
+    // A tenant is converted to another rule by what the store has.
+    const bool has_other_rule =
+        std::exchange(usage_rule, command.header.usage_rule) != command.header.usage_rule;
+    if ((needs_own_batch || has_other_rule) && !results.empty()) break;
 
     ApplyResult result = EncodeWriteResult(0);
     Status status;
@@ -974,12 +978,13 @@ StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
                      "this replica restored a snapshot or restarted after the verification began");
   }
   const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
-  if (!check.ok() && states_.CurrentShared() != state) {
-    return MakeError(Reason::kUnavailable, "the replica changed during the verification");
-  }
+  const Status changed =
+      MakeError(Reason::kUnavailable, "the replica changed during the verification");
+  if (!check.ok() && states_.CurrentShared() != state) return changed;
   if (!check.ok()) return state->RecordIfCorrupt(check.status());
   if (check->stored == check->computed) {
     const auto snapshot = state->store->database().NewSnapshot();
+    if (states_.CurrentShared() != state) return changed;  // The sizes depend on the schema.
     storage::WriteBatch corrections(state->store->database());
     VECTRON_ASSIGN_OR_RETURN(
         const uint64_t wrong_count,

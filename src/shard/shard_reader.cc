@@ -698,6 +698,7 @@ StatusOr<AggregationResult> ShardReader::AggregateIdSets(const IdSetAggregation&
     size_t bytes = 0;
     VECTRON_RETURN_IF_ERROR(reader.ForEachSet(
         [&](const std::string& name, const IdSetInfo& set) -> Status {
+          if (KeyStateOfMarker(name) != KeyState::kImplicit) return OkStatus();
           bytes += sizeof(result.counts.front()) + name.size();
           result.counts.emplace_back(name, set.count);
           if (bytes <= limits.bytes_max) return OkStatus();
@@ -717,11 +718,12 @@ StatusOr<AggregationResult> ShardReader::AggregateTenants(const TenantAggregatio
                         const FilterContext*) -> StatusOr<AggregationResult> {
     const TenantTable table(state.store.get());
     AggregationResult result;
-    VECTRON_ASSIGN_OR_RETURN(
-        result.tenants, tenant.empty() ? table.List(spec.from, spec.limit) : table.List(tenant, 1));
-    std::erase_if(result.tenants, [&](const TenantUsage& usage) {
-      return usage.tenant < spec.from || (!tenant.empty() && usage.tenant != tenant);
-    });
+    if (tenant.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(result.tenants, table.List(spec.from, spec.limit));
+    } else if (tenant >= spec.from) {
+      VECTRON_ASSIGN_OR_RETURN(const TenantEntry entry, table.Find(tenant));
+      if (entry.exists()) result.tenants.push_back(entry.UsageOf(tenant));
+    }
     return result;
   };
   return ReadFrom(FilterRef(), {}, read);

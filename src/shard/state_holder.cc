@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "shard/shard_state.h"
+#include "shard/tenant_table.h"
 
 namespace vectron::shard {
 namespace {
@@ -49,9 +50,15 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
       next->index,
       old->index->WithSchema(schema, {environment.runtime, &database, environment.memory}));
   StoreState stored = old->store_state;
+  bool has_removed_vectors = false;
   for (size_t field_number = 0; field_number < old->store->schema().size(); ++field_number) {
     if (old->store->schema().HasSameFieldAt(schema, field_number)) continue;
     stored.garbage.vector_count += old->index->Stats(field_number).live_count;
+    has_removed_vectors |= !old->store->schema().field_state(field_number).is_vacant;
+  }
+  if (has_removed_vectors) {
+    VECTRON_RETURN_IF_ERROR(old->RecordIfCorrupt(
+        TenantTable(next->store.get()).Recount([] { return OkStatus(); }, &batch).status()));
   }
   Store::PutState(stored, &batch);
 

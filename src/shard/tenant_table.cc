@@ -15,14 +15,56 @@ std::string KeyOfTenant(std::string_view tenant) {
   return std::string(Store::kTenantPrefix).append(tenant);
 }
 
+// An entry is four numbers. The last has the rule in bit 0 and the key's state above. It is left
+// out if it is 0, which is all that cluster version 1 can read.
+constexpr size_t kShortEntryBytes = 3 * sizeof(int64_t);
+
 StatusOr<TenantEntry> DecodeEntry(std::string_view value) {
-  int64_t numbers[3];
-  if (value.size() != sizeof(numbers)) return Corruption("a tenant's entry is malformed");
-  std::memcpy(numbers, value.data(), sizeof(numbers));
-  return TenantEntry{numbers[0], numbers[1], LogIndex(static_cast<uint64_t>(numbers[2]))};
+  int64_t numbers[4] = {};
+  if (value.size() != sizeof(numbers) && value.size() != kShortEntryBytes)
+    return Corruption("a tenant's entry is malformed");
+  std::memcpy(numbers, value.data(), value.size());
+  return TenantEntry{numbers[0], numbers[1], LogIndex(static_cast<uint64_t>(numbers[2])),
+                     static_cast<UsageRule>(numbers[3] & 1),
+                     static_cast<KeyState>(numbers[3] >> 1 & 3)};
 }
 
+bool HasFixedSize(const VectorConfig& config) { return !config.is_sparse() && !config.is_multi(); }
+
 }  // namespace
+
+uint32_t ExactVectorBytes(const Schema& schema, const RecordHeader& header) {
+  size_t bytes = 0;
+  // The header has only the total of the other vectors, so the widest of them decides.
+  size_t other_count = header.vector_bytes / sizeof(float);
+  size_t other_width = 0;
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    if (!header.Has(field_number)) continue;
+    const VectorConfig& config = schema.vector(field_number);
+    if (HasFixedSize(config)) {
+      bytes += config.dimension * BytesPerValue(config);
+      other_count -= config.dimension;
+    } else {
+      other_width = std::max(other_width, std::min(BytesPerValue(config), sizeof(float)));
+    }
+  }
+  return static_cast<uint32_t>(bytes + other_count * other_width);
+}
+
+StatusOr<uint32_t> ReadExactVectorBytes(const Store& store, std::string_view key,
+                                        const RecordHeader& header,
+                                        const storage::Snapshot* snapshot) {
+  const Schema& schema = store.schema();
+  RecordHeader live = LiveHeader(header, schema);
+  if (live.vector_mask == header.vector_mask) return ExactVectorBytes(schema, live);
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    if (!live.Has(field_number) || HasFixedSize(schema.vector(field_number))) continue;
+    VECTRON_ASSIGN_OR_RETURN(const auto vectors, store.ReadVectors(key, live, {}, snapshot));
+    DescribeVectors(vectors, &live);
+    break;
+  }
+  return ExactVectorBytes(schema, live);
+}
 
 StatusOr<TenantEntry> TenantTable::Find(std::string_view tenant) const {
   VECTRON_ASSIGN_OR_RETURN(
@@ -33,10 +75,12 @@ StatusOr<TenantEntry> TenantTable::Find(std::string_view tenant) const {
 void TenantTable::Put(std::string_view tenant, const TenantEntry& entry,
                       storage::WriteBatch* batch) {
   if (entry.is_empty()) return batch->Delete(Store::kMeta, KeyOfTenant(tenant));
-  const int64_t numbers[] = {entry.point_count, entry.size_bytes,
-                             static_cast<int64_t>(entry.last_write.value())};
+  const int64_t numbers[] = {
+      entry.point_count, entry.size_bytes, static_cast<int64_t>(entry.last_write.value()),
+      static_cast<int64_t>(entry.rule) | static_cast<int64_t>(entry.key) << 1};
   batch->Put(Store::kMeta, KeyOfTenant(tenant),
-             std::string_view(reinterpret_cast<const char*>(numbers), sizeof(numbers)));
+             std::string_view(reinterpret_cast<const char*>(numbers),
+                              numbers[3] == 0 ? kShortEntryBytes : sizeof(numbers)));
 }
 
 Status TenantTable::ForEach(
@@ -56,8 +100,7 @@ StatusOr<std::vector<TenantUsage>> TenantTable::List(std::string_view from,
   std::vector<TenantUsage> usages;
   VECTRON_RETURN_IF_ERROR(ForEach(from, [&](std::string_view tenant, const TenantEntry& entry) {
     if (usages.size() == count_max) return false;
-    usages.push_back({std::string(tenant), static_cast<uint64_t>(entry.point_count),
-                      static_cast<uint64_t>(entry.size_bytes)});
+    if (entry.exists()) usages.push_back(entry.UsageOf(tenant));
     return true;
   }));
   return usages;
@@ -69,7 +112,7 @@ StatusOr<std::vector<uint64_t>> TenantTable::HashQuantiles(const HashRange& rang
   double total_bytes = 0;
   VECTRON_RETURN_IF_ERROR(ForEach("", [&](std::string_view tenant, const TenantEntry& entry) {
     const HashRange hashes = TenantRange(tenant);
-    if (hashes.Overlaps(range))
+    if (entry.has_data() && hashes.Overlaps(range))
       total_bytes += sizes.emplace_back(hashes.first, static_cast<double>(entry.size_bytes)).second;
     return true;
   }));
@@ -93,38 +136,64 @@ StatusOr<std::vector<uint64_t>> TenantTable::HashQuantiles(const HashRange& rang
   return quantiles;
 }
 
-StatusOr<uint64_t> TenantTable::Recount(const std::function<Status()>& check_cancelled,
-                                        storage::WriteBatch* batch) const {
-  std::map<std::string, TenantEntry, std::less<>> counted;
+Status TenantTable::Count(std::string_view tenant, const std::function<Status()>& check_cancelled,
+                          Entries* entries) const {
   // The keys of qualified ids come last.
-  const auto it =
-      database_.NewIterator(Store::kPoints, {.read = {.snapshot = snapshot_, .fill_cache = false},
-                                             .lower_bound = PointId::KeyPrefixOf("\x01")});
+  storage::IterateOptions keys{.lower_bound = PointId::KeyPrefixOf("\x01")};
+  if (!tenant.empty()) keys = KeysWithPrefix(PointId::KeyPrefixOf(tenant), nullptr);
+  keys.read = {.snapshot = snapshot_, .fill_cache = false};
+  const auto it = database_.NewIterator(Store::kPoints, std::move(keys));
   size_t point_count = 0;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     if (point_count++ % kRecordsPerRead == 0) VECTRON_RETURN_IF_ERROR(check_cancelled());
     VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key()));
     VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));
-    TenantEntry& entry = counted[std::string(id.tenant())];
+    TenantEntry& entry = (*entries)[std::string(id.tenant())];
+    uint32_t vector_bytes = record.header.vector_bytes;
+    if (entry.rule == UsageRule::kExact) {
+      VECTRON_ASSIGN_OR_RETURN(vector_bytes,
+                               ReadExactVectorBytes(store_, it->key(), record.header, snapshot_));
+    }
     ++entry.point_count;
-    entry.size_bytes += PointSizeBytes(it->key(), it->value().size(), record.header);
+    entry.size_bytes += static_cast<int64_t>(it->key().size() + it->value().size() + vector_bytes);
   }
   VECTRON_RETURN_IF_ERROR(it->status());
-  VECTRON_RETURN_IF_ERROR(IdSetReader(&database_, snapshot_)
-                              .ForEachSet([&](const std::string& name, const IdSetInfo& set) {
-                                const std::string tenant(TenantOfName(name));
-                                if (!tenant.empty()) counted[tenant].size_bytes += set.size_bytes();
-                                return OkStatus();
-                              }));
+  const IdSetReader sets(&database_, snapshot_);
+  const auto add_set = [&](const std::string& name, const IdSetInfo& set) -> Status {
+    if (TenantOfName(name).empty()) return OkStatus();
+    TenantEntry& entry = (*entries)[std::string(TenantOfName(name))];
+    if (const KeyState key = KeyStateOfMarker(name); key != KeyState::kImplicit) {
+      entry.key = key;
+      return OkStatus();
+    }
+    VECTRON_ASSIGN_OR_RETURN(const int64_t bytes, sets.SizeBytes(name, set, entry.rule));
+    entry.size_bytes += bytes;
+    return check_cancelled();
+  };
+  return sets.ForEachSet(add_set, tenant);
+}
+
+StatusOr<uint64_t> TenantTable::Recount(const std::function<Status()>& check_cancelled,
+                                        storage::WriteBatch* batch) const {
+  Entries counted;
   VECTRON_RETURN_IF_ERROR(ForEach("", [&](std::string_view tenant, const TenantEntry& stored) {
-    const auto [found, is_new] = counted.try_emplace(std::string(tenant));
-    if (found->second.point_count == stored.point_count &&
-        found->second.size_bytes == stored.size_bytes)
-      counted.erase(found);
+    counted.emplace(tenant, TenantEntry{.last_write = stored.last_write, .rule = stored.rule});
+    return true;
+  }));
+  VECTRON_RETURN_IF_ERROR(Count("", check_cancelled, &counted));
+  VECTRON_RETURN_IF_ERROR(ForEach("", [&](std::string_view tenant, const TenantEntry& stored) {
+    if (const auto found = counted.find(tenant); found->second == stored) counted.erase(found);
     return true;
   }));
   for (const auto& [tenant, entry] : counted) Put(tenant, entry, batch);
   return counted.size();
+}
+
+StatusOr<int64_t> TenantTable::MeasureBytes(const std::string& tenant) const {
+  Entries counted = {{tenant, TenantEntry{.rule = UsageRule::kExact}}};
+  VECTRON_RETURN_IF_ERROR(Count(
+      tenant, [] { return OkStatus(); }, &counted));
+  return counted[tenant].size_bytes;
 }
 
 }  // namespace vectron::shard

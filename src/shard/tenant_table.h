@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "base/error.h"
 #include "base/ids.h"
 #include "model/tenant.h"
+#include "shard/command.h"
 #include "shard/record.h"
 #include "shard/store.h"
 
@@ -19,15 +21,26 @@ struct TenantEntry {
   int64_t point_count = 0;
   int64_t size_bytes = 0;
   LogIndex last_write = {};
+  UsageRule rule = UsageRule::kEstimate;
+  KeyState key = KeyState::kImplicit;  // That of its key marker.
 
-  bool is_empty() const { return point_count == 0 && size_bytes == 0; }
+  bool has_data() const { return point_count != 0 || size_bytes != 0; }
+  bool exists() const { return has_data() || key == KeyState::kNumber || key == KeyState::kString; }
+  // Such an entry is not stored.
+  bool is_empty() const { return !has_data() && key == KeyState::kImplicit; }
+  TenantUsage UsageOf(std::string_view tenant) const {
+    return {std::string(tenant), static_cast<uint64_t>(point_count),
+            static_cast<uint64_t>(size_bytes), key};
+  }
+  bool operator==(const TenantEntry&) const = default;
 };
 
-// The size that a point counts for in its tenant's entry.
-inline int64_t PointSizeBytes(std::string_view key, size_t record_bytes,
-                              const RecordHeader& header) {
-  return static_cast<int64_t>(key.size() + record_bytes + header.vector_bytes);
-}
+// Returns the size of a point's vectors in their datatypes. `header` must list no removed field.
+uint32_t ExactVectorBytes(const Schema& schema, const RecordHeader& header);
+// The same for any stored point. It may have to read the vectors.
+StatusOr<uint32_t> ReadExactVectorBytes(const Store& store, std::string_view key,
+                                        const RecordHeader& header,
+                                        const storage::Snapshot* snapshot);
 
 // The tenants that have data in a shard. WriteStage updates their entries in the same batch as the
 // data. They are only in the store, so an idle tenant takes no memory.
@@ -36,14 +49,14 @@ inline int64_t PointSizeBytes(std::string_view key, size_t record_bytes,
 class TenantTable {
  public:
   explicit TenantTable(const Store* store, const storage::Snapshot* snapshot = nullptr)
-      : database_(store->database()), snapshot_(snapshot) {}
+      : store_(*store), database_(store->database()), snapshot_(snapshot) {}
 
   // Returns an empty entry for an unknown tenant.
   StatusOr<TenantEntry> Find(std::string_view tenant) const;
   // Deletes the entry if it is empty.
   static void Put(std::string_view tenant, const TenantEntry& entry, storage::WriteBatch* batch);
 
-  // Returns the first `count_max` tenants whose names are not before `from`.
+  // Returns the first `count_max` existing tenants whose names are not before `from`.
   StatusOr<std::vector<TenantUsage>> List(std::string_view from, size_t count_max) const;
 
   // See cluster::ReplicaReport::hash_quantiles. `range` is the shard's. Reads all entries.
@@ -53,12 +66,20 @@ class TenantTable {
   // number. Calls `check_cancelled` regularly, and stops if it returns an error.
   StatusOr<uint64_t> Recount(const std::function<Status()>& check_cancelled,
                              storage::WriteBatch* batch) const;
+  // Returns the tenant's size by UsageRule::kExact. Reads all its records.
+  StatusOr<int64_t> MeasureBytes(const std::string& tenant) const;
 
  private:
+  using Entries = std::map<std::string, TenantEntry, std::less<>>;
+
+  // Adds the data of `tenant`, or of all if that is empty, to `entries`, each by its own rule.
+  Status Count(std::string_view tenant, const std::function<Status()>& check_cancelled,
+               Entries* entries) const;
   // Calls visit(tenant, entry) in name order until it returns false.
   Status ForEach(std::string_view from,
                  const std::function<bool(std::string_view, const TenantEntry&)>& visit) const;
 
+  const Store& store_;
   const storage::Database& database_;
   const storage::Snapshot* const snapshot_;
 };

@@ -81,6 +81,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   touched_.clear();
   originals_.clear();
   usage_changes_.clear();
+  VECTRON_RETURN_IF_ERROR(LoadTenants(*command.op));
 
   const StoreState state_before = state_;
   const size_t point_count_before = points_.size();
@@ -111,44 +112,83 @@ StatusOr<TenantEntry*> WriteStage::EntryOf(const std::string& tenant) {
   return &(tenants_[tenant] = stored);
 }
 
+Status WriteStage::LoadTenants(const WriteOp& op) {
+  const bool converts =
+      header_.usage_rule == UsageRule::kExact && !std::holds_alternative<DeleteTenant>(op);
+  for (const std::string& tenant : TenantsOf(op)) {
+    VECTRON_ASSIGN_OR_RETURN(TenantEntry* const entry, EntryOf(tenant));
+    if (!converts || entry->rule == UsageRule::kExact) continue;
+    entry->rule = UsageRule::kExact;
+    if (!entry->has_data()) continue;
+    // This stays even if the write is rejected, so that it happens only once.
+    VECTRON_ASSIGN_OR_RETURN(entry->size_bytes, TenantTable(&store_).MeasureBytes(tenant));
+    TenantTable::Put(tenant, *entry, &batch_);
+  }
+  return OkStatus();
+}
+
 void WriteStage::CountUsage(const StagedPoint& point, int64_t sign) {
   if (!point.id.has_tenant()) return;
   auto change = usage_changes_.find(point.id.tenant());
-  if (change == usage_changes_.end())
-    change = usage_changes_.emplace(point.id.tenant(), TenantEntry()).first;
+  if (change == usage_changes_.end()) {
+    const std::string tenant(point.id.tenant());
+    change = usage_changes_.emplace(tenant, TenantEntry{.rule = tenants_.at(tenant).rule}).first;
+  }
+  const StagedRecord& record = point.record;
+  const uint32_t vector_bytes = change->second.rule == UsageRule::kExact
+                                    ? record.exact_vector_bytes
+                                    : record.header.vector_bytes;
   change->second.point_count += sign;
   change->second.size_bytes +=
-      sign * PointSizeBytes(point.key, point.record.size_bytes, point.record.header);
+      sign * static_cast<int64_t>(point.key.size() + record.size_bytes + vector_bytes);
 }
 
 // A tenant that is above its quota, because that was lowered, may still make writes that add
 // nothing.
+Status WriteStage::CheckUsage(const std::string& tenant, const TenantEntry& change) const {
+  if (is_feed_ || (change.point_count <= 0 && change.size_bytes <= 0)) return OkStatus();
+  const TenantEntry& entry = tenants_.at(tenant);
+  if (entry.key == KeyState::kDeleted) {
+    return InvalidArgument(fmt::format(
+        "Shard key '{}' not found: it was deleted; create it again to write to it", tenant));
+  }
+  const auto quota =
+      std::partition_point(header_.quotas.begin(), header_.quotas.end(),
+                           [&](const TenantUsage& other) { return other.tenant < tenant; });
+  if (quota == header_.quotas.end() || quota->tenant != tenant) return OkStatus();
+  const auto check = [&](int64_t TenantEntry::*amount, uint64_t limit, std::string_view unit) {
+    const auto total = static_cast<uint64_t>(entry.*amount + change.*amount);
+    if (limit == 0 || change.*amount <= 0 || total <= limit) return OkStatus();
+    return MakeError(
+        Reason::kQuotaExceeded,
+        fmt::format("tenant '{}' would have {} {} in this shard, but its quota allows {}; delete "
+                    "data or raise max_{}",
+                    tenant, total, unit, limit, unit));
+  };
+  VECTRON_RETURN_IF_ERROR(check(&TenantEntry::point_count, quota->point_count, "points"));
+  return check(&TenantEntry::size_bytes, quota->size_bytes, "bytes");
+}
+
 Status WriteStage::CommitUsage(LogIndex index, Result* result) {
-  for (const TenantUsage& quota : header_.quotas) {
-    const auto change = usage_changes_.find(quota.tenant);
-    if (change == usage_changes_.end()) continue;
-    VECTRON_ASSIGN_OR_RETURN(const TenantEntry* entry, EntryOf(quota.tenant));
-    const auto check = [&](int64_t TenantEntry::*amount, uint64_t limit, std::string_view unit) {
-      const int64_t added = change->second.*amount;
-      const auto total = static_cast<uint64_t>(entry->*amount + added);
-      if (limit == 0 || added <= 0 || total <= limit) return;
-      *result = MakeError(
-          Reason::kQuotaExceeded,
-          fmt::format("tenant '{}' would have {} {} in this shard, but its quota allows {}; delete "
-                      "data or raise max_{}",
-                      quota.tenant, total, unit, limit, unit));
-    };
-    check(&TenantEntry::size_bytes, quota.size_bytes, "bytes");
-    check(&TenantEntry::point_count, quota.point_count, "points");
-    if (!result->ok()) return OkStatus();
+  Status cause;
+  Tenants rejected;
+  for (const auto& [tenant, change] : usage_changes_) {
+    const Status status = CheckUsage(tenant, change);
+    if (!status.ok()) rejected.push_back(tenant);
+    cause.Update(status);
+  }
+  if (!cause.ok()) {
+    *result = TenantRejection(cause, rejected);
+    return OkStatus();
   }
   for (const auto& [tenant, change] : usage_changes_) {
-    VECTRON_ASSIGN_OR_RETURN(TenantEntry* const entry, EntryOf(tenant));
-    entry->point_count += change.point_count;
-    entry->size_bytes += change.size_bytes;
+    TenantEntry& entry = tenants_.at(tenant);
+    entry.point_count += change.point_count;
+    entry.size_bytes += change.size_bytes;
+    entry.last_write = index;
     // The store has no empty entries, and replicas must agree wherever their stages end.
-    entry->last_write = entry->is_empty() ? LogIndex() : index;
-    TenantTable::Put(tenant, *entry, &batch_);
+    if (entry.is_empty()) entry = {};
+    TenantTable::Put(tenant, entry, &batch_);
   }
   return OkStatus();
 }
@@ -167,6 +207,8 @@ Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::Session
   *result = EncodeWriteResult(0);
   const internal::FeedBatch& batch = *command.feed;
   if (!IsNextBatch(state_.resharding, batch)) return OkStatus();
+  is_feed_ = true;
+  const CommandHeader header{.usage_rule = command.header.usage_rule};
   const IdScope scope = [range = DecodeRange(batch.range())](const PointId& id) {
     return range.Contains(id.ShardingHash());
   };
@@ -179,7 +221,7 @@ Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::Session
         change->kind = ChangeIdSet::Kind::kReplace;
     }
     // Only the upsert can be rejected, and it comes first.
-    VECTRON_RETURN_IF_ERROR(Apply(index, {std::move(op), {}}, result, scope));
+    VECTRON_RETURN_IF_ERROR(Apply(index, {std::move(op), header}, result, scope));
     if (!result->ok()) return OkStatus();
   }
   return FinishBatch(batch, index, &state_.resharding, sessions, session_changes);
@@ -277,6 +319,10 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
         if (staged.exists) staged.header = view->header;
         if (staged.exists) staged.size_bytes = record->size();
         if (staged.exists) staged.hash = HashPoint(point.key, *record);
+        if (staged.exists && point.id.has_tenant()) {
+          VECTRON_ASSIGN_OR_RETURN(staged.exact_vector_bytes,
+                                   ReadExactVectorBytes(store_, point.key, view->header, nullptr));
+        }
       }
       VECTRON_RETURN_IF_ERROR(visit(point, view));
     }
@@ -304,6 +350,7 @@ void WriteStage::Put(StagedPoint& point, RecordHeader header, std::string_view p
   record.changed = true;
   record.header = header;
   record.size_bytes = record.batch_location.size;
+  if (point.id.has_tenant()) record.exact_vector_bytes = ExactVectorBytes(store_.schema(), header);
   record_bytes_ += point.key.size() + record.size_bytes;
   record.hash = HashPoint(point.key, batch_.ValueAt(record.batch_location));
   state_.hash.Add(record.hash);
@@ -585,7 +632,9 @@ Status WriteStage::ApplyOp(LogIndex index, DeletePoints op, Result* result) {
 
 Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
   VECTRON_CHECK(!id_set_change_.has_value() && points_.empty());
-  VECTRON_RETURN_IF_ERROR(StageIdSet(index, &op, result));
+  VECTRON_RETURN_IF_ERROR(KeyStateOfMarker(op.name) == KeyState::kImplicit
+                              ? StageIdSet(index, &op, result)
+                              : StageKeyMarker(index, &op, result));
   if (!scope_) id_set_change_ = std::move(op);
   return OkStatus();
 }
@@ -596,13 +645,39 @@ Status WriteStage::StageIdSet(LogIndex index, ChangeIdSet* op, Result* result) {
   if (op->kind != ChangeIdSet::Kind::kAdd) {
     state_.garbage.record_bytes += (op->ids.size() + 1) * sizeof(uint64_t);
   }
+  const std::string tenant(TenantOfName(op->name));
+  const UsageRule rule = tenant.empty() ? UsageRule::kEstimate : tenants_.at(tenant).rule;
   int64_t added_bytes = 0;
   VECTRON_RETURN_IF_ERROR(StageIdSetChange(store_.database(), index, op, scope_, &batch_,
-                                           &state_.hash, &added_bytes, result));
+                                           &state_.hash, rule, &added_bytes, result));
   changes_.RecordIdSet(index, *op);
-  const std::string tenant(TenantOfName(op->name));
   if (!tenant.empty()) usage_changes_[tenant].size_bytes += added_bytes;
   return OkStatus();
+}
+
+// A tenant has at most one marker, which does not count toward its size. Nothing rejects a write
+// that gets here, so the entry can change at once.
+Status WriteStage::StageKeyMarker(LogIndex index, ChangeIdSet* op, Result* result) {
+  const auto stage = [&](ChangeIdSet* change) {
+    int64_t ignored_bytes = 0;
+    changes_.RecordIdSet(index, *change);
+    return StageIdSetChange(store_.database(), index, change, scope_, &batch_, &state_.hash,
+                            UsageRule::kEstimate, &ignored_bytes, result);
+  };
+  const std::string tenant(TenantOfName(op->name));
+  const KeyState state = KeyStateOfMarker(op->name);
+  KeyState& current = tenants_.at(tenant).key;
+  if (op->kind == ChangeIdSet::Kind::kDelete) {
+    if (current == state) current = KeyState::kImplicit;
+  } else {
+    if (current != state && current != KeyState::kImplicit) {
+      ChangeIdSet drop{KeyMarkerOf(tenant, current), ChangeIdSet::Kind::kDelete};
+      VECTRON_RETURN_IF_ERROR(stage(&drop));
+    }
+    current = state;
+  }
+  usage_changes_.try_emplace(tenant);
+  return stage(op);
 }
 
 // A tenant can have millions of points, so only their ids are kept.
@@ -621,13 +696,17 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteTenant op, Result* result) {
     point.record.header = record.header;
     point.record.hash = HashPoint(point.key, it->value());
     point.record.size_bytes = it->value().size();
+    VECTRON_ASSIGN_OR_RETURN(point.record.exact_vector_bytes,
+                             ReadExactVectorBytes(store_, point.key, record.header, nullptr));
     Remove(index, point);
     dropped_ids_.push_back(std::move(point.id));
   }
   VECTRON_RETURN_IF_ERROR(it->status());
   const auto drop_set = [&](const std::string& name, const IdSetInfo&) {
     ChangeIdSet drop{name, ChangeIdSet::Kind::kDelete};
-    return StageIdSet(index, &drop, result);
+    const KeyState key = KeyStateOfMarker(name);
+    if (key == KeyState::kImplicit) return StageIdSet(index, &drop, result);
+    return key == KeyState::kDeleted ? OkStatus() : StageKeyMarker(index, &drop, result);
   };
   VECTRON_RETURN_IF_ERROR(IdSetReader(&store_.database()).ForEachSet(drop_set, op.tenant));
   *result = EncodeWriteResult(dropped_ids_.size());
@@ -682,7 +761,7 @@ Status WriteStage::UpdateMatches(LogIndex read_index, WriteStep* step, Status* r
   if (!tenant.empty()) {
     VECTRON_ASSIGN_OR_RETURN(const TenantEntry* entry, EntryOf(tenant));
     last_write = entry->last_write;
-    if (entry->is_empty()) ids->clear();
+    if (!entry->has_data()) ids->clear();
   }
   if (last_write > read_index) {
     *rejection = MakeError(Reason::kUnavailable, "another write has overtaken the batch");

@@ -114,9 +114,10 @@ class WriteStage {
     bool is_loaded = false;  // If false, the other fields are not set yet.
     bool exists = false;
     bool changed = false;
-    RecordHeader header;    // Valid if exists.
-    PointHash hash;         // Valid if exists.
-    size_t size_bytes = 0;  // Valid if exists.
+    RecordHeader header;              // Valid if exists.
+    PointHash hash;                   // Valid if exists.
+    size_t size_bytes = 0;            // Valid if exists.
+    uint32_t exact_vector_bytes = 0;  // Valid if exists and the point has a tenant.
     // Valid if exists and changed. Unchanged records are in the store.
     storage::WriteBatch::ValueLocation batch_location;
   };
@@ -147,6 +148,7 @@ class WriteStage {
   // These may leave changes behind when they reject a write. Apply rolls those back.
   Status ApplyAnyOp(LogIndex index, WriteOp op, Result* result);
   Status StageIdSet(LogIndex index, ChangeIdSet* op, Result* result);
+  Status StageKeyMarker(LogIndex index, ChangeIdSet* op, Result* result);
 
   // Corrects the ids of a step with a filter, which matched at `read_index`, for the earlier steps
   // of its batch. Sets `rejection` if that is impossible.
@@ -154,9 +156,13 @@ class WriteStage {
 
   // Returns the tenant's entry as the earlier writes have left it.
   StatusOr<TenantEntry*> EntryOf(const std::string& tenant);
+  // Loads the entries of the write's tenants, and converts them to the write's UsageRule.
+  Status LoadTenants(const WriteOp& op);
   // Adds the point's record to its tenant's usage (`sign` = 1), or subtracts it (-1).
   void CountUsage(const StagedPoint& point, int64_t sign);
-  // Stages `usage_changes_`, or sets `result` to QUOTA_EXCEEDED.
+  // Returns an error if the tenant's quota or its deleted key forbids the change.
+  Status CheckUsage(const std::string& tenant, const TenantEntry& change) const;
+  // Stages `usage_changes_`, or sets `result` to a TenantRejection.
   Status CommitUsage(LogIndex index, Result* result);
   // Result of evaluating a write's condition.
   struct ConditionResult {
@@ -240,6 +246,7 @@ class WriteStage {
   uint64_t scan_bytes_left_ = 0;
   uint64_t record_bytes_ = 0;  // Written so far, including records that were written again.
   bool is_atomic_batch_ = false;
+  bool is_feed_ = false;
   IdScope scope_;
   std::vector<size_t> touched_;  // Positions in `points_`.
   // Copies of the touched points that earlier writes had staged, with their positions.

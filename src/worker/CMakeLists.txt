@@ -30,5 +30,6 @@ if(VECTRON_BUILD_TESTS)
       compaction_schedule_test.cc
       shard_lifecycle_test.cc
       worker_test.cc
+      write_queue_test.cc
     DEPS vectron_worker vectron_consensus_testing vectron_fake_host vectron_storage_testing)
 endif()

@@ -1,6 +1,8 @@
 #include "worker/request_handler.h"
 
 #include <absl/container/flat_hash_set.h>
+#include <absl/strings/ascii.h>
+#include <absl/strings/numbers.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -169,7 +171,8 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   }
   if (const auto* set = std::get_if<ChangeIdSet>(&op)) {
     const bool grows =
-        set->kind == ChangeIdSet::Kind::kReplace || set->kind == ChangeIdSet::Kind::kAdd;
+        (set->kind == ChangeIdSet::Kind::kReplace || set->kind == ChangeIdSet::Kind::kAdd) &&
+        KeyStateOfMarker(set->name) != KeyState::kDeleted;
     return grows ? DiskSpaceUse::kAddData : DiskSpaceUse::kDeleteData;
   }
   const bool is_deletion =
@@ -220,11 +223,11 @@ size_t BytesOf(const WriteOp& op) {
   return bytes;
 }
 
-// Returns the write's cost in the WriteQueue of `tenant`.
-uint64_t QueueCostOf(const WriteOp& op, std::string_view tenant) {
+// Returns the write's cost in the WriteQueue of each of its tenants.
+uint64_t QueueCostOf(const WriteOp& op, const Tenants& tenants) {
   // No other write may come between the evaluation of the filters and the batch.
   if (HasStepWithFilter(op)) return WriteQueue::kCostMax;
-  if (tenant.empty()) return 1;
+  if (tenants.empty()) return 1;
   // The other operations read stored payloads, so their cost is not known in advance.
   bool is_blind = true;
   ForEachOp(op, [&](const WriteOp& step) {
@@ -232,7 +235,37 @@ uint64_t QueueCostOf(const WriteOp& op, std::string_view tenant) {
     is_blind &=
         upsert != nullptr ? upsert->condition.empty() : std::holds_alternative<DeletePoints>(step);
   });
-  return is_blind ? BytesOf(op) + CountIds(op) * kMemoryBytesPerWrittenPoint : WriteQueue::kCostMax;
+  if (!is_blind) return WriteQueue::kCostMax;
+  return (BytesOf(op) + CountIds(op) * kMemoryBytesPerWrittenPoint) / tenants.size();
+}
+
+// Sets Record::has_string_key in a read's response.
+template <typename Response>
+Status MarkStringKeys(const shard::Shard& shard, Response* response) {
+  std::map<std::string_view, bool> is_string;
+  Status status;
+  [[maybe_unused]] const auto mark = [&](Record& record) {
+    const std::string_view tenant = record.id.tenant();
+    if (tenant.empty() || !std::all_of(tenant.begin(), tenant.end(), absl::ascii_isdigit)) return;
+    const auto [known, is_new] = is_string.emplace(tenant, false);
+    if (is_new) {
+      const auto found = shard.Aggregate({TenantAggregation()}, {.tenant = tenant});
+      status.Update(found.status());
+      known->second =
+          found.ok() && !found->tenants.empty() && found->tenants[0].key == KeyState::kString;
+    }
+    record.has_string_key = known->second;
+  };
+  if constexpr (requires { response->results; }) {
+    for (auto& hits : response->results) {
+      for (ScoredRecord& hit : hits) mark(hit.record);
+    }
+  } else if constexpr (requires { response->records; }) {
+    for (Record& record : response->records) mark(record);
+  } else if constexpr (requires { response->page; }) {
+    for (Record& record : response->page.records) mark(record);
+  }
+  return status;
 }
 
 uint64_t Microseconds(Duration duration) { return duration / std::chrono::microseconds(1); }
@@ -254,7 +287,7 @@ struct RequestHandler::WriteCall {
   HostedShardPtr hosted;
   Responder<WriteResult> responder;
   TimePoint arrived_at;
-  std::string tenant = {};  // Empty unless the write is for exactly one.
+  Tenants tenants = {};
   std::optional<WriteQueue::Turn> turn = std::nullopt;
 };
 
@@ -338,8 +371,11 @@ void RequestHandler::WaitForIndexing(const std::shared_ptr<WriteCall>& call, Tim
 }
 
 void RequestHandler::Schedule(const std::shared_ptr<WriteCall>& call) {
-  Tenants tenants = TenantsOf(call->request.op);
-  if (tenants.size() == 1) call->tenant = std::move(tenants.front());
+  call->tenants = TenantsOf(call->request.op);
+  // A follower's proposal fails with a leader hint. It must not wait for turns that this replica
+  // gave out as the leader.
+  const auto group = environment_.host->GetStatus(call->hosted->group());
+  if (group.ok() && group->leader.has_value() && !group->is_leader) return Propose(call);
   if (!HasStepWithFilter(call->request.op)) return AwaitTurn(call);
   // Other writes wait during this batch's turn, so build the payload indexes that it needs first.
   Offload(call, [self = shared_from_this(), call] {
@@ -349,8 +385,9 @@ void RequestHandler::Schedule(const std::shared_ptr<WriteCall>& call) {
 }
 
 void RequestHandler::AwaitTurn(const std::shared_ptr<WriteCall>& call) {
-  auto start = [self = shared_from_this(), call](WriteQueue::Turn turn, bool has_waited) {
-    call->turn = std::move(turn);
+  auto start = [self = shared_from_this(), call](StatusOr<WriteQueue::Turn> turn, bool has_waited) {
+    if (!turn.ok()) return call->responder(turn.status());
+    call->turn = *std::move(turn);
     if (!has_waited && !HasStepWithFilter(call->request.op)) return self->Propose(call);
     self->Offload(call, [self, call] {
       constexpr uint64_t kTurnWorkMax = 500'000'000;
@@ -358,15 +395,36 @@ void RequestHandler::AwaitTurn(const std::shared_ptr<WriteCall>& call) {
       status.ok() ? self->Propose(call) : call->responder(status);
     });
   };
-  const Status queued =
-      write_queue_->Enter(call->hosted->info.id, call->tenant,
-                          QueueCostOf(call->request.op, call->tenant), std::move(start));
-  if (!queued.ok()) call->responder(queued);
+  write_queue_->Enter(call->hosted->info.id, call->tenants,
+                      QueueCostOf(call->request.op, call->tenants), call->request.deadline,
+                      std::move(start));
+}
+
+// A write that has timed out is still in the log. If its turn ended with it, a tenant could fill
+// the log by setting short timeouts.
+void RequestHandler::EndTurn(WriteCall* call, const Status& status) const {
+  // A later leader may have replaced the entry, and never reach its index.
+  constexpr std::chrono::seconds kWaitMax{60};
+  const std::optional<WriteQueue::Turn> turn = std::exchange(call->turn, std::nullopt);
+  if (!turn.has_value() || !IsOutcomeUnknown(status)) return;
+  for (const auto& [key, value] : DetailsOf(status)) {
+    uint64_t index = 0;
+    if (key != "log_index" || !absl::SimpleAtoi(value, &index)) continue;
+    environment_.host->WaitApplied(call->hosted->group(), LogIndex(index),
+                                   environment_.clock->Now() + kWaitMax,
+                                   [turn](const StatusOr<LogIndex>&) {});
+  }
+}
+
+shard::UsageRule RequestHandler::UsageRuleOf(const HostedShard& hosted) const {
+  const bool is_exact = hosted.collection->is_multitenant &&
+                        IsEnabled(kExactTenantUsage, environment_.lifecycle->cluster_version());
+  return is_exact ? shard::UsageRule::kExact : shard::UsageRule::kEstimate;
 }
 
 void RequestHandler::Offload(const std::shared_ptr<WriteCall>& call, FairExecutor::Task step) {
   const SchedulingKey key =
-      KeyOf(*call->hosted, call->tenant,
+      KeyOf(*call->hosted, call->tenants.size() == 1 ? call->tenants[0] : std::string_view(),
             call->turn.has_value() ? Queue::kWritesWithTurn : Queue::kWritesWithoutTurn);
   if (environment_.executor->TrySubmit(key, std::move(step))) return;
   call->responder(environment_.tracker->closed()
@@ -448,7 +506,8 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .catalog = call->request.route.catalog,
       .range = call->request.range,
       .quotas = std::move(call->request.quotas),
-      .time_s = environment_.time->LatestSeconds()};
+      .time_s = environment_.time->LatestSeconds(),
+      .usage_rule = UsageRuleOf(*call->hosted)};
   consensus::Proposal proposal{call->request.session,
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
@@ -462,7 +521,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       call->hosted->group(), std::move(proposal), call->request.deadline,
       [self = shared_from_this(), call, is_batch, reserved_bytes,
        proposed_at = environment_.clock->Now()](StatusOr<consensus::ProposalResult> applied) {
-        call->turn.reset();
+        self->EndTurn(call.get(), applied.status());
         if (reserved_bytes > 0) {
           self->environment_.memory->Unreserve(reserved_bytes);
           self->total_reserved_bytes_ -= reserved_bytes;
@@ -595,6 +654,8 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
       StatusOr<Response> response = execute(at, r, index);
       if (!response.ok()) return MakeRetryableIfVectorsChanging(response.status(), at);
+      if (at.collection->is_multitenant)
+        VECTRON_RETURN_IF_ERROR(MarkStringKeys(*at.shard, &*response));
       return response;
     });
   };
@@ -857,7 +918,8 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   }
   consensus::Proposal proposal{
       {},
-      shard::EncodeFeedCommand(std::move(batch), *hosted->shard->descriptor()),
+      shard::EncodeFeedCommand(std::move(batch), *hosted->shard->descriptor(),
+                               UsageRuleOf(*hosted)),
       is_urgent ? DiskSpaceUse::kEssential : DiskSpaceUse::kAddData};
   // A committed entry that cannot be decoded would stop every replica.
   const StatusOr<shard::Command> command = shard::DecodeCommand(proposal.command);

@@ -12,6 +12,7 @@
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
 #include "model/limits.h"
+#include "shard/command.h"
 #include "worker/admission_control.h"
 #include "worker/cluster_time.h"
 #include "worker/compactor.h"
@@ -48,6 +49,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Dependencies. Raw pointers are not owned.
   struct Environment {
     const Clock* clock = nullptr;
+    TimerQueue* timers = nullptr;
     const ClusterTime* time = nullptr;
     consensus::Host* host = nullptr;
     const ShardTable* table = nullptr;
@@ -117,6 +119,9 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Fills in the ids of the batch's steps that have a filter. See AtomicBatch::read_index.
   Status ResolveFilters(WriteCall* call, uint64_t work_max) const;
   void Propose(const std::shared_ptr<WriteCall>& call);
+  // Ends the write's turn, but not before its log entry is applied. `status` is the proposal's.
+  void EndTurn(WriteCall* call, const Status& status) const;
+  shard::UsageRule UsageRuleOf(const HostedShard& hosted) const;
   bool IsLeader(const HostedShard& hosted) const;
   // Returns UNAVAILABLE if this replica is so far behind that reads of any consistency level should
   // go to another one.
@@ -154,7 +159,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   const Limits limits_;
   const Environment environment_;
-  const std::shared_ptr<WriteQueue> write_queue_ = std::make_shared<WriteQueue>();
+  const std::shared_ptr<WriteQueue> write_queue_ =
+      std::make_shared<WriteQueue>(environment_.timers);
   ContentionDetector contention_;
   // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> is_verifying_{false};

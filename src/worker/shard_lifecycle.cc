@@ -110,7 +110,30 @@ bool ShardLifecycle::HasLoadedCachedMap() const {
   return has_loaded_cached_map_;
 }
 
+Status ShardLifecycle::CheckNoStrayFiles() const {
+  std::vector<std::string> paths;
+  if (!options_.quarantine_dir.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(paths, storage::Quarantine(options_.quarantine_dir).List());
+    std::erase_if(paths, [](const std::string& path) {
+      return path.find("-shard-", path.rfind('/')) == std::string::npos && !path.ends_with("-raft");
+    });
+  }
+  MutexLock lock(mutex_);
+  for (const auto& [key, entry] : entries_) {
+    if (entry.exists && !entry.desired.has_value() && !entry.is_tombstoned &&
+        directories_.Exists(key)) {
+      paths.push_back(directories_.PathOf(key));
+    }
+  }
+  if (paths.empty()) return OkStatus();
+  return MakeError(Reason::kUnavailable,
+                   fmt::format("the node keeps the files of a former replica in {}; delete them "
+                               "unless you need them for a recovery",
+                               paths.front()));
+}
+
 void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
+  cluster_version_ = map.cluster_version;
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
     const FilterRef index_filter = FilterOnAllIndexedFields(collection.payload_schema);

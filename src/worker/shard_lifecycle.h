@@ -72,6 +72,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Apply(const cluster::ClusterMapPtr& map);
   // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
+  // Returns the version in the last map, which the cluster may have passed.
+  ClusterVersion cluster_version() const { return cluster_version_; }
 
   // Opens the existing replicas using the map cached before a restart. Has no effect after the
   // first Apply. The map may be stale, so nothing is created or destroyed. Reopening a replica that
@@ -110,6 +112,9 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Status DiskAlarm() const;
   // Returns the tombstones in the last map whose replicas have been completely removed.
   std::vector<cluster::Tombstone> DestroyedReplicas() const;
+  // Returns UNAVAILABLE if the node keeps points that no compaction or tombstone will erase: in the
+  // quarantine, or in a replica that the map does not mention. Reads a directory.
+  Status CheckNoStrayFiles() const;
 
   struct Counts {
     size_t opening = 0;
@@ -209,6 +214,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   const Options options_;
   const Environment environment_;
   const ReplicaDirectories directories_;
+  std::atomic<ClusterVersion> cluster_version_{kClusterVersionMin};
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -215,6 +215,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           [this] { return IsFull(); }, [this] { return Resources(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.runtime;
+  handler.timers = &timers_;
   handler.time = &time_;
   handler.host = environment.host;
   handler.table = &table_;

@@ -252,6 +252,30 @@ TEST_F(WorkerTest, RaftGroupErrorsReachCaller) {
   EXPECT_EQ(*Count(16, {Consistency::kEventual, LogIndex(0), kNoDeadline}), 1u);
 }
 
+TEST_F(WorkerTest, WriteThatTimesOutKeepsItsTurnUntilItIsApplied) {
+  struct SlowHost : consensus::FakeHost {
+    using FakeHost::FakeHost;
+    void WaitApplied(GroupId, LogIndex, Deadline, Callback<LogIndex> done) override {
+      on_applied = std::move(done);
+    }
+    Callback<LogIndex> on_applied;
+  };
+  host_ = std::make_unique<SlowHost>(kNode, disk_);
+  cluster::CollectionInfo collection = Collection("a", {16});
+  collection.config.is_multitenant = true;
+  StartWith({collection});
+  const auto write = [&](const char* tenant, Deadline deadline) {
+    return ReasonOf(Write({RouteTo(16), {}, DeleteTenant{tenant}, deadline}).status());
+  };
+  host_->FailProposals(GroupOf(ShardId(16)),
+                       {MakeError(Reason::kOutcomeUnknown, "too slow", {{"log_index", "9"}})});
+  EXPECT_EQ(write("noisy", kNoDeadline), Reason::kOutcomeUnknown);
+  EXPECT_EQ(write("noisy", DeadlineIn(milliseconds(1))), Reason::kDeadlineExceeded);
+  EXPECT_EQ(write("quiet", kNoDeadline), Reason::kNone);
+  std::exchange(static_cast<SlowHost&>(*host_).on_applied, nullptr)(LogIndex(9));
+  EXPECT_EQ(write("noisy", kNoDeadline), Reason::kNone);
+}
+
 TEST_F(WorkerTest, ExpiredRequestsAreNotRun) {
   StartWith({Collection("a", {16})});
   const cluster::ReadOptions late{Consistency::kLinearizable, LogIndex(0), DeadlineIn(-seconds(1))};

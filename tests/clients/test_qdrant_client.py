@@ -578,6 +578,23 @@ def test_custom_sharding(client, make_collection):
     assert client.count(name, shard_key_selector=["acme", 7]).count == 2
 
 
+def test_shard_keys_keep_their_type_and_have_a_fallback(client, make_collection):
+    vectors = models.VectorParams(size=1, distance=models.Distance.DOT)
+    name = make_collection(vectors, sharding_method=models.ShardingMethod.CUSTOM)
+    for key in ("2024", 7, "gone"):
+        client.create_shard_key(name, key)
+    client.delete_shard_key(name, "gone")
+    assert [each.key for each in client.list_shard_keys(name).shard_keys] == ["2024", 7]
+    points = [models.PointStruct(id=1, vector=[1])]
+    assert expect_error(client.upsert, name, points, shard_key_selector="gone")[0] == 400
+
+    for target, key in (("gone", "2024"), (7, 7)):
+        selector = models.ShardKeyWithFallback(target=target, fallback="2024")
+        client.upsert(name, points, shard_key_selector=selector)
+        hits = client.query_points(name, [1], shard_key_selector=selector).points
+        assert [hit.shard_key for hit in hits] == [key]
+
+
 def test_unsupported_features_are_named_in_the_error(client, collection):
     code, text = expect_error(client.create_full_snapshot)
     is_grpc = client.init_options["prefer_grpc"]

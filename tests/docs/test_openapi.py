@@ -31,6 +31,7 @@ def convert_nullable(node):
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text(), object_hook=convert_nullable)
 TENANT_OPERATIONS = ("create_shard_key", "set_tenant_limits", "list_shard_keys", "list_tenants")
+TENANT_OPERATIONS += ("list_tenant_limits",)
 TENANT_OPERATIONS += ("get_tenant", "export_tenant", "delete_tenant", "delete_shard_key")
 KEY_OPERATIONS = ("create_api_key", "list_api_keys", "revoke_api_key")
 OPERATIONS = {

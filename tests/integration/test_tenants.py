@@ -57,6 +57,9 @@ class Collection:
     def stored(self, tenant):
         return self.manage("POST", "/points/scroll", {"shard_key": tenant, **EVERYTHING})["points"]
 
+    def shard_number(self):
+        return self.manage("GET", "")["config"]["params"]["shard_number"]
+
     def send(self, method, path, body=None, tenant="acme", **claims):
         """Returns the status and the response to a request with a tenant's credential."""
         body = json.loads(json.dumps(body).replace("THIS", self.name))
@@ -72,7 +75,9 @@ def alone(manager):
 @pytest.fixture(scope="module")
 def shared(manager):
     # The keys of the first two are next to those of "acme".
-    return Collection(manager, others=["acm", "acme2", "globex"])
+    collection = Collection(manager, others=["acm", "acme2", "globex"])
+    collection.manage("PUT", "/tenants/globex/limits", {"max_points": 99})
+    return collection
 
 
 def without_observables(value):
@@ -124,6 +129,7 @@ READS = [
     (200, "POST", "/points/search/matrix/pairs", {"sample": 20, "limit": 20}),
     (200, "GET", "/tenants", None),
     (200, "GET", "/shards", None),
+    (200, "GET", "/tenant-limits", None),
     (200, "GET", "/tenants/acme/export", None),
 ]
 
@@ -153,7 +159,10 @@ OTHER = {"shard_key": "globex"}
         ("GET", "/tenants/globex/export", None),
         ("DELETE", "/tenants/globex", None),
         ("PUT", "/tenants/acme/limits", {}),
+        ("PUT", "/shards", OTHER),
         ("POST", "/shards/delete", OTHER),
+        ("POST", "/points/count", {"shard_key": {"target": "globex", "fallback": "acme"}}),
+        ("POST", "/points/payload/clear", {"points": [1], "shard_key": ["acme", "globex"]}),
         ("POST", "/points/scroll", {"shard_key": ["acme", "globex"]}),
         ("POST", "/points/query/batch", {"searches": [NEAR, NEAR | OTHER]}),
         ("POST", "/points/query", {"query": 11, "lookup_from": {"collection": "THIS"} | OTHER}),
@@ -273,6 +282,7 @@ def test_tenant_must_be_named_exactly_where_there_are_tenants(manager, shared):
         (shared.path, "POST", "/points/scroll", {"shard_key": "a\0"}, "control characters"),
         (shared.path, "POST", "/points/scroll", {"offset": 3}, "several tenants"),
         (shared.path, "POST", "/points/query", {"query": 3}, "several tenants have"),
+        (shared.path, "GET", "/points/3", None, "several tenants have"),
         ("/collections/plain", "POST", "/points/count", OTHER, "has no tenants"),
         ("/collections/plain", "POST", "/points/delete", {"points": [1]} | OTHER, "has no tenants"),
         ("/collections/plain", "PATCH", "", {"tenant_limits": {"max_points": 1}}, "multi-tenant"),
@@ -302,6 +312,164 @@ def test_list_export_and_delete(manager):
     assert collection.manage("GET", "/tenants/b")["size_bytes"] == 0
     keys = collection.manage("GET", "/shards")["shard_keys"]
     assert [each["key"] for each in keys] == ["acme", "c", "large"]
+
+
+def test_created_keys_last_until_they_are_deleted(manager):
+    collection = Collection(manager, others=["gone"])
+    for key in ("2024", 7, "empty", "gone"):
+        collection.manage("PUT", "/shards", {"shard_key": key})
+    for key in (2024, "7"):
+        collection.put(key, [point(9)])
+    collection.manage("POST", "/shards/delete", {"shard_key": "gone"})
+    late = {"shard_key": "gone", "points": [point(1)]}
+    for shard_number in (3, 1):
+        collection.manage("PUT", "/reshard", {"shard_number": shard_number})
+        wait_until(lambda n=shard_number: collection.shard_number() == n, "the resharding")
+        listed = collection.manage("GET", "/shards")["shard_keys"]
+        assert [each["key"] for each in listed] == ["2024", 7, "acme", "empty"]
+        fused = {"prefetch": [NEAR, WORDS], "query": {"fusion": "rrf"}}
+        for path, body in (("scroll", {}), ("query", NEAR | EVERYTHING), ("query", fused)):
+            found = collection.manage("POST", f"/points/{path}", body)["points"]
+            assert {each["shard_key"] for each in found} == {"2024", 7, "acme"}
+        assert manager.status("PUT", f"{collection.path}/points", late) == 400
+    assert [each["name"] for each in collection.manage("GET", "/id-sets")["id_sets"]] == ["chosen"]
+    assert collection.manage("GET", "/tenants/empty")["size_bytes"] == 0
+    assert collection.send("DELETE", "/id-sets/%01key3", tenant="gone")[0] == 400
+    manager.server.client("admin", "verify", "--api-key", API_KEY)
+
+    collection.manage("PUT", "/shards", {"shard_key": "gone"})
+    collection.manage("PUT", "/points", late)
+    assert [each["id"] for each in collection.stored("gone")] == [1]
+
+
+def test_fallback_applies_unless_the_target_exists(manager):
+    collection = Collection(manager, others=["default"], shard_number=2)
+    collection.manage("PUT", "/shards", {"shard_key": "promoted"})
+
+    def scope(target):
+        return {"shard_key": {"target": target, "fallback": "default"}}
+
+    searches = [NEAR | scope(target) for target in ("small", "acme", "promoted")]
+    results = collection.manage("POST", "/points/query/batch", {"searches": searches})
+    keys = [{hit["shard_key"] for hit in each["points"]} for each in results]
+    assert keys == [{"default"}, {"acme"}, set()]
+    lookup = {"query": 11, "lookup_from": {"collection": collection.name} | scope("small")}
+    assert collection.manage("POST", "/points/query", lookup | scope("acme"))["points"]
+
+    # The second operation stays with the target, although the first has emptied it.
+    collection.put("single", [point(3)])
+    deletes = [{"delete": {"filter": ANY_POINT} | scope("single")}] * 2
+    deletes.append({"delete": {"points": [11]} | scope("small")})
+    collection.manage("POST", "/points/batch", {"operations": deletes})
+    assert [each["id"] for each in collection.stored("default")] == [3, 4, 12, 13, 14]
+    deleted = collection.manage("POST", "/points/delete", {"filter": ANY_POINT} | scope("small"))
+    assert deleted["changed_count"] == 5
+
+
+@pytest.mark.parametrize("shard_number", [1, 5])
+def test_update_changes_each_id_in_the_tenants_that_have_it(manager, shard_number):
+    collection = Collection(manager, others=["globex"], shard_number=shard_number)
+    scope = {"shard_key": ["acme", "globex", "nobody"]}
+    ids = [1, 3, 11]  # Both have point 3.
+    for method, path, body in [
+        ("POST", "payload", {"points": ids, "payload": {"x": 1}}),
+        ("POST", "payload/delete", {"points": ids, "keys": ["x"]}),
+        ("PUT", "vectors", {"points": [{"id": i, "vector": {"": [0, 0]}} for i in ids]}),
+        ("POST", "vectors/delete", {"points": ids, "vector": ["words"]}),
+    ]:
+        assert collection.manage(method, f"/points/{path}", body | scope)["changed_count"] == 4
+    operations = [
+        {"upsert": {"points": [point(20)], "shard_key": "globex"}},
+        {"delete": {"points": [3], "shard_key": "acme"}},
+        {"clear_payload": {"points": [1, 3, 20]} | scope},
+    ]
+    results = collection.manage("POST", "/points/batch", {"operations": operations})
+    assert [each["changed_count"] for each in results] == [1, 1, 3]
+    missing = {"points": [99]} | scope
+    assert manager.status("POST", f"{collection.path}/points/payload/clear", missing) == 404
+    assert collection.manage("GET", "/points/1")["shard_key"] == "acme"
+
+
+@pytest.mark.parametrize("shard_number", [1, 2])
+def test_full_tenants_do_not_fail_the_points_of_others(manager, grpc_api, shard_number):
+    collection = Collection(manager, shard_number=shard_number, tenant_limits={"max_points": 4})
+    # One error cannot name them all.
+    full = [f"{n:x>200}" for n in range(20)]
+    for tenant in full:
+        collection.put(tenant, list(map(point, OWN_IDS)))
+    collection.manage("POST", "/shards/delete", {"shard_key": "gone"})
+    others = [f"t{n}" for n in range(10)]
+    points = [point(9) | {"shard_key": tenant} for tenant in [*full, "gone", *others]]
+    response = manager.send("PUT", f"{collection.path}/points", {"points": points})[1]
+    details = response["status"]["details"]
+    assert details["tenant"] in [*full, "gone"] and details["changed_count"] == "10"
+    for outcome, tenants in (("done", others), ("not_done", [*full, "gone"]), ("unknown", [])):
+        listed = sorted((each["shard_key"], each["id"]) for each in response["result"][outcome])
+        assert listed == sorted((tenant, 9) for tenant in tenants)
+    assert collection.manage("POST", "/points/count", {"shard_key": others})["count"] == 10
+
+    request = grpc_api.messages.StoreVectorsRequest(
+        collection=collection.name,
+        tenant="acme",
+        points=[{"id": {"number": 7, "tenant": name}, "vector": [1, 1]} for name in ("t0", "")],
+        session={"session": 5, "sequence": 1},
+    )
+    with grpc.insecure_channel(manager.server.grpc_address) as channel:
+        for is_retry in (False, True):
+            [ack] = grpc_api.stub(channel).StoreVectors(
+                iter([request]), metadata=[("api-key", API_KEY)], timeout=30
+            )
+            assert ack.error.metadata["tenant"] == "acme"
+            assert ack.error.outcome.outcomes == bytes([1 | 2 << 2])  # done, not done
+            deleted = collection.manage(
+                "POST", "/points/delete", {"points": [7], "shard_key": "t0"}
+            )
+            assert deleted["changed_count"] == (0 if is_retry else 1)
+
+
+def test_size_is_what_is_stored(make_server):
+    """It begins with the estimates of cluster version 1, which the first write corrects."""
+    server = make_server("--api-key", API_KEY, "--cluster-version-max=1").start()
+    extra = {"size": 1000, "distance": "Dot", "datatype": "uint8"}
+    vectors = {"": {"size": 2, "distance": "Euclid"}, "extra": extra}
+    collection = Collection(Caller(server, API_KEY), vectors=vectors)
+    long_ids = [f"{n:x>500}" for n in range(100)]
+
+    def size(tenant="acme"):
+        server.client("admin", "verify", "--api-key", API_KEY)
+        return collection.manage("GET", f"/tenants/{tenant}")["size_bytes"]
+
+    def fill(tenant):
+        full = point(1)
+        full["vector"]["extra"] = [1] * 1000
+        collection.put(tenant, [full])
+        collection.manage("PUT", f"/id-sets/long?shard_key={tenant}", {"ids": long_ids})
+
+    fill("old")
+    assert size("old") < 10_000
+    server.stop()
+    server = make_server("--api-key", API_KEY).start()
+    collection.manager = Caller(server, API_KEY)
+
+    def is_converted():
+        collection.manage("POST", "/points/delete", {"points": [99], "shard_key": "old"})
+        fill("new")
+        return size("old") == size("new") > 50_000
+
+    wait_until(is_converted, "exact sizes")
+    before = size("new")
+    assert before < 54_000
+    collection.manage("DELETE", "/vectors/extra")
+    assert size("old") == size("new") == before - 1000
+
+    collection.manage("PUT", "/tenants/new/limits", {"max_bytes": 60_000})
+    assert collection.send("PUT", "/id-sets/more", {"ids": long_ids}, "new")[0] == 403
+    collection.manage("POST", "/id-sets/long/remove?shard_key=new", {"ids": long_ids[:90]})
+    assert size("new") < 6_000
+    for tenant in ("old", "new"):
+        collection.manage("DELETE", f"/id-sets/long?shard_key={tenant}")
+        collection.manage("POST", "/points/delete", {"points": [1], "shard_key": tenant})
+        assert size(tenant) == 0
 
 
 def test_quotas_stop_only_the_tenant_that_exceeds_them(manager):
@@ -337,6 +505,8 @@ def test_rate_limit_is_shared_by_the_credentials_of_a_tenant(manager):
     assert Caller(manager.server, key).status(*count) == 200
     statuses = [collection.send("POST", "/points/count", {}, sub=name)[0] for name in "ab"]
     assert statuses == [200, 429]
+    refusal = manager.send(*count[:2], {"shard_key": ["acme", "other"]})[1]
+    assert refusal["status"]["details"]["tenant"] == "acme"
     assert collection.send("POST", "/points/count", {}, tenant="globex")[0] == 200
     assert collection.send("POST", "/points/delete", {"points": [1]})[0] == 200
     assert collection.send("GET", "/tenants/acme")[0] == 429

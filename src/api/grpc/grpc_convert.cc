@@ -600,7 +600,7 @@ bool HasMixedOutcomes(const gateway::MergedWriteResult& result) {
 }
 
 v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
-                                const std::vector<PointId>& ids) {
+                                const std::vector<PointId>& ids, std::string_view tenant) {
   // The outcomes are sent in a gRPC trailer, and all trailers together are limited to 8 KiB. At two
   // bits per point, 16,384 outcomes take 4 KiB, which still fits after base64 encoding.
   constexpr size_t kPackedOutcomesMax = 16'384;
@@ -609,7 +609,7 @@ v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
   const auto add = [&](const std::vector<PointId>& listed, v1::WriteOutcome::PointOutcome outcome) {
     for (const PointId& id : listed) {
       outcomes.emplace(id, outcome);
-      // The request may name its tenant only once.
+      // The credential may supply the tenant, which is then the only one.
       if (id.has_tenant()) outcomes.emplace(id.WithoutTenant(), outcome);
     }
   };
@@ -620,7 +620,7 @@ v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
   uint64_t counts[4] = {};
   std::string packed((ids.size() + 3) / 4, '\0');
   for (size_t i = 0; i < ids.size(); ++i) {
-    const auto it = outcomes.find(ids[i]);
+    const auto it = outcomes.find(ids[i].has_tenant() ? ids[i] : ids[i].WithTenant(tenant));
     const int outcome = it == outcomes.end() ? v1::WriteOutcome::POINT_OUTCOME_UNKNOWN : it->second;
     ++counts[outcome];
     packed[i / 4] = static_cast<char>(packed[i / 4] | (outcome << (2 * (i % 4))));

@@ -52,9 +52,9 @@ void FillFailedShards(const gateway::CollectionInfoWithStats& report,
                       v1::GetCollectionResponse* out);
 
 // Returns the per-point outcomes of a write whose shards had different results. `ids` are the
-// request's ids, in order.
+// request's ids, in order, and `tenant` is the one that it names, if any.
 v1::WriteOutcome ToWriteOutcome(const gateway::MergedWriteResult& result,
-                                const std::vector<PointId>& ids);
+                                const std::vector<PointId>& ids, std::string_view tenant);
 // Returns true if the write had different outcomes on different shards.
 bool HasMixedOutcomes(const gateway::MergedWriteResult& result);
 

@@ -471,7 +471,7 @@ class GrpcService final : public ClientService {
       const std::vector<PointId> ids =
           HasMixedOutcomes(*result) ? WrittenIds(call->request()) : std::vector<PointId>();
       if (ids.empty()) return FinishWithError(call, result->status);
-      const v1::WriteOutcome outcome = ToWriteOutcome(*result, ids);
+      const v1::WriteOutcome outcome = ToWriteOutcome(*result, ids, call->request().tenant());
       call->Finish(net::ToGrpcStatus(result->status, &outcome));
     };
   }

@@ -201,7 +201,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
       FillError(result->status, response.mutable_error());
       if (HasMixedOutcomes(*result)) {
         *response.mutable_error()->mutable_outcome() =
-            ToWriteOutcome(*result, IdsOf(batch->request.points()));
+            ToWriteOutcome(*result, IdsOf(batch->request.points()), batch->request.tenant());
       }
     }
     response.set_changed_count(result->changed_count);

@@ -110,10 +110,11 @@ Status GetClusterInfo(Rpc<pb::CollectionClusterInfoRequest, pb::CollectionCluste
 Status CreateShardKey(Rpc<pb::CreateShardKeyRequest, pb::CreateShardKeyResponse> rpc,
                       const RequestOptions& options) {
   const pb::CreateShardKey& request = rpc.request().request();
-  VECTRON_RETURN_IF_ERROR(ToTenant(request.shard_key()).status());
+  VECTRON_ASSIGN_OR_RETURN(std::string tenant, ToTenant(request.shard_key()));
   if (!request.placement().empty())
     return MakeError(Reason::kUnsupported, "placing a tenant on chosen nodes is not supported");
-  gateway::CreateShardKey(rpc.session(), rpc.request().collection_name(),
+  gateway::CreateShardKey(rpc.session(), rpc.request().collection_name(), std::move(tenant),
+                          request.shard_key().has_number() ? KeyState::kNumber : KeyState::kString,
                           request.replication_factor(), options.deadline,
                           rpc.Respond<bool>(kSetResultTrue));
   return OkStatus();
@@ -122,24 +123,22 @@ Status CreateShardKey(Rpc<pb::CreateShardKeyRequest, pb::CreateShardKeyResponse>
 Status DeleteShardKey(Rpc<pb::DeleteShardKeyRequest, pb::DeleteShardKeyResponse> rpc,
                       const RequestOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(std::string tenant, ToTenant(rpc.request().request().shard_key()));
-  const auto fill = [](const gateway::MergedWriteResult& result, pb::DeleteShardKeyResponse* out) {
-    out->set_result(true);
-    return result.status;
-  };
-  rpc.session()->Write(rpc.request().collection_name(), DeleteTenant{std::move(tenant)}, options,
-                       rpc.Respond<gateway::MergedWriteResult>(fill));
+  gateway::DeleteShardKey(rpc.session(), rpc.request().collection_name(), std::move(tenant),
+                          options.deadline, rpc.Respond<bool>(kSetResultTrue));
   return OkStatus();
 }
 
 Status ListShardKeys(Rpc<pb::ListShardKeysRequest, pb::ListShardKeysResponse> rpc,
                      const RequestOptions& options) {
-  const auto fill = [](const Tenants& tenants, pb::ListShardKeysResponse* out) {
-    for (const std::string& tenant : tenants)
-      FillShardKey(tenant, out->add_shard_keys()->mutable_key());
+  const auto fill = [](const std::vector<TenantUsage>& tenants, pb::ListShardKeysResponse* out) {
+    for (const TenantUsage& usage : tenants) {
+      FillShardKey(usage.tenant, usage.key == KeyState::kString,
+                   out->add_shard_keys()->mutable_key());
+    }
     return OkStatus();
   };
   gateway::ListShardKeys(rpc.session(), rpc.request().collection_name(), options.deadline,
-                         rpc.Respond<Tenants>(fill));
+                         rpc.Respond<std::vector<TenantUsage>>(fill));
   return OkStatus();
 }
 

@@ -10,6 +10,7 @@
 
 #include "api/rest/qdrant_json/vector_json.h"
 #include "gateway/decode_budget.h"
+#include "gateway/fallback_resolver.h"
 #include "gateway/tenancy.h"
 #include "model/payload/datetime.h"
 
@@ -106,7 +107,10 @@ StatusOr<Tenants> ToTenants(const pb::ShardKeySelector& selector) {
     VECTRON_ASSIGN_OR_RETURN(tenants.emplace_back(), ToTenant(key));
   }
   VECTRON_RETURN_IF_ERROR(gateway::NormalizeTenants(&tenants));
-  return tenants;
+  if (!selector.has_fallback()) return tenants;
+  if (tenants.size() > 1) return InvalidArgument("a fallback is for exactly one shard key");
+  VECTRON_ASSIGN_OR_RETURN(const std::string fallback, ToTenant(selector.fallback()));
+  return gateway::TenantWithFallback(tenants.front(), fallback);
 }
 
 Status ConvertToUint32(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out) {

@@ -57,7 +57,8 @@ class RecordConverter {
   Status Fill(const Record& record, Message* out) const {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
     FillPointId(record.id, out->mutable_id());
-    if (record.id.has_tenant()) FillShardKey(record.id.tenant(), out->mutable_shard_key());
+    if (record.id.has_tenant())
+      FillShardKey(record.id.tenant(), record.has_string_key, out->mutable_shard_key());
     if (vectors_.enabled) {
       VECTRON_RETURN_IF_ERROR(ChargeMultivectors(record));
       FillVectors(record.vectors, vectors_, out->mutable_vectors());
@@ -145,9 +146,10 @@ void FillPointId(const PointId& id, pb::PointId* out) {
   id.is_number() ? out->set_num(id.number()) : out->set_uuid(std::string(id.text()));
 }
 
-void FillShardKey(std::string_view tenant, pb::ShardKey* out) {
+void FillShardKey(std::string_view tenant, bool has_string_key, pb::ShardKey* out) {
   const std::optional<uint64_t> number = rest::TenantNumberOf(tenant);
-  number.has_value() ? out->set_number(*number) : out->set_keyword(std::string(tenant));
+  number.has_value() && !has_string_key ? out->set_number(*number)
+                                        : out->set_keyword(std::string(tenant));
 }
 
 void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out) {

@@ -13,7 +13,8 @@
 namespace vectron::api::qdrant_grpc {
 
 void FillPointId(const PointId& id, pb::PointId* out);
-void FillShardKey(std::string_view tenant, pb::ShardKey* out);
+// See Record::has_string_key.
+void FillShardKey(std::string_view tenant, bool has_string_key, pb::ShardKey* out);
 // Sets the operation id and the status `Completed`.
 void FillUpdateResult(uint64_t operation_id, pb::UpdateResult* out);
 

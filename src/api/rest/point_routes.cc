@@ -45,21 +45,35 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
           }));
 }
 
+// Returns the record of the first of `ids` that has one.
+StatusOr<const Record*> SoleRecordOf(const std::vector<PointId>& ids,
+                                     const std::vector<Record>& records) {
+  for (const PointId& id : ids) {
+    const Record* found = nullptr;
+    for (const Record& record : records) {
+      if (record.id.WithoutTenant() != id || std::exchange(found, &record) == nullptr) continue;
+      return InvalidArgument(fmt::format(
+          "several tenants have a point {}; name one in the URL with ?shard_key=", id.ToString()));
+    }
+    if (found != nullptr) return found;
+  }
+  return PointNotFound(ids.front());
+}
+
 void GetPoint(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kKeyedReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const std::vector<PointId> ids, ParsePathId(call->param(1)));
   const Select select = MakeSelect(PayloadSelector::All(), VectorSelector::All());
-  // The records are in the order of `ids`, so the first one has the preferred id.
   call->session()->Get(
       call->param(0), ids, select, std::move(options),
       OnSuccess<gateway::RecordsResult>(call, [call, ids](const gateway::RecordsResult& result) {
         AddSessionHeader(call, result.token);
-        if (result.records.empty()) return call->SendError(PointNotFound(ids.front()));
+        VECTRON_ASSIGN_OR_SEND(call, const Record* record, SoleRecordOf(ids, result.records));
         std::string out;
         JsonWriter json(&out);
-        const Status status = WriteRecord(result.records.front(), PayloadSelector::All(),
-                                          VectorSelector::All(), &json);
+        const Status status =
+            WriteRecord(*record, PayloadSelector::All(), VectorSelector::All(), &json);
         status.ok() ? call->SendOk(std::move(out)) : call->SendError(status);
       }));
 }

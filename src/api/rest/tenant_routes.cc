@@ -1,5 +1,6 @@
 // Routes for the tenants of a multi-tenant collection, including Qdrant's routes for shard keys.
 
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -33,6 +34,8 @@ StatusOr<RequestOptions> ParseTenantOptions(const RestContext& context, const Ca
 void WriteUsageMembers(const TenantUsage& usage, JsonWriter* json) {
   json->Key("name").Value(usage.tenant).Key("points_count").Value(usage.point_count);
   json->Key("size_bytes").Value(usage.size_bytes);
+  if (usage.key == KeyState::kNumber || usage.key == KeyState::kString)
+    WriteShardKey(usage, &json->Key("shard_key"));
 }
 
 void ListTenants(const RestContext& context, const CallPtr& call) {
@@ -93,6 +96,26 @@ void HandleTenantDelete(const RestContext& context, const CallPtr& call) {
       OnSuccess<gateway::MergedWriteResult>(call, [call](const gateway::MergedWriteResult& result) {
         SendWriteResult(call, result);
       }));
+}
+
+void ListTenantLimits(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  const auto respond = [call](const cluster::CollectionInfo& info) {
+    const auto& overrides = info.attributes.policies.tenant_overrides();
+    const std::map<std::string, model::TenantLimits> sorted(overrides.begin(), overrides.end());
+    const std::optional<std::string>& own = call->session()->tenant();
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('{').Key("limits").Begin('{');
+    for (const auto& [tenant, limits] : sorted) {
+      if (!own.has_value() || *own == tenant) WriteMessage(limits, &json.Key(tenant));
+    }
+    json.End('}').End('}');
+    call->SendOk(std::move(out));
+  };
+  call->session()->FindCollection(call->param(0), std::move(options),
+                                  OnSuccess<cluster::CollectionInfo>(call, respond));
 }
 
 void PutTenantLimits(const RestContext& context, const CallPtr& call) {
@@ -180,6 +203,7 @@ void ExportTenant(const RestContext& context, const CallPtr& call) {
 
 struct ShardKeyRequest {
   std::string tenant;
+  KeyState state = KeyState::kString;
   uint32_t replication_factor = 0;
 };
 
@@ -187,7 +211,10 @@ StatusOr<ShardKeyRequest> ParseShardKeyRequest(std::string_view body) {
   ShardKeyRequest request;
   VECTRON_RETURN_IF_ERROR(
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-        if (key == "shard_key") return ReadTenant(json, &request.tenant);
+        if (key == "shard_key") {
+          if (json->Peek() == JsonReader::Kind::kNumber) request.state = KeyState::kNumber;
+          return ReadTenant(json, &request.tenant);
+        }
         if (key == "replication_factor")
           return ReadUint32(json, 1, kReplicationFactorMax, &request.replication_factor);
         if (key == "placement")
@@ -205,39 +232,36 @@ void CreateShardKey(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const ShardKeyRequest request,
                          ParseShardKeyRequest(call->request().body));
-  gateway::CreateShardKey(call->session(), call->param(0), request.replication_factor,
-                          options.deadline,
+  gateway::CreateShardKey(call->session(), call->param(0), request.tenant, request.state,
+                          request.replication_factor, options.deadline,
                           OnSuccess<bool>(call, [call](bool) { call->SendOk("true"); }));
 }
 
 void DeleteShardKey(const RestContext& context, const CallPtr& call) {
-  VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
+  VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const ShardKeyRequest request,
                          ParseShardKeyRequest(call->request().body));
-  call->session()->Write(
-      call->param(0), DeleteTenant{request.tenant}, std::move(options),
-      OnSuccess<gateway::MergedWriteResult>(call, [call](const gateway::MergedWriteResult& result) {
-        result.status.ok() ? call->SendOk("true") : call->SendError(result.status);
-      }));
+  gateway::DeleteShardKey(call->session(), call->param(0), request.tenant, options.deadline,
+                          OnSuccess<bool>(call, [call](bool) { call->SendOk("true"); }));
 }
 
 void ListShardKeys(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  const auto respond = [call](const Tenants& tenants) {
+  const auto respond = [call](const std::vector<TenantUsage>& tenants) {
     std::string out;
     JsonWriter json(&out);
     json.Begin('{').Key("shard_keys").Begin('[');
-    for (const std::string& tenant : tenants) {
-      WriteTenant(tenant, &json.Begin('{').Key("key"));
+    for (const TenantUsage& tenant : tenants) {
+      WriteShardKey(tenant, &json.Begin('{').Key("key"));
       json.End('}');
     }
     json.End(']').End('}');
     call->SendOk(std::move(out));
   };
   gateway::ListShardKeys(call->session(), call->param(0), options.deadline,
-                         OnSuccess<Tenants>(call, respond));
+                         OnSuccess<std::vector<TenantUsage>>(call, respond));
 }
 
 }  // namespace
@@ -248,6 +272,7 @@ void AddTenantRoutes(const RestContext& context, Router* router) {
   add("GET", "/collections/{collection_name}/tenants/{tenant}", RouteBody::kNone, GetTenant);
   add("DELETE", "/collections/{collection_name}/tenants/{tenant}", RouteBody::kNone,
       HandleTenantDelete);
+  add("GET", "/collections/{collection_name}/tenant-limits", RouteBody::kNone, ListTenantLimits);
   add("PUT", "/collections/{collection_name}/tenants/{tenant}/limits", RouteBody::kJson,
       PutTenantLimits);
   add("GET", "/collections/{collection_name}/tenants/{tenant}/export", RouteBody::kNone,

@@ -1,6 +1,7 @@
 #include "api/rest/write_result.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 
 #include "api/rest/call_options.h"
@@ -9,10 +10,27 @@
 namespace vectron::api::rest {
 namespace {
 
-void WriteIds(std::string_view key, const std::vector<PointId>& ids, JsonWriter* json) {
-  json->Key(key).Begin('[');
-  for (const PointId& id : ids) json->Value(id);
-  json->End(']');
+// An id alone identifies a point only if the whole write is for one tenant.
+void WriteOutcomes(const gateway::MergedWriteResult& result, JsonWriter* json) {
+  const std::pair<const char*, const std::vector<PointId>*> lists[] = {
+      {"done", &result.done}, {"not_done", &result.not_done}, {"unknown", &result.unknown}};
+  std::set<std::string_view> tenants;
+  for (const auto& [key, ids] : lists) {
+    for (const PointId& id : *ids) tenants.insert(id.tenant());
+  }
+  json->Begin('{');
+  for (const auto& [key, ids] : lists) {
+    json->Key(key).Begin('[');
+    for (const PointId& id : *ids) {
+      if (tenants.size() == 1) {
+        json->Value(id);
+      } else {
+        json->Begin('{').Key("id").Value(id).Key("shard_key").Value(id.tenant()).End('}');
+      }
+    }
+    json->End(']');
+  }
+  json->End('}');
 }
 
 void WriteOperationFields(uint64_t operation_id, JsonWriter* json) {
@@ -57,11 +75,7 @@ void SendWriteResult(const CallPtr& call, const gateway::MergedWriteResult& resu
     if (result.not_done.empty() && result.unknown.empty()) return call->SendError(result.status);
     std::string out;
     JsonWriter json(&out);
-    json.Begin('{');
-    WriteIds("done", result.done, &json);
-    WriteIds("not_done", result.not_done, &json);
-    WriteIds("unknown", result.unknown, &json);
-    json.End('}');
+    WriteOutcomes(result, &json);
     return call->SendError(result.status, out);
   }
   std::string out;

@@ -292,6 +292,7 @@ void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
   constexpr bool kIsScored = std::is_same_v<Row, ScoredRecord>;
   bool has_text_ids = false;
   bool has_tenants = false;
+  bool has_string_keys = false;
   bool has_payloads = false;
   bool has_vectors = false;
   bool has_order_values = false;
@@ -299,6 +300,7 @@ void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
     const Record& record = RecordOf(row);
     has_text_ids |= !record.id.is_number();
     has_tenants |= record.id.has_tenant();
+    has_string_keys |= record.has_string_key;
     has_payloads |= !record.payload.empty();
     has_vectors |= !record.vectors.empty();
     has_order_values |= record.order_value.has_value();
@@ -317,6 +319,7 @@ void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
       if (!record.id.is_number()) *text = record.id.text();
     }
     if (has_tenants) *out->add_tenants() = record.id.tenant();
+    if (has_string_keys) out->add_have_string_keys(record.has_string_key);
     if (has_payloads) out->add_payloads(record.payload);
     if (has_vectors) PackAll(record.vectors, out->add_vectors()->mutable_vectors());
     if (has_order_values) {
@@ -335,6 +338,7 @@ Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vecto
   if (message.versions_size() != count || (kIsScored && message.scores_size() != count) ||
       !is_empty_or_full_size(message.id_texts_size()) ||
       !is_empty_or_full_size(message.tenants_size()) ||
+      !is_empty_or_full_size(message.have_string_keys_size()) ||
       !is_empty_or_full_size(message.payloads_size()) ||
       !is_empty_or_full_size(message.vectors_size()) ||
       !is_empty_or_full_size(message.order_values_size())) {
@@ -356,6 +360,7 @@ Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vecto
       VECTRON_RETURN_IF_ERROR(ValidateTenant(message.tenants(i)));
       record.id = record.id.WithTenant(message.tenants(i));
     }
+    record.has_string_key = !message.have_string_keys().empty() && message.have_string_keys(i);
     record.version = message.versions(i);
     if (!message.payloads().empty()) record.payload = message.payloads(i);
     if (!message.vectors().empty()) {

@@ -60,6 +60,23 @@ StatusOr<IdSetInfo> DecodeInfo(std::string_view value, const std::string& dir) {
                    fields[3], fields[4], std::string(value.substr(sizeof(fields)))};
 }
 
+// By UsageRule::kExact, a set has the size of its metadata plus that of its ids' keys. These
+// return the first part, or the whole estimate, and the second part.
+int64_t InfoBytes(std::string_view name, const IdSetInfo& set, UsageRule rule) {
+  return static_cast<int64_t>(rule == UsageRule::kExact
+                                  ? NameKey(name).size() + sizeof(IdSetInfoFields)
+                                  : 256 + 32 * set.count);
+}
+StatusOr<int64_t> ReadIdBytes(const IdSetReader& reader, const IdSetInfo& set, UsageRule rule) {
+  int64_t bytes = 0;
+  if (rule == UsageRule::kEstimate) return bytes;
+  VECTRON_RETURN_IF_ERROR(reader.ForEachId(set, std::nullopt, [&](const PointId& id) {
+    bytes += std::ssize(IdKey(set.generation, id));
+    return StatusOr<bool>(true);
+  }));
+  return bytes;
+}
+
 // StateHash is the checksum that is used to compare replicas. It is a sum of 128-bit hashes, kept
 // as the halves `low` and `high`, and it also counts points. Id set entries are not points, so
 // these functions, unlike StateHash::Add and StateHash::Remove, leave that count unchanged.
@@ -76,13 +93,14 @@ void RemoveFromHash(const PointHash& entry, StateHash* hash) {
 class IdSetWriter {
  public:
   IdSetWriter(const storage::Database& database, LogIndex index, const IdScope& scope,
-              storage::WriteBatch* batch, StateHash* hash, int64_t* size_bytes)
+              storage::WriteBatch* batch, StateHash* hash, UsageRule rule, int64_t* size_bytes)
       : database_(database),
         reader_(&database),
         index_(index),
         scope_(scope),
         batch_(*batch),
         hash_(*hash),
+        rule_(rule),
         size_bytes_(*size_bytes) {}
 
   // Returns the number of ids changed. If the change is rejected, sets `rejection` and adds
@@ -109,7 +127,7 @@ class IdSetWriter {
         if (scope_) {
           VECTRON_RETURN_IF_ERROR(SetScope(change.name, before, nullptr).status());
         } else {
-          Drop(*before);
+          VECTRON_RETURN_IF_ERROR(Drop(*before));
           SetInfo(change.name, before, std::nullopt);
         }
         return 1;
@@ -128,7 +146,8 @@ class IdSetWriter {
   void SetInfo(const std::string& name, const std::optional<IdSetInfo>& before,
                const std::optional<IdSetInfo>& after) {
     const std::string key = NameKey(name);
-    size_bytes_ += (after ? after->size_bytes() : 0) - (before ? before->size_bytes() : 0);
+    size_bytes_ += (after ? InfoBytes(name, *after, rule_) : 0) -
+                   (before ? InfoBytes(name, *before, rule_) : 0);
     if (before.has_value()) RemoveFromHash(HashPoint(key, EncodeInfo(*before)), &hash_);
     if (!after.has_value()) return batch_.Delete(kFamily, key);
     const std::string value = EncodeInfo(*after);
@@ -137,9 +156,12 @@ class IdSetWriter {
   }
 
   // Deletes all ids of the set's generation.
-  void Drop(const IdSetInfo& set) {
+  Status Drop(const IdSetInfo& set) {
+    VECTRON_ASSIGN_OR_RETURN(const int64_t id_bytes, ReadIdBytes(reader_, set, rule_));
+    size_bytes_ -= id_bytes;
     batch_.DeleteRange(kFamily, GenerationKey(set.generation), GenerationKey(set.generation + 1));
     RemoveFromHash({set.low, set.high}, &hash_);
+    return OkStatus();
   }
 
   void PutId(const std::string& key, IdSetInfo* set) {
@@ -149,6 +171,7 @@ class IdSetWriter {
     set->low += entry.low;
     set->high += entry.high;
     ++set->count;
+    if (rule_ == UsageRule::kExact) size_bytes_ += std::ssize(key);
   }
   void DeleteId(const std::string& key, IdSetInfo* set) {
     const PointHash entry = HashPoint(key, "");
@@ -157,13 +180,14 @@ class IdSetWriter {
     set->low -= entry.low;
     set->high -= entry.high;
     --set->count;
+    if (rule_ == UsageRule::kExact) size_bytes_ -= std::ssize(key);
   }
 
   StatusOr<uint64_t> Replace(const ChangeIdSet& change, const std::optional<IdSetInfo>& before,
                              Status* rejection) {
     *rejection = CheckCount(change.ids.size());
     if (!rejection->ok()) return 0;
-    if (before.has_value()) Drop(*before);
+    if (before.has_value()) VECTRON_RETURN_IF_ERROR(Drop(*before));
     IdSetInfo after{.generation = index_.value(), .revision = index_.value()};
     for (const PointId& id : change.ids) PutId(IdKey(after.generation, id), &after);
     SetInfo(change.name, before, after);
@@ -206,7 +230,7 @@ class IdSetWriter {
       if (!is_done) *rejection = IdSetNotFound(change.source);
       return 0;
     }
-    if (before.has_value()) Drop(*before);
+    if (before.has_value()) VECTRON_RETURN_IF_ERROR(Drop(*before));
     IdSetInfo after = *source;
     after.revision = index_.value();
     after.renamed_from = change.source;
@@ -257,6 +281,7 @@ class IdSetWriter {
   const IdScope& scope_;
   storage::WriteBatch& batch_;
   StateHash& hash_;
+  const UsageRule rule_;
   int64_t& size_bytes_;
 };
 
@@ -313,6 +338,12 @@ Status IdSetReader::ForEachSet(
   return it->status();
 }
 
+StatusOr<int64_t> IdSetReader::SizeBytes(std::string_view name, const IdSetInfo& set,
+                                         UsageRule rule) const {
+  VECTRON_ASSIGN_OR_RETURN(const int64_t id_bytes, ReadIdBytes(*this, set, rule));
+  return InfoBytes(name, set, rule) + id_bytes;
+}
+
 Status IdSetReader::AddToStateHash(const std::function<Status()>& check_cancelled,
                                    StateHash* hash) const {
   const auto it = database_.NewIterator(
@@ -328,11 +359,11 @@ Status IdSetReader::AddToStateHash(const std::function<Status()>& check_cancelle
 
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
-                        int64_t* size_bytes, consensus::ApplyResult* result) {
+                        UsageRule rule, int64_t* size_bytes, consensus::ApplyResult* result) {
   Status rejection;
   VECTRON_ASSIGN_OR_RETURN(
       const uint64_t changed_count,
-      IdSetWriter(database, index, scope, batch, hash, size_bytes).Run(change, &rejection));
+      IdSetWriter(database, index, scope, batch, hash, rule, size_bytes).Run(change, &rejection));
   *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
   return OkStatus();
 }

@@ -12,6 +12,7 @@
 #include "consensus/state_machine.h"
 #include "model/data_ops.h"
 #include "model/payload/filter.h"
+#include "shard/command.h"
 #include "shard/state_hash.h"
 #include "storage/database.h"
 
@@ -38,8 +39,6 @@ struct IdSetInfo {
   uint64_t high = 0;
   std::string renamed_from = {};  // The previous name, if the last change was a rename.
 
-  // The size that the set counts for in its tenant's usage: an estimate.
-  int64_t size_bytes() const { return static_cast<int64_t>(256 + 32 * count); }
   bool operator==(const IdSetInfo&) const = default;
 };
 
@@ -63,6 +62,8 @@ class IdSetReader final : public IdSetLookup {
   Status ForEachSet(
       const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit,
       std::string_view tenant = {}) const;
+  // Returns the size that the set counts for in its tenant's usage. kExact reads all its ids.
+  StatusOr<int64_t> SizeBytes(std::string_view name, const IdSetInfo& set, UsageRule rule) const;
   // Adds the contribution of all sets to `hash`.
   Status AddToStateHash(const std::function<Status()>& check_cancelled, StateHash* hash) const;
 
@@ -76,12 +77,12 @@ class IdSetReader final : public IdSetLookup {
 using IdScope = std::function<bool(const PointId&)>;
 
 // Adds the change to `batch`, which must contain no other change to the same sets. Updates `hash`,
-// and adds the change of IdSetInfo::size_bytes to `size_bytes`. Sorts and deduplicates the change's
-// ids. Sets `result` to the response for the client, which may be a rejection. Returns an error
-// only if the database cannot be read. kIdSetIdsMax does not apply to a change with a `scope`, so
-// that it cannot stop a merge.
+// and adds the change of IdSetReader::SizeBytes to `size_bytes`. Sorts and deduplicates the
+// change's ids. Sets `result` to the response for the client, which may be a rejection. Returns an
+// error only if the database cannot be read. kIdSetIdsMax does not apply to a change with a
+// `scope`, so that it cannot stop a merge.
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
-                        int64_t* size_bytes, consensus::ApplyResult* result);
+                        UsageRule rule, int64_t* size_bytes, consensus::ApplyResult* result);
 
 }  // namespace vectron::shard

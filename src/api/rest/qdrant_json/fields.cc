@@ -291,7 +291,7 @@ Status WritePayloadAndVectors(const Record& record, const PayloadSelector& paylo
 
 Status WriteRecord(const Record& record, const PayloadSelector& payload,
                    const VectorSelector& vectors, JsonWriter* json) {
-  WriteIdMembers(record.id, &json->Begin('{'));
+  WriteIdMembers(record, &json->Begin('{'));
   VECTRON_RETURN_IF_ERROR(WritePayloadAndVectors(record, payload, vectors, json));
   json->End('}');
   return OkStatus();
@@ -300,7 +300,7 @@ Status WriteRecord(const Record& record, const PayloadSelector& payload,
 Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
                          const VectorSelector& vectors, JsonWriter* json,
                          const gateway::PrefetchResult* prefetches) {
-  WriteIdMembers(scored.record.id, &json->Begin('{'));
+  WriteIdMembers(scored.record, &json->Begin('{'));
   json->Key("version").Value(scored.record.version);
   json->Key("score").Value(scored.score);
   if (prefetches != nullptr) WritePrefetchResults(*prefetches, json);

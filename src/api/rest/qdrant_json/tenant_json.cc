@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "gateway/decode_budget.h"
+#include "gateway/fallback_resolver.h"
 #include "gateway/tenancy.h"
 
 namespace vectron::api::rest {
@@ -42,10 +43,10 @@ Status ReadTenants(JsonReader* json, Tenants* tenants) {
     VECTRON_RETURN_IF_ERROR(ReadTenant(json, &tenants->emplace_back()));
     return gateway::ChargeDecodedBytes(sizeof(std::string));
   };
+  std::string fallback;
   if (json->Peek() == JsonReader::Kind::kObject) {
     VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) {
       if (key == "target") return add();
-      std::string fallback;
       return key == "fallback" ? ReadTenant(json, &fallback) : json->UnknownField(key);
     }));
   } else {
@@ -54,7 +55,11 @@ Status ReadTenants(JsonReader* json, Tenants* tenants) {
   }
   // A list that is empty by mistake must not select all tenants.
   if (tenants->empty()) return json->Error("expected at least one shard key");
-  return gateway::NormalizeTenants(tenants);
+  VECTRON_RETURN_IF_ERROR(gateway::NormalizeTenants(tenants));
+  if (fallback.empty()) return OkStatus();
+  if (tenants->size() > 1) return json->Error("a fallback is for exactly one target");
+  *tenants = gateway::TenantWithFallback(tenants->front(), fallback);
+  return OkStatus();
 }
 
 void WriteTenant(std::string_view tenant, JsonWriter* json) {
@@ -62,9 +67,17 @@ void WriteTenant(std::string_view tenant, JsonWriter* json) {
   number.has_value() ? json->Value(*number) : json->Value(tenant);
 }
 
-void WriteIdMembers(const PointId& id, JsonWriter* json) {
+void WriteShardKey(const TenantUsage& tenant, JsonWriter* json) {
+  tenant.key == KeyState::kString ? void(json->Value(tenant.tenant))
+                                  : WriteTenant(tenant.tenant, json);
+}
+
+void WriteIdMembers(const Record& record, JsonWriter* json) {
+  const PointId& id = record.id;
   json->Key("id").Value(id);
-  if (id.has_tenant()) WriteTenant(id.tenant(), &json->Key("shard_key"));
+  if (!id.has_tenant()) return;
+  json->Key("shard_key");
+  record.has_string_key ? void(json->Value(id.tenant())) : WriteTenant(id.tenant(), json);
 }
 
 PointId EncodeCursor(const PointId& id) {

@@ -137,6 +137,7 @@ class RandomFiller {
     versions->min = static_cast<ClusterVersion>(1 + random_.Below(9));
     versions->max = static_cast<ClusterVersion>(versions->min + random_.Below(9));
   }
+  void Fill(KeyState* state) { FillEnum(state, 0, 3); }
   void Fill(DeleteTenant* op) { op->tenant = RandomTenant(); }
   void Fill(WriteStep* step) {
     if (random_.Below(2) == 0) {
