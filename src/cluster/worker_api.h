@@ -190,6 +190,8 @@ struct ContentHash {
   bool operator==(const ContentHash&) const = default;
 };
 
+// A request without a shard is for the rest of the node. It erases the log entries of former
+// replicas, and fails if files of such replicas remain.
 struct CompactRequest {
   ShardRoute route;
   ReadOptions read;       // Only the deadline and the cancellation flag apply.

@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <atomic>
+#include <set>
 
+#include "base/responder.h"
 #include "gateway/retry.h"
 
 namespace vectron::gateway {
@@ -63,30 +65,103 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
   }
 }
 
-// Adds a failure to `report` for each replica of `shard` that is in `map` but was not sent the
-// compaction request. This includes removed replicas whose data has not been deleted yet.
-void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactReport* report) {
-  const auto add = [&](ReplicaId replica, NodeId node, std::string_view message) {
-    for (const CompactReport::Replica& reported_replica : report->replicas) {
-      if (reported_replica.info.replica == replica) return;
-    }
-    CompactReport::Replica& missed_replica = report->replicas.emplace_back();
-    missed_replica.info.replica = replica;
-    missed_replica.info.node = node;
-    missed_replica.result = MakeError(Reason::kUnavailable, message);
-  };
-  for (const cluster::Tombstone& removed : map.tombstones) {
-    if (removed.group != GroupOf(shard)) continue;
-    add(removed.replica, removed.node, "the node has not yet deleted this former replica");
+// Completes the report of a shard's compaction with every other place where the cluster may have
+// the shard's deleted data. Its callbacks keep it alive.
+class ErasureCheck : public std::enable_shared_from_this<ErasureCheck> {
+ public:
+  ErasureCheck(Core* core, ShardId shard, cluster::ReadOptions read, CompactReport report,
+               Callback<CompactReport> done)
+      : core_(*core),
+        shard_(shard),
+        read_(std::move(read)),
+        wait_end_(std::min(read_.deadline, core->clock().Now() + kDeletionWait)),
+        report_(std::move(report)),
+        done_(std::move(done)) {}
+
+  void Run() {
+    constexpr std::chrono::seconds kRefreshTimeout{10};
+    core_.routing().Refresh(
+        std::min(read_.deadline, core_.clock().Now() + kRefreshTimeout),
+        [self = shared_from_this()](const StatusOr<cluster::ClusterMapPtr>& map) {
+          if (map.ok()) return self->OnMap(**map);
+          self->done_(Annotate(map.status(), "cannot confirm the list of replicas"));
+        });
   }
-  for (const auto& [name, collection] : map.collections) {
-    const cluster::ShardInfo* const info = collection.FindShard(shard);
-    if (info == nullptr) continue;
-    for (const cluster::ShardReplica& replica : info->Copies()) {
-      add(replica.replica, replica.node, "the replica was added during the compaction");
+
+ private:
+  // How long nodes get to delete their former replicas.
+  static constexpr std::chrono::seconds kDeletionWait{10};
+
+  void OnMap(const cluster::ClusterMap& map) {
+    std::set<GroupId> unrelated = {kPlacementGroup};
+    const cluster::CollectionInfo* owner = nullptr;
+    for (const auto& [name, collection] : map.collections) {
+      if (collection.FindShard(shard_) != nullptr) owner = &collection;
+      for (const cluster::ShardInfo* shard : collection.AllShards()) {
+        if (shard->id != shard_) unrelated.insert(GroupOf(shard->id));
+      }
     }
+    // The feeds may have copied the data to shards that the caller does not know of.
+    if (owner == nullptr || owner->IsSource(shard_) || owner->IsTarget(shard_)) {
+      return done_(MakeError(Reason::kUnavailable,
+                             fmt::format("shard {} is being split or merged", shard_.value())));
+    }
+    // The map does not say whose a former shard was, so it may have been a source of this one.
+    for (const cluster::Tombstone& removed : map.tombstones) {
+      if (unrelated.contains(removed.group) || HasFailed(removed.node)) continue;
+      if (core_.clock().Now() < wait_end_) {
+        core_.timers().RunAfter(kReplicaRetryDelay, [self = shared_from_this()] { self->Run(); });
+        return;
+      }
+      AddFailure({removed.replica, removed.node},
+                 fmt::format("the node has not yet deleted its former replica of shard {}",
+                             removed.group.value()));
+    }
+    for (const cluster::ShardReplica& replica : owner->FindShard(shard_)->Copies()) {
+      const bool is_reported =
+          std::any_of(report_.replicas.begin(), report_.replicas.end(),
+                      [&](const auto& other) { return other.info.replica == replica.replica; });
+      if (!is_reported) AddFailure(replica, "the replica was added during the compaction");
+    }
+    CompactNodes(map);
   }
-}
+
+  // Any worker may have hosted the data, and only it knows what is left of that.
+  void CompactNodes(const cluster::ClusterMap& map) {
+    std::vector<cluster::ShardReplica> nodes;
+    for (const cluster::NodeInfo& node : map.nodes) {
+      if (node.roles.worker && node.state != cluster::NodeState::kRemoved && !HasFailed(node.node))
+        nodes.push_back({ReplicaId(), node.node});
+    }
+    if (nodes.empty() || !IsEnabled(kNodeCompaction, map.cluster_version))
+      return done_(std::move(report_));
+    CallAllReplicas<CompactReport>(core_, std::move(nodes), &cluster::WorkerApi::Compact,
+                                   {{}, read_, {}},
+                                   [self = shared_from_this()](const CompactReport& of_nodes) {
+                                     for (const CompactReport::Replica& node : of_nodes.replicas) {
+                                       if (!node.result.ok())
+                                         self->report_.replicas.push_back(node);
+                                     }
+                                     self->done_(std::move(self->report_));
+                                   });
+  }
+
+  bool HasFailed(NodeId node) const {
+    return std::any_of(report_.replicas.begin(), report_.replicas.end(), [&](const auto& replica) {
+      return replica.info.node == node && !replica.result.ok();
+    });
+  }
+  void AddFailure(const cluster::ShardReplica& replica, std::string_view message) {
+    report_.replicas.push_back({replica, MakeError(Reason::kUnavailable, message)});
+  }
+
+  Core& core_;
+  const ShardId shard_;
+  const cluster::ReadOptions read_;
+  const TimePoint wait_end_;
+  CompactReport report_;
+  Responder<CompactReport> done_;
+};
 
 }  // namespace
 
@@ -139,20 +214,11 @@ void VerifyOrCompactOperation::Finish(Core& core,
                                          {part.Route(), read, marker_index},
                                          std::move(*verify_reply));
   }
-  auto on_compacted =
-      [&core, shard = shard_, replica_deadline = replica_deadline_,
-       reply = std::get<Callback<CompactReport>>(std::move(reply_))](CompactReport report) mutable {
-        constexpr std::chrono::seconds kMapTimeout{10};
-        core.routing().Refresh(
-            std::min(replica_deadline, core.clock().Now() + kMapTimeout),
-            [shard, report = std::move(report),
-             reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
-              if (!map.ok())
-                return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
-              AddMissedReplicas(**map, shard, &report);
-              reply(std::move(report));
-            });
-      };
+  auto on_compacted = [&core, shard = shard_, read,
+                       reply = std::get<Callback<CompactReport>>(std::move(reply_))](
+                          CompactReport report) mutable {
+    std::make_shared<ErasureCheck>(&core, shard, read, std::move(report), std::move(reply))->Run();
+  };
   CallAllReplicas<CompactReport>(core, part.shard().Copies(), &cluster::WorkerApi::Compact,
                                  {part.Route(), read, marker_index}, std::move(on_compacted));
 }

@@ -177,6 +177,17 @@ void Compactor::Compact(ShardId shard, const cluster::ReadOptions& read,
     (*responder)(MakeError(Reason::kOverloaded, "too many compactions are queued"));
 }
 
+void Compactor::PurgeDiscardedEntries(Callback<cluster::CompactResult> done) {
+  auto responder = std::make_shared<Responder<cluster::CompactResult>>(std::move(done));
+  const bool queued = TrySubmit([this, responder] {
+    consensus::Host& host = *environment_.host;
+    const Status purged = host.HasDiscardedEntries() ? host.PurgeLog(stopping_) : OkStatus();
+    purged.ok() ? (*responder)(cluster::CompactResult()) : (*responder)(purged);
+  });
+  if (!queued && !stopping_)
+    (*responder)(MakeError(Reason::kOverloaded, "too many compactions are queued"));
+}
+
 std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::ReadOptions& read,
                                                  Duration log_timeout) {
   auto job = std::make_unique<Job>();

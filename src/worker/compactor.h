@@ -47,6 +47,8 @@ class Compactor {
   // Host::RequestLogTruncation or Host::PurgeLog.
   void Compact(ShardId shard, const cluster::ReadOptions& read,
                Callback<cluster::CompactResult> done);
+  // Erases the log entries of the replicas that this node has deleted. `done` may block briefly.
+  void PurgeDiscardedEntries(Callback<cluster::CompactResult> done);
   // Cancels all work and joins the thread. Idempotent.
   void Stop();
 

@@ -949,6 +949,15 @@ void RequestHandler::Compact(cluster::CompactRequest request,
   const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kCompact, std::move(ticket), std::move(done));
   if (!has_ticket) return finish(ShuttingDown());
+  if (request.route.shard == ShardId()) {
+    return environment_.compactor->PurgeDiscardedEntries(
+        [self = shared_from_this(),
+         finish = std::move(finish)](const StatusOr<cluster::CompactResult>& purged) mutable {
+          const Status status =
+              purged.ok() ? self->environment_.lifecycle->CheckNoStrayFiles() : purged.status();
+          status.ok() ? finish(purged) : finish(status);
+        });
+  }
   const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   environment_.host->WaitApplied(

@@ -305,3 +305,30 @@ def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster)
     assert call(node, "GET", "c/points/4")["payload"]["text"] == texts[4]
     assert call(node, "GET", "unrelated/points/0")["payload"]["text"] == "only in the log"
     cluster.check_replicas()
+
+
+def test_compact_covers_the_nodes_of_former_shards(make_cluster):
+    cluster = make_cluster(3)
+    node = cluster.nodes[0]
+    call(node, "PUT", "c", {"vectors": {"size": 2, "distance": "Dot"}, "replication_factor": 1})
+    put_texts(node, "c", [secret(0), secret(1)])
+    node.admin("reshard", "--collection", "c", "--shards", 2)
+    delete(node, [0], "c")
+    node.admin("compact", "--collection", "c")
+    for each in cluster.nodes:
+        assert not extensions_of_files_containing(each, secret(0))
+
+    def failure():
+        result = node.client("admin", "compact", "--collection", "c", check=False)
+        assert result.returncode != 0
+        return result.stderr
+
+    hosts = {cluster.node_of(shard["replicas"][0]["node_id"]) for shard in cluster.shards()}
+    bystander = next(each for each in cluster.nodes if each not in hosts)
+    node = hosts.pop()
+    damaged = bystander.data_dir / "quarantine" / "000001-shard-16-r1"
+    damaged.mkdir(parents=True)
+    assert str(damaged) in failure()
+    damaged.rmdir()
+    bystander.kill9()
+    assert "may still hold deleted data" in failure()
