@@ -7,6 +7,8 @@ import pytest
 from data_support import rest
 
 POLICIES = {"expiry": {"field": "until"}, "tenant_limits": {"max_points": 50}}
+OWN_LIMITS = {"max_points": 5000, "read_rate_limit": 0}
+SHARD_KEYS = ["2024", 7, "a/b", "empty", "z"]
 POINTS = [
     {"id": point_id, "shard_key": tenant, "vector": [n], "payload": {"owner": tenant}}
     for tenant in (7, "a/b", "z")
@@ -28,7 +30,16 @@ def original(shared_server):
         rest(
             shared_server, "PUT", f"/collections/shared/id-sets/s?shard_key={tenant}", {"ids": ids}
         )
+    for key in ("2024", "empty"):
+        rest(shared_server, "PUT", "/collections/shared/shards", {"shard_key": key})
+    for tenant in ("a%2Fb", "new"):
+        rest(shared_server, "PUT", f"/collections/shared/tenants/{tenant}/limits", OWN_LIMITS)
     return "shared"
+
+
+def shard_keys(server, name):
+    listed = rest(server, "GET", f"/collections/{name}/shards")["shard_keys"]
+    return [each["key"] for each in listed]
 
 
 @pytest.mark.parametrize("file_format", ["parquet", "jsonl", "npy"])
@@ -42,11 +53,15 @@ def test_export_and_import(tool, shared_server, original, file_format):
     assert rest(shared_server, "GET", path)["config"].items() >= POLICIES.items()
     sets = rest(shared_server, "GET", f"{path}/id-sets")["id_sets"]
     assert [(each["shard_key"], each["count"]) for each in sets] == [("a/b", 2), ("z", 1)]
+    assert shard_keys(shared_server, file_format) == SHARD_KEYS
+    limits = rest(shared_server, "GET", f"{path}/tenant-limits")["limits"]
+    assert limits == {"a/b": OWN_LIMITS, "new": OWN_LIMITS}
 
 
 def test_migrate_keeps_shard_keys(tool, shared_server, original):
     tool.ok("migrate", shared_server.http_url, original, "--rename", "copy", "--batch-size", 3)
     assert stored(shared_server, "copy") == POINTS
+    assert shard_keys(shared_server, "copy") == SHARD_KEYS
 
 
 def test_import_takes_the_tenant_from_a_column(tool, shared_server):

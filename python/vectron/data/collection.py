@@ -6,6 +6,7 @@ aliases and strict mode are set over REST, so that settings read from Qdrant nee
 """
 
 import itertools
+import urllib.parse
 
 import msgspec
 from google.protobuf import json_format
@@ -22,6 +23,7 @@ METRICS = {
     "Manhattan": "METRIC_MANHATTAN",
 }
 _ID_SET_PAGE_SIZE = 10_000
+_TENANT_PAGE_SIZE = 10_000
 _POLICIES = ("expiry", "tenant_limits")
 _SELECT_ALL = {"payload": True, "vectors": True}
 
@@ -34,6 +36,8 @@ class Settings(msgspec.Struct):
     metadata: str = ""  # a JSON object
     strict_mode: dict = {}
     rest_config: dict = {}  # the `config` that REST reports, which alone has the tuning hints
+    shard_keys: list[int | str] = []  # those that were created, which gives them a type
+    limits_by_tenant: dict[str, dict] = {}  # where they differ from the collection's
 
     @property
     def vector_configs(self):
@@ -155,6 +159,27 @@ class Collection:
             rest_config=info["config"],
         )
 
+    def with_tenants(self, settings):
+        """Adds the settings of single tenants, which takes a request for each 10,000."""
+        if not settings.config.get("multitenant"):
+            return settings
+        keys, offset = [], ""
+        while offset is not None:
+            query = urllib.parse.urlencode(
+                {"limit": _TENANT_PAGE_SIZE, "offset": offset}, quote_via=urllib.parse.quote
+            )
+            page = self._rest.call("GET", f"{self._path}/tenants?{query}")
+            keys += [each["shard_key"] for each in page["tenants"] if "shard_key" in each]
+            offset = page["next_page_offset"]
+        try:
+            limits = self._rest.call("GET", f"{self._path}/tenant-limits")["limits"]
+        except RequestFailed as error:
+            if error.reason != "UNKNOWN_ROUTE":
+                raise
+            print_status("warning: this server is too old to export the limits of single tenants")
+            limits = {}
+        return msgspec.structs.replace(settings, shard_keys=keys, limits_by_tenant=limits)
+
     def create(self, settings, config_overrides):
         config = dict(settings.config)
         # A single node has one replica for lack of others, and Qdrant has one by default. The
@@ -213,7 +238,12 @@ class Collection:
                 )
 
     def set_policies(self, settings):
-        """Copies the expiry rule and the limits on all tenants."""
+        """Copies the shard keys, the limits on tenants and the expiry rule."""
+        for key in settings.shard_keys:
+            self._rest.call("PUT", f"{self._path}/shards", {"shard_key": key})
+        for tenant, limits in settings.limits_by_tenant.items():
+            name = urllib.parse.quote(tenant, safe="")
+            self._rest.call("PUT", f"{self._path}/tenants/{name}/limits", limits)
         if body := {key: value for key, value in settings.rest_config.items() if key in _POLICIES}:
             self._rest.call("PATCH", self._path, body)
 

@@ -127,7 +127,9 @@ class Exporter:
             print_status(f"resuming {collection.name} after {len(saved.parts)} parts")
         elif any(path.name != f"{MANIFEST}.tmp" for path in directory.iterdir()):
             raise TransferError(f"{directory} is not empty")
-        self._manifest = saved or Manifest(1, file_format, collection_id, collection.settings())
+        self._manifest = saved or Manifest(
+            1, file_format, collection_id, collection.with_tenants(collection.settings())
+        )
 
     def run(self, batch_size, should_verify):
         """Returns a summary, or raises TransferError."""

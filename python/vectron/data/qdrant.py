@@ -116,9 +116,9 @@ class QdrantSource(Source):
         aliases = rest.call("GET", f"{self._path}/aliases")["aliases"]
         self.aliases = [each["alias_name"] for each in aliases]
         self.row_count = info.get("points_count") or 0
-        self._shard_keys = (
-            self._list_shard_keys() if self._settings.config["multitenant"] else [None]
-        )
+        self._shard_keys = [None]
+        if self._settings.config["multitenant"]:
+            self._shard_keys = self._settings.shard_keys = self._list_shard_keys()
         self.fingerprint = [rest.url, name, self._shard_keys]
 
     def settings(self):
