@@ -231,9 +231,10 @@ Status CreateCollection(const IngestOptions& options, uint32_t dimension, cli::C
   vector->set_dimension(dimension);
   vector->set_metric(ToProto(requested.metric));
   vector->set_quantization(static_cast<v1::Quantization>(requested.quantization));
-  vector->mutable_hnsw()->set_m(requested.hnsw.m);
-  vector->mutable_hnsw()->set_ef_construction(requested.hnsw.ef_construction);
-  vector->mutable_hnsw()->set_ef_search(requested.hnsw.ef_search);
+  vector->mutable_hnsw()->set_m(static_cast<uint32_t>(requested.index.m()));
+  vector->mutable_hnsw()->set_ef_construction(
+      static_cast<uint32_t>(requested.index.ef_construct()));
+  vector->mutable_hnsw()->set_ef_search(requested.index.ef_search());
   return client->Call<v1::CreateCollectionResponse>("CreateCollection", request, options.timeout)
       .status();
 }

@@ -50,6 +50,8 @@ void AddIngest(CLI::App* bench, int* exit_code) {
     IngestOptions options;
     std::string metric = "l2";
     std::string quantization = "sq8";
+    uint32_t m = static_cast<uint32_t>(model::IndexSettings().m());
+    uint32_t ef_construction = static_cast<uint32_t>(model::IndexSettings().ef_construct());
     double retry_seconds = 0;
   };
   auto flags = std::make_shared<Flags>();
@@ -57,7 +59,6 @@ void AddIngest(CLI::App* bench, int* exit_code) {
   options.load.client_count = 8;
   options.collection.name = kDefaultCollection;
   options.collection.vectors.resize(1);
-  HnswConfig& hnsw = options.collection.vectors.front().hnsw;
   CLI::App* command = bench->add_subcommand(
       "ingest", "Load vectors from a file into a collection and measure throughput");
   AddServerFlag(command, &options.server);
@@ -101,10 +102,10 @@ void AddIngest(CLI::App* bench, int* exit_code) {
       ->add_option("--quantization", flags->quantization,
                    "vector quantization: sq8, rabitq4, rabitq2, rabitq1 or none")
       ->capture_default_str();
-  command->add_option("--m", hnsw.m, "HNSW parameter M: number of neighbors per point")
+  command->add_option("--m", flags->m, "HNSW parameter M: number of neighbors per point")
       ->capture_default_str();
   command
-      ->add_option("--ef-construction", hnsw.ef_construction,
+      ->add_option("--ef-construction", flags->ef_construction,
                    "HNSW beam width during graph construction")
       ->capture_default_str();
   command
@@ -125,6 +126,8 @@ void AddIngest(CLI::App* bench, int* exit_code) {
     VectorConfig& vector = flags->options.collection.vectors.front();
     vector.metric = *metric;
     vector.quantization = *quantization;
+    vector.index.set_m(flags->m);
+    vector.index.set_ef_construct(flags->ef_construction);
     flags->options.retry_timeout =
         std::chrono::duration_cast<std::chrono::milliseconds>(FromSeconds(flags->retry_seconds));
     SetExitCode(RunIngest(flags->options), exit_code);

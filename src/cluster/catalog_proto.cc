@@ -5,10 +5,12 @@
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "base/check.h"
 #include "model/payload/index_message.h"
+#include "model/vector_config_codec.h"
 
 namespace vectron::cluster::catalog_proto {
 namespace {
@@ -131,22 +133,7 @@ std::vector<HashRange> FromProto(const google::protobuf::RepeatedPtrField<pb::Ha
 void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
   const CollectionConfig& config = settings.config;
   out->set_name(config.name);
-  for (const VectorConfig& vector : config.vectors) {
-    pb::Vector* v = out->add_vectors();
-    v->set_name(vector.name);
-    v->set_dimension(vector.dimension);
-    v->set_model(vector.model);
-    v->set_metric(static_cast<uint32_t>(vector.metric));
-    v->set_quantization(static_cast<uint32_t>(vector.quantization));
-    v->set_hnsw_m(vector.hnsw.m);
-    v->set_hnsw_ef_construction(vector.hnsw.ef_construction);
-    v->set_hnsw_ef_search(vector.hnsw.ef_search);
-    if (vector.kind != VectorKind::kDense) v->set_kind(static_cast<uint32_t>(vector.kind));
-    v->set_idf_weighting(vector.idf_weighting);
-    v->set_added_version(vector.added_version);
-    v->set_on_disk(vector.on_disk);
-    v->set_datatype(static_cast<uint32_t>(vector.datatype));
-  }
+  for (const VectorConfig& vector : config.vectors) EncodeVectorConfig(vector, out->add_vectors());
   out->set_shard_count(config.shard_count);
   out->set_replication_factor(config.replication_factor);
   out->set_is_replication_provisional(config.is_replication_provisional);
@@ -163,25 +150,11 @@ void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
 StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
   CollectionConfig config;
   config.name = in.name();
-  for (const pb::Vector& v : in.vectors()) {
-    if (!IsEnumValue(v.metric(), Metric::kManhattan) ||
-        !IsEnumValue(v.quantization(), Quantization::kRabitq4) ||
-        (v.kind() != 0 && !IsEnumValue(v.kind(), VectorKind::kMulti))) {
-      return Malformed("vector metric, quantization or kind");
-    }
-    VectorConfig& vector = config.vectors.emplace_back();
-    vector.name = v.name();
-    vector.dimension = v.dimension();
-    vector.model = v.model();
-    vector.metric = static_cast<Metric>(v.metric());
-    vector.quantization = static_cast<Quantization>(v.quantization());
-    if (v.kind() != 0) vector.kind = static_cast<VectorKind>(v.kind());
-    vector.idf_weighting = v.idf_weighting();
-    vector.added_version = v.added_version();
-    vector.on_disk = v.on_disk();
-    if (v.datatype() > static_cast<uint32_t>(Datatype::kUint8)) return Malformed("datatype");
-    vector.datatype = static_cast<Datatype>(v.datatype());
-    vector.hnsw = {v.hnsw_m(), v.hnsw_ef_construction(), v.hnsw_ef_search()};
+  for (const ::vectron::internal::VectorField& message : in.vectors()) {
+    std::optional<VectorConfig> vector = DecodeVectorConfig(message);
+    if (!vector.has_value()) return Malformed("vector metric, quantization or kind");
+    if (message.datatype() > static_cast<uint32_t>(Datatype::kUint8)) return Malformed("datatype");
+    config.vectors.push_back(*std::move(vector));
   }
   config.shard_count = in.shard_count();
   config.replication_factor = in.replication_factor();

@@ -48,6 +48,9 @@ struct OperationBase {
   size_t MemoryBytesToSplit() const { return 0; }
   size_t MemoryBytesPerShard() const { return 0; }
   size_t MemoryBytesPerRemoteShard() const { return 0; }
+
+  // Operations that can use a feature of a later cluster version redefine this.
+  Status RequireFeatures(ClusterVersion) const { return OkStatus(); }
 };
 
 // Executes one operation across the shards of a collection. It resolves the collection, splits the
@@ -133,6 +136,7 @@ class FanOut final : public ShardCall::Owner {
     VECTRON_RETURN_IF_ERROR(EnforceStrictMode(
         *collection.info, op_.options,
         [this](const StrictModeChecker& strict) { return op_.CheckStrictMode(strict); }));
+    VECTRON_RETURN_IF_ERROR(op_.RequireFeatures(collection.map->cluster_version));
     return op_.Validate(*collection.info, core_.limits());
   }
 

@@ -11,6 +11,7 @@
 #include "gateway/merge.h"
 #include "gateway/retry.h"
 #include "model/cluster_version.h"
+#include "model/settings_reflection.h"
 #include "model/validation.h"
 
 namespace vectron::gateway {
@@ -290,6 +291,12 @@ Status SearchOperation::Validate(const cluster::CollectionInfo& info, const Limi
   return OkStatus();
 }
 
+Status SearchOperation::RequireFeatures(ClusterVersion version) const {
+  for (const SearchQuery& query : queries_)
+    VECTRON_RETURN_IF_ERROR(RequireSettings(query.params, version));
+  return OkStatus();
+}
+
 void SearchOperation::Begin(Core&, const CollectionView& collection) {
   // The queries are shared with requests in flight, so modify a copy.
   std::vector<SearchQuery> changed;
@@ -303,7 +310,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   sent_queries_ = changed.empty() ? queries_ : cluster::SharedQueries(std::move(changed));
   ef_search_.clear();
   for (const VectorConfig& vector : collection->config.vectors) {
-    ef_search_.push_back(vector.hnsw.ef_search);
+    ef_search_.push_back(vector.index.ef_search());
   }
   fetch_top_hits_ = !HasOnePart(collection) && select_.includes_payload_or_vectors() &&
                     attempt_ < kReadAttemptsMax;

@@ -84,6 +84,7 @@ class SearchOperation : public BroadcastRead {
     return strict.CheckSearches(queries_.all());
   }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
+  Status RequireFeatures(ClusterVersion version) const;
   void Begin(Core& core, const CollectionView& collection);
   void Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
             Callback<cluster::SearchResponse> done) const;

@@ -17,6 +17,7 @@ vectron_library(vectron_model
     point.cc
     select.cc
     settings.cc
+    settings_reflection.cc
     shard_file.cc
     tenant.cc
     text/analysis_json.cc
@@ -26,6 +27,7 @@ vectron_library(vectron_model
     text/text_analyzer.cc
     text/unicode.cc
     validation.cc
+    vector_config_codec.cc
     vector_values.cc
     write_op.cc
     write_codec.cc
@@ -46,7 +48,9 @@ vectron_test(model_test
     payload/uuid_test.cc
     point_test.cc
     select_test.cc
+    settings_reflection_test.cc
     text/bm25_test.cc
     text/text_analyzer_test.cc
     validation_test.cc
+    vector_config_codec_test.cc
   DEPS vectron_model)

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/string_map.h"
+#include "model/settings_reflection.h"
 #include "model/text/bm25.h"
 
 namespace vectron {
@@ -102,13 +103,17 @@ Status ValidateVectorConfig(const VectorConfig& config) {
         "vector field '{}' is dense, but IDF weighting requires a sparse one", config.name));
   }
   VECTRON_RETURN_IF_ERROR(CheckRange("dimension", config.dimension, 1, kDimensionMax));
-  VECTRON_RETURN_IF_ERROR(CheckRange("hnsw m", config.hnsw.m, kHnswMMin, kHnswMMax));
-  VECTRON_RETURN_IF_ERROR(
-      CheckRange("hnsw ef_construction", config.hnsw.ef_construction, 4, kEfConstructionMax));
-  return CheckRange("hnsw ef_search", config.hnsw.ef_search, 1, 65'536);
+  return ValidateIndexSettings(config.index);
 }
 
 }  // namespace
+
+bool model::operator==(const IndexSettings& a, const IndexSettings& b) {
+  const std::vector<const SettingField*>& fields = IndexSettingsInEffect();
+  return std::all_of(fields.begin(), fields.end(), [&](const SettingField* field) {
+    return GetSetting(a, *field) == GetSetting(b, *field);
+  });
+}
 
 std::string_view MetricName(Metric metric) {
   switch (metric) {
@@ -262,7 +267,7 @@ size_t BytesPerValue(const VectorConfig& config) {
 bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b) {
   VectorConfig changed = a;
   changed.quantization = b.quantization;
-  changed.hnsw = b.hnsw;
+  changed.index = b.index;
   changed.idf_weighting = b.idf_weighting;
   changed.on_disk = b.on_disk;
   changed.added_version = b.added_version;
@@ -274,8 +279,7 @@ VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired
   if (!current.is_sparse()) current.on_disk = desired.on_disk;
   if (current.kind != VectorKind::kDense) return current;
   current.quantization = desired.quantization;
-  current.hnsw.m = desired.hnsw.m;
-  current.hnsw.ef_construction = desired.hnsw.ef_construction;
+  CopyIndexSettings(model::SettingOptions::REBUILD, desired.index, &current.index);
   return current;
 }
 

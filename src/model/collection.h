@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/ids.h"
+#include "vectron/model/index.pb.h"
 
 namespace vectron {
 
@@ -52,17 +53,10 @@ std::string_view QuantizationName(Quantization value);  // "none", "sq8", "rabit
 StatusOr<Metric> MetricFromName(std::string_view name);
 StatusOr<Quantization> QuantizationFromName(std::string_view name);
 
-inline constexpr uint32_t kHnswMMin = 2;
-inline constexpr uint32_t kHnswMMax = 64;
-inline constexpr uint32_t kEfConstructionMax = 4096;
-
-struct HnswConfig {
-  uint32_t m = 16;  // Maximum neighbors per node above layer 0; layer 0 allows 2m.
-  uint32_t ef_construction = 200;
-  uint32_t ef_search = 100;  // Default for searches that do not specify ef.
-
-  bool operator==(const HnswConfig&) const = default;
-};
+namespace model {
+// Compares the settings that are in effect. One that is not set equals its default.
+bool operator==(const IndexSettings& a, const IndexSettings& b);
+}  // namespace model
 
 enum class VectorKind : uint8_t {
   kDense = 1,   // Exactly `dimension` values.
@@ -83,7 +77,7 @@ struct VectorConfig {
   uint32_t dimension = 0;  // 0 for sparse vectors.
   Metric metric = Metric::kL2;
   Quantization quantization = Quantization::kSq8;
-  HnswConfig hnsw;
+  model::IndexSettings index;
   VectorKind kind = VectorKind::kDense;
   // Sparse vectors only. Weights each component of the query by its inverse document frequency.
   bool idf_weighting = false;
@@ -170,7 +164,7 @@ Status ValidateModelName(std::string_view name);
 // Model names are not case-sensitive.
 bool IsSameModel(std::string_view a, std::string_view b);
 
-// Checks the number of vector fields and their names, dimensions, metrics and HNSW parameters.
+// Checks the number of vector fields and their names, dimensions, metrics and index settings.
 Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors);
 // Returns a COLLECTION_NOT_FOUND error.
 Status CollectionNotFound(std::string_view name);

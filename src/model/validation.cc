@@ -11,6 +11,7 @@
 #include "base/budget.h"
 #include "base/json_object.h"
 #include "model/payload/filter.h"
+#include "model/settings_reflection.h"
 #include "model/vector_values.h"
 #include "model/write_op.h"
 
@@ -426,13 +427,7 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) 
   }
   if (!status.ok()) return Annotate(status, VectorLabel(query.vector_name));
   if (query.k == 0) return InvalidArgument("k is 0, it must be at least 1");
-  if (query.params.has_score_threshold() && !std::isfinite(query.params.score_threshold())) {
-    return InvalidArgument("score_threshold is not a finite number");
-  }
-  if (const float factor = query.params.oversampling();
-      factor != 0 && !(std::isfinite(factor) && factor >= 1)) {
-    return InvalidArgument(fmt::format("oversampling is {}, it must be at least 1", factor));
-  }
+  VECTRON_RETURN_IF_ERROR(ValidateSearchParams(query.params));
   VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   if (!query.after.has_value()) return OkStatus();
   if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");

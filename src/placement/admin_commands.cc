@@ -117,6 +117,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
     // (fencing).
     return AdminPlan{ChangeSettings{current, current}, {}};
   }
+  VECTRON_RETURN_IF_ERROR(RequireIndexSettings(change.to, view.catalog()));
   if (current == change.from) return AdminPlan{change, {}};
   return MakeError(
       Reason::kStaleEpoch,

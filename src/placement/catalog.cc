@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/json_object.h"
 #include "model/map_version.h"
+#include "model/settings_reflection.h"
 #include "placement/fencing.h"
 
 // The catalog is the placement driver's replicated state. In this file, a "group" is a Raft group,
@@ -482,7 +483,7 @@ bool AffectsShards(const std::vector<VectorConfig>& from, std::vector<VectorConf
   for (size_t i = 0; i < std::min(from.size(), to.size()); ++i) {
     to[i].idf_weighting = from[i].idf_weighting;
     to[i].model = from[i].model;
-    to[i].hnsw.ef_search = from[i].hnsw.ef_search;
+    CopyIndexSettings(model::SettingOptions::SEARCH, from[i].index, &to[i].index);
   }
   return from != to;
 }
@@ -985,6 +986,12 @@ Status CollectionExistsError(const CollectionConfig& config, const CollectionCon
   return MakeError(Reason::kCollectionExists,
                    fmt::format("collection '{}' already exists with {} settings", config.name,
                                desired == existing ? "the same" : "different"));
+}
+
+Status RequireIndexSettings(const cluster::CollectionSettings& settings, const Catalog& catalog) {
+  for (const VectorConfig& vector : settings.config.vectors)
+    VECTRON_RETURN_IF_ERROR(RequireSettings(vector.index, catalog.cluster_version));
+  return RequireSettings(settings.attributes.declared.hnsw_config(), catalog.cluster_version);
 }
 
 uint32_t DefaultReplicationFactor(const Catalog& catalog) {

@@ -303,6 +303,10 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog);
 // comparing the settings, a shard_count or replication_factor of 0 matches any value.
 Status CollectionExistsError(const CollectionConfig& config, const CollectionConfig& existing);
 
+// Returns UNSUPPORTED if `settings` uses an index setting that the cluster version does not enable.
+// Call it before proposing a command, never while applying one.
+Status RequireIndexSettings(const cluster::CollectionSettings& settings, const Catalog& catalog);
+
 // The replication factor of a collection that does not specify one. Draining workers count, because
 // a drain is usually temporary.
 uint32_t DefaultReplicationFactor(const Catalog& catalog);

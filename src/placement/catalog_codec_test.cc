@@ -135,7 +135,7 @@ Command RandomCommand(const Catalog& catalog, Random* random) {
       if (it == catalog.collections.end()) return {time, ChangeSettings{}};
       const cluster::CollectionSettings from{it->second.config, it->second.attributes};
       ChangeSettings change{from, from};
-      change.to.config.vectors[0].hnsw.ef_search = 1 + static_cast<uint32_t>(random->Below(9));
+      change.to.config.vectors[0].index.set_ef_search(1 + static_cast<uint32_t>(random->Below(9)));
       change.to.attributes.metadata = random->Below(2) == 0 ? "" : R"({"a":null})";
       change.to.attributes.strict_mode.set_enabled(random->Below(2) == 0);
       (*change.to.attributes.declared.mutable_fields())["a"].set_on_disk(random->Below(2) == 0);

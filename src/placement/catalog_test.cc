@@ -284,7 +284,7 @@ TEST(CatalogTest, ChangeSettingsRejectsConcurrentChangesAndChangesToImmutableSet
   const cluster::CollectionInfo& info = catalog.collections.at("a");
   const cluster::CollectionSettings from{info.config, info.attributes};
   cluster::CollectionSettings to = from;
-  to.config.vectors[0].hnsw.ef_search = 99;
+  to.config.vectors[0].index.set_ef_search(99);
   to.attributes.metadata = R"({"x":1})";
   const uint64_t version = catalog.map_version;
   EXPECT_EQ(ApplyOk({1, ChangeSettings{from, to}}, &catalog).map_version, version + 1);
@@ -307,7 +307,7 @@ TEST(CatalogTest, ChangeSettingsRejectsConcurrentChangesAndChangesToImmutableSet
             Reason::kCollectionNotFound);
 
   cluster::CollectionSettings added = to;
-  added.config.vectors[0].hnsw.m = 5;
+  added.config.vectors[0].index.set_m(5);
   added.config.vectors.push_back({.name = "new", .dimension = 3});
   const uint64_t added_version = ApplyOk({1, ChangeSettings{to, added}}, &catalog).map_version;
   added.config.vectors.back().added_version = added_version;

@@ -493,6 +493,7 @@ StatusOr<std::optional<Command>> Driver::PlanCreation(const cluster::CollectionS
                      fmt::format("the cluster has reached its limit of {} collections",
                                  catalog.collections.size()));
   }
+  VECTRON_RETURN_IF_ERROR(RequireIndexSettings(settings, catalog));
   CollectionConfig config = settings.config;
   if (config.replication_factor == 0) {
     config.replication_factor = options_.default_replication_factor;

@@ -93,7 +93,10 @@ ShardDescriptor SampleDescriptor() {
   ShardDescriptor descriptor;
   descriptor.vectors.resize(2);
   descriptor.vectors[0].dimension = 3;
-  descriptor.vectors[1] = {"other", 70, Metric::kCosine, Quantization::kNone, {8, 30, 40}};
+  descriptor.vectors[1] = {"other", 70, Metric::kCosine, Quantization::kNone};
+  descriptor.vectors[1].index.set_m(8);
+  descriptor.vectors[1].index.set_ef_construct(30);
+  descriptor.vectors[1].index.set_ef_search(40);
   descriptor.range = {5, 1000};
   descriptor.version = 7;
   return descriptor;
@@ -125,7 +128,7 @@ TEST(CommandTest, InvalidDescriptorIsCorruption) {
            [](ShardDescriptor* d) { d->vectors[0].name = "other"; },
            [](ShardDescriptor* d) { d->vectors[0].metric = static_cast<Metric>(77); },
            [](ShardDescriptor* d) { d->vectors[0].quantization = static_cast<Quantization>(77); },
-           [](ShardDescriptor* d) { d->vectors[0].hnsw.m = 1 << 20; },
+           [](ShardDescriptor* d) { d->vectors[0].index.set_m(1 << 20); },
            [](ShardDescriptor* d) {
              d->range = {2, 1};
            },

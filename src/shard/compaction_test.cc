@@ -74,8 +74,8 @@ TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
   constexpr uint64_t kCount = 2000;
   VectorConfig& config = options_.descriptor.vectors[0];
   config.dimension = 2048;
-  config.hnsw.m = 4;
-  config.hnsw.ef_construction = 8;
+  config.index.set_m(4);
+  config.index.set_ef_construct(8);
   Start();
   Fill(kCount);
   const uint64_t high_watermark_bytes = shard_->Stats().index_bytes;

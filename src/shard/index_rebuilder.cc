@@ -162,7 +162,7 @@ Status IndexRebuilder::Begin(ShardState& state, size_t field_number,
     const uint64_t bytes_per_vector =
         (config.on_disk ? 0 : config.dimension * index::ComponentBytes(config.datatype)) +
         index::CodeBytes(config.quantization, config.metric, config.dimension) +
-        2 * config.hnsw.m * sizeof(index::Slot) + 32;
+        2 * config.index.m() * sizeof(index::Slot) + 32;
     VECTRON_RETURN_IF_ERROR(environment_.memory->CheckGrowth(
         state.index->Stats(field_number).live_count * bytes_per_vector));
   }

@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "base/check.h"
 #include "model/map_version.h"
+#include "model/vector_config_codec.h"
 #include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
@@ -35,19 +37,9 @@ VectorConfig VacantConfig() {
 
 void EncodeDescriptor(const ShardDescriptor& descriptor, pb::ShardDescriptor* out) {
   for (const VectorConfig& config : descriptor.vectors) {
-    auto* vector = out->add_vectors();
-    vector->set_name(config.name);
-    vector->set_dimension(config.dimension);
-    vector->set_metric(static_cast<uint32_t>(config.metric));
-    vector->set_quantization(static_cast<uint32_t>(config.quantization));
-    vector->set_hnsw_m(config.hnsw.m);
-    vector->set_hnsw_ef_construction(config.hnsw.ef_construction);
-    vector->set_hnsw_ef_search(config.hnsw.ef_search);
-    if (config.kind != VectorKind::kDense) vector->set_kind(static_cast<uint32_t>(config.kind));
-    vector->set_idf_weighting(config.idf_weighting);
-    vector->set_added_version(config.added_version);
-    vector->set_on_disk(config.on_disk);
-    vector->set_datatype(static_cast<uint32_t>(config.datatype));
+    pb::VectorField* const vector = out->add_vectors();
+    EncodeVectorConfig(config, vector);
+    vector->clear_model();
   }
   for (const FieldNumberState& field_state : descriptor.field_states) {
     auto* encoded = out->add_slots();
@@ -70,23 +62,12 @@ std::string EncodeDescriptor(const ShardDescriptor& descriptor) {
 StatusOr<ShardDescriptor> DecodeDescriptor(const pb::ShardDescriptor& message) {
   ShardDescriptor descriptor;
   for (const auto& vector : message.vectors()) {
-    VectorConfig& config = descriptor.vectors.emplace_back();
-    config.name = vector.name();
-    config.dimension = vector.dimension();
-    config.metric = static_cast<Metric>(vector.metric());
-    config.quantization = static_cast<Quantization>(vector.quantization());
-    if (MetricName(config.metric) == "unknown" ||
-        QuantizationName(config.quantization) == "unknown" ||
-        vector.kind() > static_cast<uint32_t>(VectorKind::kMulti)) {
+    std::optional<VectorConfig> config = DecodeVectorConfig(vector);
+    if (!config.has_value()) {
       return Corruption(fmt::format(
-          "invalid shard descriptor: vector field \"{}\" has an unknown kind", config.name));
+          "invalid shard descriptor: vector field \"{}\" has an unknown kind", vector.name()));
     }
-    config.hnsw = {vector.hnsw_m(), vector.hnsw_ef_construction(), vector.hnsw_ef_search()};
-    if (vector.kind() != 0) config.kind = static_cast<VectorKind>(vector.kind());
-    config.idf_weighting = vector.idf_weighting();
-    config.added_version = vector.added_version();
-    config.on_disk = vector.on_disk();
-    config.datatype = static_cast<Datatype>(vector.datatype());
+    descriptor.vectors.push_back(*std::move(config));
   }
   descriptor.range = {message.first(), message.last()};
   descriptor.version = message.version();

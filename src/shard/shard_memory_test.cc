@@ -16,8 +16,8 @@ class ShardMemoryTest : public ShardFixture {
 
   ShardMemoryTest() {
     options_.descriptor.vectors[0].dimension = 1024;
-    options_.descriptor.vectors[0].hnsw.m = 4;
-    options_.descriptor.vectors[0].hnsw.ef_construction = 8;
+    options_.descriptor.vectors[0].index.set_m(4);
+    options_.descriptor.vectors[0].index.set_ef_construct(8);
     ShardEnvironment environment = Environment();
     environment.memory = &memory_;
     shard_ = Shard::Open(options_, environment).value();

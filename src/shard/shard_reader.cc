@@ -70,7 +70,7 @@ uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorCo
   if (ef == 0) {
     const double share = std::pow(limits.shard_count, kShardExponent);
     ef = static_cast<uint32_t>(
-        std::ceil(share * (limits.ef != 0 ? limits.ef : config.hnsw.ef_search)));
+        std::ceil(share * (limits.ef != 0 ? limits.ef : config.index.ef_search())));
   }
   return query.after.has_value() ? std::max(ef, index::kLaterPageEfMin) : ef;
 }

@@ -243,7 +243,7 @@ TEST_F(VectorChangeTest, ReadsSucceedWhileAFieldIsRemoved) {
 TEST_F(VectorChangeTest, IndexRebuildKeepsConcurrentWrites) {
   Start();
   ASSERT_TRUE(Put(0, 500, {"a", "b"}));
-  desired_[0].hnsw.m = 4;
+  desired_[0].index.set_m(4);
   desired_[0].quantization = Quantization::kNone;
   desired_[0].on_disk = true;
   EXPECT_EQ(shard_->CountVectorsToRebuild(desired_), 500u);

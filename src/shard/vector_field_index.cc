@@ -35,8 +35,8 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
   if (config.on_disk && config.quantization == Quantization::kNone) {
     options.quantization = Quantization::kSq8;
   }
-  options.m = config.hnsw.m;
-  options.ef_construction = config.hnsw.ef_construction;
+  options.m = static_cast<uint32_t>(config.index.m());
+  options.ef_construction = static_cast<uint32_t>(config.index.ef_construct());
   return options;
 }
 

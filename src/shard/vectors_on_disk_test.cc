@@ -25,8 +25,8 @@ class VectorsOnDiskTest : public ShardFixture {
   VectorsOnDiskTest() {
     config().on_disk = true;
     config().dimension = kDimension;
-    config().hnsw.m = 8;
-    config().hnsw.ef_construction = 24;
+    config().index.set_m(8);
+    config().index.set_ef_construct(24);
   }
 
   VectorConfig& config() { return options_.descriptor.vectors[0]; }

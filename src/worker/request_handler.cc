@@ -111,7 +111,8 @@ uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& 
   const auto vector = FindVectorConfig(collection, query.vector_name);
   if (!vector.ok()) return 0;
   const auto number = static_cast<size_t>(*vector - collection.vectors.data());
-  return number < request.ef_search.size() ? request.ef_search[number] : (*vector)->hnsw.ef_search;
+  return number < request.ef_search.size() ? request.ef_search[number]
+                                           : (*vector)->index.ef_search();
 }
 
 bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& collection) {

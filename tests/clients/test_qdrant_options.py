@@ -11,11 +11,11 @@ import pytest
 from qdrant_client import QdrantClient
 from qdrant_client import models as m
 
-from vectron_tools import ROOT
+from vectron_tools import ROOT, openapi
 
 COMPATIBILITY = (ROOT / "docs/reference/qdrant-compatibility.md").read_text()
 REJECTED = COMPATIBILITY.partition("### Rejected")[2].partition("\n## ")[0]
-REFERENCE = (ROOT / "src/api/rest/openapi.json").read_text()
+REFERENCE = openapi.generate()
 DOCUMENTED = set(re.findall(r'["`.](\w+)', REFERENCE + COMPATIBILITY))
 # The server parses a request before it looks at the collection, so no request changes anything:
 # "taken" exists and "missing" does not.

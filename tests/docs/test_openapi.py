@@ -5,7 +5,7 @@ import json
 import jsonschema
 import pytest
 
-from vectron_tools import ROOT
+from vectron_tools import openapi
 
 PATH_PARAMETERS = {
     "collection_name": "shoes",
@@ -29,7 +29,8 @@ def convert_nullable(node):
     return {"anyOf": [node, {"type": "null"}]} if node.pop("nullable", False) else node
 
 
-SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text(), object_hook=convert_nullable)
+DOCUMENT = openapi.generate()
+SPEC = json.loads(DOCUMENT, object_hook=convert_nullable)
 TENANT_OPERATIONS = ("create_shard_key", "set_tenant_limits", "list_shard_keys", "list_tenants")
 TENANT_OPERATIONS += ("list_tenant_limits",)
 TENANT_OPERATIONS += ("get_tenant", "export_tenant", "delete_tenant", "delete_shard_key")
@@ -102,6 +103,10 @@ def test_query_examples_find_the_expected_points(shoes):
     assert ids(send_example(shoes, "query_points")["result"]) == [3, 1]
     nearest, in_set, next_page = send_example(shoes, "query_batch_points")["result"]
     assert (ids(nearest), ids(in_set), ids(next_page)) == ([1, 3, 2], [1, 2], [2])
+
+
+def test_server_serves_the_generated_document(shared_server):
+    assert shared_server.http("GET", "/openapi.json") == (200, json.loads(DOCUMENT))
 
 
 def test_error_response(shared_server):

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from tls_support import POINTS, call, point
 
-from vectron_tools import ROOT
+from vectron_tools import openapi
 
 # Make Schemathesis use "load", a collection that exists on the test server. With a random
 # collection name, requests would fail early with "not found".
@@ -35,10 +35,11 @@ def test_testssl_finds_no_weak_protocol_cipher_or_vulnerability(tls_server, port
 def test_schemathesis_causes_no_server_error(tls_server, credentials, tmp_path):
     call(tls_server, "PUT", POINTS, {"points": [point(number) for number in range(100)]})
     (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS_CONFIG)
+    (tmp_path / "openapi.json").write_text(openapi.generate())
     command = [
         os.environ["SCHEMATHESIS"],
         "run",
-        ROOT / "src/api/rest/openapi.json",
+        tmp_path / "openapi.json",
         f"--url={tls_server.http_url}",
         f"--header=api-key: {credentials.api_key}",
         f"--tls-verify={credentials.ca_cert}",

@@ -5,14 +5,14 @@ import pathlib
 
 from mkdocs.exceptions import PluginError
 
-from vectron_tools import BUILD_DIR, ROOT
+from vectron_tools import BUILD_DIR, ROOT, openapi
 from vectron_tools.docs import grpc_page, rest_page, server_pages
 
 # In a reference page, the text after this line is for readers of a checkout.
 MARKER = "<!-- The site replaces the rest of this page with the generated reference. -->"
 
 GENERATORS = {
-    "rest-api": lambda: rest_page.render(ROOT / "src/api/rest/openapi.json"),
+    "rest-api": lambda: rest_page.render(openapi.generate()),
     "grpc-api": lambda: grpc_page.render(ROOT / "proto/vectron/v1/vectron.proto"),
     "cli": lambda: server_pages.cli(_binary()),
     "configuration": lambda: server_pages.configuration(_binary()),

@@ -12,8 +12,8 @@ CONSTRAINTS = {
 }
 
 
-def render(path):
-    spec = json.loads(path.read_text(encoding="utf-8"))
+def render(document):
+    spec = json.loads(document)
     schemas = spec["components"]["schemas"]
     by_tag = {tag["name"]: [] for tag in spec["tags"]}
     for route, methods in spec["paths"].items():

@@ -4,6 +4,7 @@ vectron_library(vectron_api_grpc
     grpc_convert.cc
     grpc_filter.cc
     grpc_service.cc
+    grpc_settings.cc
     grpc_store_stream.cc
     grpc_write.cc
     payload_projection.cc
@@ -20,6 +21,7 @@ if(NOT VECTRON_SANITIZE MATCHES "thread")
       grpc_cluster_test.cc
       grpc_filter_test.cc
       grpc_service_test.cc
+      grpc_settings_test.cc
       request_parser_test.cc
       grpc_response_test.cc
     DEPS vectron_api_grpc vectron_gateway_testing vectron_proto_status vectron_proto_v1_stubs)

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "api/grpc/grpc_filter.h"
+#include "api/grpc/grpc_settings.h"
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/message_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
@@ -15,6 +16,7 @@
 #include "gateway/tenancy.h"
 #include "model/payload/index_message.h"
 #include "model/payload/uuid.h"
+#include "model/settings_reflection.h"
 #include "model/text/analysis_json.h"
 #include "model/text/bm25.h"
 #include "model/validation.h"
@@ -33,40 +35,17 @@ void FillFloats(const std::vector<float>& values, RepeatedField<float>* out) {
   out->Add(values.begin(), values.end());
 }
 
+// The enums of a vector field have the same numbers in the API and in model/collection.h.
 StatusOr<Metric> ToMetric(v1::Metric metric) {
-  switch (metric) {
-    case v1::METRIC_L2:
-      return Metric::kL2;
-    case v1::METRIC_COSINE:
-      return Metric::kCosine;
-    case v1::METRIC_DOT:
-      return Metric::kDot;
-    case v1::METRIC_MANHATTAN:
-      return Metric::kManhattan;
-    case v1::METRIC_UNSPECIFIED:
-      return InvalidArgument(
-          "metric is missing: use METRIC_L2, METRIC_COSINE, METRIC_DOT or METRIC_MANHATTAN to "
-          "match the embedding model");
-    default:
-      return InvalidArgument(fmt::format("unknown metric {}", static_cast<int>(metric)));
+  if (metric == v1::METRIC_UNSPECIFIED) {
+    return InvalidArgument(
+        "metric is missing: use METRIC_L2, METRIC_COSINE, METRIC_DOT or METRIC_MANHATTAN to "
+        "match the embedding model");
   }
+  if (v1::Metric_IsValid(metric)) return static_cast<Metric>(metric);
+  return InvalidArgument(fmt::format("unknown metric {}", static_cast<int>(metric)));
 }
 
-v1::Metric FromMetric(Metric metric) {
-  switch (metric) {
-    case Metric::kL2:
-      return v1::METRIC_L2;
-    case Metric::kCosine:
-      return v1::METRIC_COSINE;
-    case Metric::kDot:
-      return v1::METRIC_DOT;
-    case Metric::kManhattan:
-      return v1::METRIC_MANHATTAN;
-  }
-  return v1::METRIC_UNSPECIFIED;
-}
-
-// v1::Quantization and Quantization use the same numeric values.
 StatusOr<Quantization> ToQuantization(v1::Quantization quantization) {
   if (quantization == v1::QUANTIZATION_UNSPECIFIED) return VectorConfig().quantization;
   for (const Quantization known : kQuantizations) {
@@ -84,7 +63,7 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
     return InvalidArgument(
         fmt::format("unknown datatype {}", static_cast<int>(message.datatype())));
   }
-  config.datatype = static_cast<Datatype>(message.datatype());  // Same enum values.
+  config.datatype = static_cast<Datatype>(message.datatype());
   if (message.kind() == v1::VECTOR_KIND_SPARSE) {
     config.kind = VectorKind::kSparse;
     config.metric = Metric::kDot;
@@ -101,29 +80,21 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
   }
   VECTRON_ASSIGN_OR_RETURN(config.metric, ToMetric(message.metric()));
   VECTRON_ASSIGN_OR_RETURN(config.quantization, ToQuantization(message.quantization()));
-  const v1::HnswConfig& hnsw = message.hnsw();
-  if (hnsw.m() != 0) config.hnsw.m = hnsw.m();
-  if (hnsw.ef_construction() != 0) config.hnsw.ef_construction = hnsw.ef_construction();
-  if (hnsw.ef_search() != 0) config.hnsw.ef_search = hnsw.ef_search();
+  VECTRON_RETURN_IF_ERROR(MergeIndexSettings(message.hnsw(), &config.index));
   return config;
 }
 
 void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
   out->set_name(config.name);
   out->set_dimension(config.dimension);
-  out->set_metric(FromMetric(config.metric));
+  out->set_metric(static_cast<v1::Metric>(config.metric));
   out->set_quantization(static_cast<v1::Quantization>(config.quantization));
-  out->set_kind(config.is_sparse()  ? v1::VECTOR_KIND_SPARSE
-                : config.is_multi() ? v1::VECTOR_KIND_MULTI
-                                    : v1::VECTOR_KIND_DENSE);
+  out->set_kind(static_cast<v1::VectorKind>(config.kind));
   out->set_idf_weighting(config.idf_weighting);
   out->set_model(config.model);
   out->set_on_disk(config.on_disk);
   out->set_datatype(static_cast<v1::Datatype>(config.datatype));
-  if (config.is_sparse()) return;
-  out->mutable_hnsw()->set_m(config.hnsw.m);
-  out->mutable_hnsw()->set_ef_construction(config.hnsw.ef_construction);
-  out->mutable_hnsw()->set_ef_search(config.hnsw.ef_search);
+  if (!config.is_sparse()) FillIndexSettings(config.index, out->mutable_hnsw());
 }
 
 // `Message` is v1::Record or v1::ScoredRecord.
@@ -200,18 +171,6 @@ StatusOr<NamedVector> ToNamedVector(const v1::NamedVector& message) {
   return vector;
 }
 
-model::SearchParams ToSearchParams(const v1::Query& message) {
-  model::SearchParams params;
-  params.set_ef(message.ef());
-  params.set_exact(message.exact());
-  if (message.has_score_threshold()) params.set_score_threshold(message.score_threshold());
-  params.set_explain(message.explain());
-  params.set_ignore_quantization(message.quantization().ignore());
-  params.set_skip_rescoring(message.quantization().skip_rescoring());
-  params.set_oversampling(message.quantization().oversampling());
-  return params;
-}
-
 Status ConvertSearchQuery(const v1::Query& message, SearchQuery* query) {
   query->vector_name = message.vector_name();
   query->vector = ToFloats(message.vector());
@@ -224,7 +183,7 @@ Status ConvertSearchQuery(const v1::Query& message, SearchQuery* query) {
     query->indices = std::move(embedding.indices);
   }
   query->k = message.k();
-  query->params = ToSearchParams(message);
+  VECTRON_RETURN_IF_ERROR(MergeSearchParams(message, &query->params));
   VECTRON_ASSIGN_OR_RETURN(query->filter, ToFilter(message.filter()));
   if (!message.has_after()) return OkStatus();
   StatusOr<PointId> id = ToPointId(message.after().id());
@@ -449,12 +408,13 @@ Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(settings->config, change.name()).status());
     for (VectorConfig& vector : settings->config.vectors) {
       if (vector.name != change.name()) continue;
-      if (change.has_ef_search()) vector.hnsw.ef_search = change.ef_search();
+      model::IndexSettings index = vector.index;
+      VECTRON_RETURN_IF_ERROR(MergeIndexSettings(change, &index));
+      CopyIndexSettings(model::SettingOptions::SEARCH, index, &vector.index);
       if (change.has_idf_weighting()) vector.idf_weighting = change.idf_weighting();
       if (change.has_on_disk()) vector.on_disk = change.on_disk();
       if (vector.is_sparse()) continue;
-      if (change.has_m()) vector.hnsw.m = change.m();
-      if (change.has_ef_construction()) vector.hnsw.ef_construction = change.ef_construction();
+      CopyIndexSettings(model::SettingOptions::REBUILD, index, &vector.index);
       if (change.quantization() != v1::QUANTIZATION_UNSPECIFIED) {
         VECTRON_ASSIGN_OR_RETURN(vector.quantization, ToQuantization(change.quantization()));
       }

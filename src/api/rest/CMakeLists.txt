@@ -1,7 +1,13 @@
-# Embeds the document that /openapi.json serves.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi.json)
-file(READ openapi.json VECTRON_OPENAPI_JSON)
-configure_file(openapi.cc.in openapi.cc @ONLY)
+# Completes and embeds the document that /openapi.json serves.
+find_program(VECTRON_PYTHON python3 REQUIRED)
+set(generator "${PROJECT_SOURCE_DIR}/python/vectron_tools/openapi.py")
+file(GLOB model_protos "${PROJECT_SOURCE_DIR}/proto/vectron/model/*.proto")
+add_custom_command(
+  OUTPUT "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
+  COMMAND "${VECTRON_PYTHON}" -I "${generator}" "--protoc=$<TARGET_FILE:protobuf::protoc>"
+          "--cpp=${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
+  DEPENDS "${generator}" openapi.json ${model_protos} protobuf::protoc
+  VERBATIM)
 
 vectron_library(vectron_api_rest
   SOURCES

@@ -18,7 +18,7 @@
 #include "api/rest/testing/fake_gateway.h"
 #include "base/runtime.h"
 
-// openapi.json is written by hand. These tests check that it matches the code.
+// Most of openapi.json is written by hand. These tests check that it matches the code.
 
 namespace vectron::api::rest {
 namespace {

@@ -28,7 +28,7 @@ inline cluster::CollectionInfo Collection(const std::string& name, std::vector<u
   info.config.name = name;
   VectorConfig vector;
   vector.dimension = kDimension;
-  vector.hnsw.ef_construction = 16;  // keeps indexing fast, even under a sanitizer
+  vector.index.set_ef_construct(16);  // keeps indexing fast, even under a sanitizer
   info.config.vectors = {vector};
   info.config.shard_count = static_cast<uint32_t>(ids.size());
   const std::vector<HashRange> ranges = SplitHashSpace(info.config.shard_count);

@@ -4,6 +4,8 @@
 #include <iterator>
 #include <vector>
 
+#include "model/settings_reflection.h"
+
 namespace vectron::api::rest {
 namespace {
 
@@ -50,21 +52,31 @@ Quantizer QuantizerFor(Quantization quantization) {
   return declared;
 }
 
+// Returns the index settings that are in effect and have a JSON form.
+std::vector<const SettingField*> DeclarableIndexSettings() {
+  std::vector<const SettingField*> fields = IndexSettingsInEffect();
+  std::erase_if(fields, [](const SettingField* field) { return JsonPathOf(*field).empty(); });
+  return fields;
+}
+
 // Returns `vector` with the index settings that `own` and `collection` declare. Values outside
 // Vectron's limits are clamped.
 VectorConfig WithDeclaredIndex(VectorConfig vector, const Declared::Field& own,
                                const Declared& collection) {
-  // Qdrant's values, indexed by Declared::Hnsw::Effort.
+  // Qdrant's values, indexed by IndexSettings::Effort.
   constexpr uint32_t kEfOfEffort[] = {64, 100, 200, 400};
-  static_assert(std::size(kEfOfEffort) == Declared::Hnsw::Effort_ARRAYSIZE);
-  Declared::Hnsw hnsw = collection.hnsw_config();
-  hnsw.MergeFrom(own.hnsw_config());
-  uint64_t ef = HnswConfig().ef_construction;
-  if (hnsw.has_indexing_effort()) ef = kEfOfEffort[hnsw.indexing_effort()];
-  if (hnsw.has_ef_construct()) ef = hnsw.ef_construct();
-  const uint64_t m = hnsw.has_m() ? hnsw.m() : HnswConfig().m;
-  vector.hnsw.m = static_cast<uint32_t>(std::clamp<uint64_t>(m, kHnswMMin, kHnswMMax));
-  vector.hnsw.ef_construction = static_cast<uint32_t>(std::min<uint64_t>(ef, kEfConstructionMax));
+  static_assert(std::size(kEfOfEffort) == model::IndexSettings::Effort_ARRAYSIZE);
+  model::IndexSettings declared = collection.hnsw_config();
+  declared.MergeFrom(own.hnsw_config());
+  if (declared.has_indexing_effort() && !declared.has_ef_construct()) {
+    declared.set_ef_construct(kEfOfEffort[declared.indexing_effort()]);
+  }
+  for (const SettingField* field : DeclarableIndexSettings()) {
+    const SettingRange range = ValidRangeOf(*field);
+    SettingValue value = GetSetting(declared, *field);
+    if (!HasDefaultValue(declared, *field)) value = std::clamp(value, range.min, range.max);
+    SetSetting(*field, value, &vector.index);
+  }
   vector.quantization = QuantizationOf(
       own.has_quantization_config() ? own.quantization_config() : collection.quantization_config());
   return vector;
@@ -81,13 +93,12 @@ void DeclareDifferences(const VectorConfig& vector, Declared* declared) {
   const VectorConfig implied = WithDeclaredIndex(vector, FieldOf(*declared, vector), *declared);
   if (implied == vector) return;
   Declared::Field& own = (*declared->mutable_fields())[vector.name];
-  if (implied.hnsw.m != vector.hnsw.m) {
-    own.mutable_hnsw_config()->set_m(vector.hnsw.m);
-    own.mutable_hnsw_config()->clear_m_is_zero();
+  for (const SettingField* field : DeclarableIndexSettings()) {
+    const SettingValue value = GetSetting(vector.index, *field);
+    if (value != GetSetting(implied.index, *field))
+      SetSetting(*field, value, own.mutable_hnsw_config());
   }
-  if (implied.hnsw.ef_construction != vector.hnsw.ef_construction) {
-    own.mutable_hnsw_config()->set_ef_construct(vector.hnsw.ef_construction);
-  }
+  if (implied.index.m() != vector.index.m()) own.mutable_hnsw_config()->clear_m_is_zero();
   if (implied.quantization != vector.quantization) {
     *own.mutable_quantization_config() = QuantizerFor(vector.quantization);
   }
@@ -104,15 +115,15 @@ void MergeSettings(const Settings& patch, Settings* settings) {
 void ReportPlacement(const VectorConfig& vector, Declared::Field* own) {
   if (own->has_on_disk() || (vector.on_disk && !own->has_memory()))
     own->set_on_disk(vector.on_disk);
-  if (own->has_memory() && vector.on_disk != (own->memory() == Declared::MEMORY_COLD)) {
-    own->set_memory(vector.on_disk ? Declared::MEMORY_COLD : Declared::MEMORY_CACHED);
+  if (own->has_memory() && vector.on_disk != (own->memory() == model::MEMORY_COLD)) {
+    own->set_memory(vector.on_disk ? model::MEMORY_COLD : model::MEMORY_CACHED);
   }
 }
 
 Declared PlaceholderSettings() {
   Declared settings;
   settings.mutable_params()->set_on_disk_payload(true);
-  Declared::Hnsw* const hnsw = settings.mutable_hnsw_config();
+  model::IndexSettings* const hnsw = settings.mutable_hnsw_config();
   hnsw->set_full_scan_threshold(0);
   hnsw->set_max_indexing_threads(0);
   hnsw->set_on_disk(false);
@@ -148,7 +159,7 @@ void ApplyDeclaredSettings(const Declared& patch, cluster::CollectionSettings* s
     vector = WithDeclaredIndex(vector, FieldOf(declared, vector), declared);
     const Declared::Field& change = FieldOf(patch, vector);
     if (change.has_on_disk()) vector.on_disk = change.on_disk();
-    if (change.has_memory()) vector.on_disk = change.memory() == Declared::MEMORY_COLD;
+    if (change.has_memory()) vector.on_disk = change.memory() == model::MEMORY_COLD;
   }
 }
 
@@ -158,9 +169,11 @@ Declared ReportedSettings(cluster::CollectionSettings settings) {
   Declared shown = PlaceholderSettings();
   shown.MergeFrom(settings.attributes.declared);
   const VectorConfig defaults = WithDeclaredIndex({}, {}, shown);
-  Declared::Hnsw* const hnsw = shown.mutable_hnsw_config();
-  if (!hnsw->has_m()) hnsw->set_m(defaults.hnsw.m);
-  if (!hnsw->has_ef_construct()) hnsw->set_ef_construct(defaults.hnsw.ef_construction);
+  model::IndexSettings* const hnsw = shown.mutable_hnsw_config();
+  for (const SettingField* field : DeclarableIndexSettings()) {
+    if (hnsw->GetReflection()->HasField(*hnsw, field)) continue;
+    SetSetting(*field, GetSetting(defaults.index, *field), hnsw);
+  }
   if (!shown.has_quantization_config()) {
     *shown.mutable_quantization_config() = QuantizerFor(defaults.quantization);
   }

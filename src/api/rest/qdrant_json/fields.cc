@@ -258,17 +258,20 @@ Status SkipIgnoredValue(JsonReader* json) {
 }
 
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value) {
-  if (json->TryReadNull()) return OkStatus();
-  uint64_t wide = 0;
-  VECTRON_RETURN_IF_ERROR(json->ReadUint(&wide));
-  if (wide < low || wide > high) {
-    return json->ValidationError(
-        high == UINT32_MAX && wide < low
-            ? fmt::format("value {} invalid, must be {} or larger", wide, low)
-            : fmt::format("value {} invalid, must be from {} to {}", wide, low, high));
-  }
+  uint64_t wide = *value;
+  VECTRON_RETURN_IF_ERROR(ReadUint64(json, low, high, &wide));
   *value = static_cast<uint32_t>(wide);
   return OkStatus();
+}
+
+Status ReadUint64(JsonReader* json, uint64_t low, uint64_t high, uint64_t* value) {
+  if (json->TryReadNull()) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(json->ReadUint(value));
+  if (*value >= low && *value <= high) return OkStatus();
+  return json->ValidationError(
+      high >= UINT32_MAX && *value < low
+          ? fmt::format("value {} invalid, must be {} or larger", *value, low)
+          : fmt::format("value {} invalid, must be from {} to {}", *value, low, high));
 }
 
 Status WritePayloadAndVectors(const Record& record, const PayloadSelector& payload,

@@ -86,6 +86,7 @@ Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix);
 Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
+Status ReadUint64(JsonReader* json, uint64_t low, uint64_t high, uint64_t* value);
 
 // Parses a whole request body by calling `read(json_reader)`. Stops early if the request is
 // cancelled or times out.

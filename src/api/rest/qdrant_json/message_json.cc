@@ -10,8 +10,10 @@
 #include <string>
 #include <vector>
 
+#include "api/rest/qdrant_json/fields.h"
 #include "base/check.h"
 #include "model/collection.h"
+#include "model/settings_reflection.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -20,8 +22,6 @@ using google::protobuf::EnumValueDescriptor;
 using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 using google::protobuf::Reflection;
-
-constexpr int kFirstHiddenFieldNumber = 100;
 
 std::string JsonNameOf(const EnumValueDescriptor& value) {
   // The prefix is the enum's name with an underscore after each of its words.
@@ -60,6 +60,59 @@ Status ReadMapField(JsonReader* json, const FieldDescriptor& field, Message* out
   });
 }
 
+Status ReadIntegerField(JsonReader* json, const FieldDescriptor& field, Message* out) {
+  const SettingRange range = JsonRangeOf(field);
+  uint64_t value = 0;
+  VECTRON_RETURN_IF_ERROR(
+      ReadUint64(json, static_cast<uint64_t>(range.min), static_cast<uint64_t>(range.max), &value));
+  SetSetting(field, value, out);
+  return OkStatus();
+}
+
+template <typename Real>
+Status ReadRealField(JsonReader* json, Status (JsonReader::*read)(Real*),
+                     const FieldDescriptor& field, Message* out) {
+  Real value = 0;
+  VECTRON_RETURN_IF_ERROR((json->*read)(&value));
+  SetSetting(field, value, out);
+  const SettingRange range = JsonRangeOf(field);
+  if (value >= range.min && value <= range.max) return OkStatus();
+  return json->ValidationError(
+      value < range.min ? fmt::format("must be at least {}", static_cast<Real>(range.min))
+                        : fmt::format("must be at most {}", static_cast<Real>(range.max)));
+}
+
+Status ReadFieldValue(JsonReader* json, const FieldDescriptor& field, Message* out) {
+  if (field.is_map()) return ReadMapField(json, field, out);
+  const Reflection& reflection = *out->GetReflection();
+  switch (field.cpp_type()) {
+    case FieldDescriptor::CPPTYPE_BOOL: {
+      bool value = false;
+      VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
+      reflection.SetBool(out, &field, value != SettingOptionsOf(field).is_negated_in_json());
+      return OkStatus();
+    }
+    case FieldDescriptor::CPPTYPE_UINT32:
+    case FieldDescriptor::CPPTYPE_UINT64:
+      return ReadIntegerField(json, field, out);
+    case FieldDescriptor::CPPTYPE_FLOAT:
+      return ReadRealField(json, &JsonReader::ReadFloat, field, out);
+    case FieldDescriptor::CPPTYPE_DOUBLE:
+      return ReadRealField(json, &JsonReader::ReadDouble, field, out);
+    case FieldDescriptor::CPPTYPE_STRING: {
+      std::string value;
+      VECTRON_RETURN_IF_ERROR(json->ReadString(&value));
+      reflection.SetString(out, &field, std::move(value));
+      return OkStatus();
+    }
+    case FieldDescriptor::CPPTYPE_ENUM:
+      return ReadEnumField(json, field, out);
+    default:
+      VECTRON_CHECK(field.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE);
+      return ReadMessage(json, reflection.MutableMessage(out, &field));
+  }
+}
+
 void WriteMapField(const Message& message, const FieldDescriptor& field, JsonWriter* json) {
   const Reflection& reflection = *message.GetReflection();
   std::map<std::string, const Message*> sorted;
@@ -78,7 +131,14 @@ void WriteFieldValue(const Message& message, const FieldDescriptor& field, JsonW
   const Reflection& reflection = *message.GetReflection();
   switch (field.cpp_type()) {
     case FieldDescriptor::CPPTYPE_BOOL:
-      json->Value(reflection.GetBool(message, &field));
+      json->Value(reflection.GetBool(message, &field) !=
+                  SettingOptionsOf(field).is_negated_in_json());
+      break;
+    case FieldDescriptor::CPPTYPE_UINT32:
+      json->Value(reflection.GetUInt32(message, &field));
+      break;
+    case FieldDescriptor::CPPTYPE_FLOAT:
+      json->Value(reflection.GetFloat(message, &field));
       break;
     case FieldDescriptor::CPPTYPE_UINT64:
       json->Value(reflection.GetUInt64(message, &field));
@@ -100,45 +160,22 @@ void WriteFieldValue(const Message& message, const FieldDescriptor& field, JsonW
 
 }  // namespace
 
-Status ReadMessageField(JsonReader* json, std::string_view key, Message* out) {
-  const FieldDescriptor* const field = out->GetDescriptor()->FindFieldByName(std::string(key));
-  if (field == nullptr || field->number() >= kFirstHiddenFieldNumber) {
-    return json->UnknownField(key);
+Status ReadMessageField(JsonReader* json, std::string_view key, Message* out,
+                        std::string_view prefix) {
+  const google::protobuf::Descriptor& type = *out->GetDescriptor();
+  for (int i = 0; i < type.field_count(); ++i) {
+    const FieldDescriptor& field = *type.field(i);
+    const std::string_view path = JsonPathOf(field);
+    if (path.empty() || !path.starts_with(prefix)) continue;
+    const size_t dot = path.find('.', prefix.size());
+    if (path.substr(0, dot).substr(prefix.size()) != key) continue;
+    if (json->TryReadNull()) return OkStatus();
+    if (dot == std::string_view::npos) return ReadFieldValue(json, field, out);
+    return json->ReadObject([&](std::string_view member) {
+      return ReadMessageField(json, member, out, path.substr(0, dot + 1));
+    });
   }
-  if (json->TryReadNull()) return OkStatus();
-  if (field->is_map()) return ReadMapField(json, *field, out);
-  const Reflection& reflection = *out->GetReflection();
-  switch (field->cpp_type()) {
-    case FieldDescriptor::CPPTYPE_BOOL: {
-      bool value = false;
-      VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
-      reflection.SetBool(out, field, value);
-      return OkStatus();
-    }
-    case FieldDescriptor::CPPTYPE_UINT64: {
-      uint64_t value = 0;
-      VECTRON_RETURN_IF_ERROR(json->ReadUint(&value));
-      reflection.SetUInt64(out, field, value);
-      return OkStatus();
-    }
-    case FieldDescriptor::CPPTYPE_DOUBLE: {
-      double value = 0;
-      VECTRON_RETURN_IF_ERROR(json->ReadDouble(&value));
-      reflection.SetDouble(out, field, value);
-      return OkStatus();
-    }
-    case FieldDescriptor::CPPTYPE_STRING: {
-      std::string value;
-      VECTRON_RETURN_IF_ERROR(json->ReadString(&value));
-      reflection.SetString(out, field, std::move(value));
-      return OkStatus();
-    }
-    case FieldDescriptor::CPPTYPE_ENUM:
-      return ReadEnumField(json, *field, out);
-    default:
-      VECTRON_CHECK(field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE);
-      return ReadMessage(json, reflection.MutableMessage(out, field));
-  }
+  return json->UnknownField(key);
 }
 
 Status ReadMessage(JsonReader* json, Message* out) {
@@ -149,8 +186,8 @@ void WriteMessageFields(const Message& message, JsonWriter* json) {
   std::vector<const FieldDescriptor*> fields;
   message.GetReflection()->ListFields(message, &fields);
   for (const FieldDescriptor* field : fields) {
-    if (field->number() >= kFirstHiddenFieldNumber) continue;
-    WriteFieldValue(message, *field, &json->Key(field->name()));
+    const std::string_view key = JsonPathOf(*field);
+    if (!key.empty()) WriteFieldValue(message, *field, &json->Key(key));
   }
 }
 

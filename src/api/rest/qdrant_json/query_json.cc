@@ -6,6 +6,7 @@
 #include <functional>
 #include <utility>
 
+#include "api/rest/qdrant_json/message_json.h"
 #include "api/rest/qdrant_json/order_json.h"
 #include "api/rest/qdrant_json/query_kinds.h"
 #include "api/rest/qdrant_json/query_vector.h"
@@ -16,27 +17,6 @@ namespace vectron::api::rest {
 namespace {
 
 using Kind = JsonReader::Kind;
-
-Status ReadQuantizationParams(JsonReader* json, model::SearchParams* params) {
-  if (json->TryReadNull()) return OkStatus();
-  return json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "ignore" || key == "rescore") {
-      if (json->TryReadNull()) return OkStatus();
-      bool value = false;
-      VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
-      key == "ignore" ? params->set_ignore_quantization(value) : params->set_skip_rescoring(!value);
-      return OkStatus();
-    }
-    if (key == "oversampling") {
-      if (json->TryReadNull()) return OkStatus();
-      float factor = 0;
-      VECTRON_RETURN_IF_ERROR(json->ReadFloat(&factor));
-      params->set_oversampling(factor);
-      return factor >= 1 ? OkStatus() : json->ValidationError("must be at least 1");
-    }
-    return json->UnknownField(key);
-  });
-}
 
 // Reads "idf", which selects the points that IDF is computed over: "global" or {"corpus":FILTER}.
 Status ReadIdf(JsonReader* json, FilterRef* corpus) {
@@ -52,40 +32,14 @@ Status ReadIdf(JsonReader* json, FilterRef* corpus) {
   });
 }
 
-// Reads a boolean and stores it in `tree->params` with the setter `set`. Null changes nothing.
-Status ReadBoolParam(JsonReader* json, void (model::SearchParams::*set)(bool),
-                     gateway::QueryTree* tree) {
-  if (json->TryReadNull()) return OkStatus();
-  bool value = false;
-  VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
-  (tree->params.*set)(value);
-  return OkStatus();
-}
-
 Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
   if (json->TryReadNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "hnsw_ef") {
-      uint32_t ef = tree->params.ef();
-      VECTRON_RETURN_IF_ERROR(ReadUint32(json, 1, UINT32_MAX, &ef));
-      tree->params.set_ef(ef);
-      return OkStatus();
-    }
-    if (key == "exact") return ReadBoolParam(json, &model::SearchParams::set_exact, tree);
-    if (key == "quantization") return ReadQuantizationParams(json, &tree->params);
     if (key == "indexed_only" || key == "acorn") return SkipIgnoredValue(json);
     if (key == "max_sparse_dims") return ReadUint32(json, 1, UINT32_MAX, &tree->sparse_values_max);
     if (key == "idf") return ReadIdf(json, &tree->idf_corpus);
-    return json->UnknownField(key);
+    return ReadMessageField(json, key, &tree->params, "params.");
   });
-}
-
-Status ReadThreshold(JsonReader* json, gateway::QueryTree* tree) {
-  if (json->TryReadNull()) return OkStatus();
-  float threshold = 0;
-  VECTRON_RETURN_IF_ERROR(json->ReadFloat(&threshold));
-  tree->params.set_score_threshold(threshold);
-  return OkStatus();
 }
 
 // Reads the last hit of the previous page, {"score":..., "id":..., "shard_key":...}. This is a
@@ -220,7 +174,7 @@ class QueryReader {
     } else if (key == "shard_key") {
       *status = ReadTenants(json_, &tree.tenants);
     } else if (key == "explain") {
-      *status = ReadBoolParam(json_, &model::SearchParams::set_explain, &tree);
+      *status = ReadMessageField(json_, key, &tree.params);
     } else {
       return TryReadSearchOption(key, &tree, status);
     }
@@ -247,7 +201,7 @@ class QueryReader {
     if (key == "params") {
       *status = ReadParams(json_, tree);
     } else if (key == "score_threshold") {
-      *status = ReadThreshold(json_, tree);
+      *status = ReadMessageField(json_, key, &tree->params);
     } else if (key == "filter") {
       *status = ReadFilter(json_, &tree->filter);
     } else {

@@ -12,16 +12,14 @@
 namespace vectron::api::rest {
 namespace {
 
-Status ReadHnsw(JsonReader* json, Declared::Hnsw* hnsw) {
+Status ReadHnsw(JsonReader* json, model::IndexSettings* hnsw) {
   return json->ReadObject([&](std::string_view key) -> Status {
     VECTRON_RETURN_IF_ERROR(ReadMessageField(json, key, hnsw));
     if (key == "m" && hnsw->has_m()) {
       hnsw->set_m_is_zero(hnsw->m() == 0);
       if (hnsw->m_is_zero()) hnsw->clear_m();
     }
-    if (!hnsw->has_ef_construct() || hnsw->ef_construct() >= 4) return OkStatus();
-    return json->ValidationError(
-        fmt::format("value {} invalid, must be 4 or larger", hnsw->ef_construct()));
+    return OkStatus();
   });
 }
 

@@ -125,6 +125,11 @@ class RandomFiller {
     params->set_ef(static_cast<uint32_t>(RandomNumber()));
     if (random_.Below(2) == 0) params->set_score_threshold(0);
   }
+  void Fill(model::IndexSettings* settings) {
+    settings->set_m(static_cast<uint32_t>(RandomNumber()));
+    settings->set_ef_construct(static_cast<uint32_t>(RandomNumber()));
+    settings->set_ef_search(static_cast<uint32_t>(RandomNumber()));
+  }
   void Fill(model::StrictMode* mode) { mode->set_max_query_limit(RandomNumber()); }
   void Fill(model::DeclaredSettings* settings) {
     (*settings->mutable_fields())["field"].mutable_hnsw_config()->set_m(RandomNumber());
