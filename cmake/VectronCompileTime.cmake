@@ -62,6 +62,7 @@ set(pch_headers
     absl/functional/function_ref.h absl/status/statusor.h
     fmt/format.h prometheus/registry.h roaring/roaring.hh simdjson.h
     # What protoc's output includes.
+    google/protobuf/descriptor.pb.h
     google/protobuf/extension_set.h google/protobuf/generated_message_reflection.h
     google/protobuf/map_entry.h google/protobuf/map_field_inl.h google/protobuf/message.h)
 # Their libraries, whose macros must be the same wherever a precompiled header is used.
