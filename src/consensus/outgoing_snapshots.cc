@@ -17,7 +17,16 @@ namespace {
 constexpr std::chrono::seconds kSnapshotIdleTimeout{10};
 constexpr std::chrono::seconds kSnapshotIdleTimeoutWithLargeLog{1};
 
+constexpr std::chrono::milliseconds kSnapshotBackoffMin{100};
+constexpr std::chrono::seconds kSnapshotBackoffMax{10};
+
 }  // namespace
+
+// The first retry is immediate, because a single failure is usually a broken connection.
+void OutgoingSnapshots::Backoff::OnFailure(TimePoint now) {
+  end = now + next_delay;
+  next_delay = std::clamp<Duration>(2 * next_delay, kSnapshotBackoffMin, kSnapshotBackoffMax);
+}
 
 void OutgoingSnapshots::BeginSave(SnapshotDirectories::DirectoryPtr directory, LogIndex applied) {
   saved_ = SavedSnapshot{std::move(directory), applied, false};
@@ -28,8 +37,10 @@ void OutgoingSnapshots::OnSaved(const StatusOr<LogIndex>& index) {
     VECTRON_LOG_WARN("group {}: failed to save a snapshot: {}", group_.value(),
                      std::string(index.status().message()));
     saved_.reset();
+    save_backoff_.OnFailure(clock_->Now());
     return;
   }
+  save_backoff_ = Backoff();
   saved_->index = *index;
   saved_->is_complete = true;
 }
@@ -52,13 +63,19 @@ Status OutgoingSnapshots::MakeAvailableIfReady() {
 SnapshotDirectories::DirectoryPtr OutgoingSnapshots::BeginSend(ReplicaId to, LogIndex index) {
   // The available snapshot may have changed since the core created the message.
   if (!available_.has_value() || available_->index != index) return nullptr;
+  available_->last_used = clock_->Now();
+  const auto backoff = send_backoffs_.find(to);
+  if (backoff != send_backoffs_.end() && clock_->Now() < backoff->second.end) return nullptr;
   sending_[to] = index;
   return available_->directory;
 }
 
 Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint now) {
   sending_.erase(to);
-  if (!status.ok()) {
+  if (status.ok()) {
+    send_backoffs_.erase(to);
+  } else {
+    send_backoffs_[to].OnFailure(now);
     VECTRON_LOG_WARN("group {}: failed to send a snapshot: {}", group_.value(),
                      std::string(status.message()));
   }

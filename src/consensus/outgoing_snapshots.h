@@ -23,6 +23,8 @@ namespace vectron::consensus {
 // - Log entries after a snapshot's index are kept while that snapshot is being saved, is available
 //   or is being sent (see LimitTruncation).
 //
+// The core repeats its requests after every heartbeat, so failed saves and transfers back off.
+//
 // Not thread-safe. The constructor's arguments must outlive it.
 class OutgoingSnapshots {
  public:
@@ -30,8 +32,8 @@ class OutgoingSnapshots {
                     const Clock* clock)
       : group_(group), node_(node), history_(history), clock_(clock) {}
 
-  // True from BeginSave until the snapshot is made available or discarded.
-  bool is_saving() const { return saved_.has_value(); }
+  // False from BeginSave until the snapshot is made available or discarded, and while backing off.
+  bool CanBeginSave() const { return !saved_.has_value() && clock_->Now() >= save_backoff_.end; }
   // `applied` is the state machine's applied index before the save starts.
   void BeginSave(SnapshotDirectories::DirectoryPtr directory, LogIndex applied);
   void OnSaved(const StatusOr<LogIndex>& index);
@@ -40,7 +42,7 @@ class OutgoingSnapshots {
 
   bool IsSendingTo(ReplicaId to) const { return sending_.contains(to); }
   // Records a transfer and returns the snapshot's directory, which the caller must hold until the
-  // transfer ends. Returns null if no snapshot at `index` is available.
+  // transfer ends. Returns null if no snapshot at `index` is available, or while backing off.
   SnapshotDirectories::DirectoryPtr BeginSend(ReplicaId to, LogIndex index);
   // Reports the result of a transfer to the core. Returns the core's error, if any.
   Status OnSent(ReplicaId to, const Status& status, TimePoint now);
@@ -70,6 +72,13 @@ class OutgoingSnapshots {
     TimePoint last_used;
   };
 
+  struct Backoff {
+    Duration next_delay{};
+    TimePoint end = TimePoint::min();
+
+    void OnFailure(TimePoint now);
+  };
+
   void DiscardAvailable();
 
   const GroupId group_;
@@ -80,6 +89,8 @@ class OutgoingSnapshots {
   std::optional<SavedSnapshot> saved_;
   std::optional<AvailableSnapshot> available_;
   std::map<ReplicaId, LogIndex> sending_;  // Snapshot index of each running transfer.
+  Backoff save_backoff_;
+  std::map<ReplicaId, Backoff> send_backoffs_;  // For followers whose last transfer failed.
 };
 
 }  // namespace vectron::consensus

@@ -217,6 +217,27 @@ TEST_F(InterruptionTest, ResentSnapshotDoesNotInterruptRestore) {
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
+TEST_F(InterruptionTest, FailingSnapshotsBackOff) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int leader = cluster.LeaderOf(kGroup), slow = leader % 3 + 1;
+  const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
+  cluster.Crash(slow);
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
+  cluster.machine(leader, kGroup).FailSaves(8);
+  cluster.SetLatencies(slow, {.apply = SimCluster::kForever});
+  cluster.network().DropSnapshotResponses(true);
+  cluster.Restart(slow);
+  cluster.Run(seconds(5));
+  EXPECT_EQ(cluster.network().snapshot_count(), 0u);
+  cluster.Run(seconds(30));
+  EXPECT_GT(cluster.network().snapshot_count(), 2u);
+  EXPECT_LT(cluster.network().snapshot_count(), 12u);
+  cluster.network().DropSnapshotResponses(false);
+  cluster.SetLatencies(slow, {});
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
+}
+
 TEST_F(InterruptionTest, ReelectedLeaderDoesNotRepeatARunningTransfer) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());

@@ -148,6 +148,10 @@ void TestMachine::RequestFlush() {
 
 StatusOr<LogIndex> TestMachine::SaveSnapshot(const std::string& dir) {
   MutexLock lock(mutex_);
+  if (save_failure_count_ > 0) {
+    --save_failure_count_;
+    return MakeError(Reason::kDiskFull, "no space for a snapshot");
+  }
   std::filesystem::create_directory(dir);
   WriteFile(dir + "/state", Encode(state_));
   return state_.applied;
@@ -218,6 +222,11 @@ void TestMachine::SetObserver(Observer observer) {
 void TestMachine::DisableCommandCounts() {
   MutexLock lock(mutex_);
   count_commands_ = false;
+}
+
+void TestMachine::FailSaves(int count) {
+  MutexLock lock(mutex_);
+  save_failure_count_ = count;
 }
 
 void TestMachine::FailApply(Status status) {

@@ -63,6 +63,8 @@ class TestMachine : public consensus::StateMachine {
   void DisableCommandCounts();
   // Makes Apply fail with `status` from now on.
   void FailApply(Status status);
+  // Makes the next `count` calls of SaveSnapshot fail.
+  void FailSaves(int count);
 
  private:
   struct State {
@@ -88,6 +90,7 @@ class TestMachine : public consensus::StateMachine {
   bool count_commands_ ABSL_GUARDED_BY(mutex_) = true;
   int restore_count_ ABSL_GUARDED_BY(mutex_) = 0;
   int flush_request_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  int save_failure_count_ ABSL_GUARDED_BY(mutex_) = 0;
   Status apply_error_ ABSL_GUARDED_BY(mutex_);
 };
 
