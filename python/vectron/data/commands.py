@@ -15,7 +15,7 @@ from vectron.data import export, files, folder, qdrant, text
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
-from vectron.data.errors import TransferError, print_status
+from vectron.data.errors import RequestFailed, TransferError, print_status
 from vectron.data.loader import Loader, LoadOptions
 from vectron.data.mapping import MappingOptions
 from vectron.data.rest import Endpoint, RestClient, Retrier
@@ -70,7 +70,13 @@ class _Target(contextlib.ExitStack):
     def rest(self):
         endpoint, _ = self._addresses
         # Retry the first request only briefly, so that a wrong address is reported quickly.
-        RestClient(endpoint, Retrier(min(self._args.retry_seconds, 1))).call("GET", "/aliases")
+        probe = RestClient(endpoint, Retrier(min(self._args.retry_seconds, 1)))
+        try:
+            probe.call("GET", "/aliases?timeout=1")
+        except RequestFailed as error:
+            # Only Vectron gives a reason. An export does not need its placement driver.
+            if not (error.reason and error.transient):
+                raise
         return RestClient(endpoint, self._retrier)
 
     def collection(self, name):
