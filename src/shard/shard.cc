@@ -46,6 +46,18 @@ constexpr std::chrono::milliseconds kTermCountRetryTime{250};
 // limited because a checkpoint or verification may keep the memory in use for a long time.
 constexpr std::chrono::seconds kReclaimTimeout{1};
 constexpr std::chrono::seconds kUnloadTimeout{10};
+// How long RocksDB may take to recover from an error before the shard is reopened.
+constexpr std::chrono::minutes kStoreRecoveryTimeout{1};
+
+// Whether the disk has the space to open the shard again and replay its log. Until it has, the open
+// store at least serves reads. The test write detects quotas, which the free space does not show.
+bool HasSpaceToReopen(const ShardState& state, const ShardOptions& options) {
+  if (state.store->database().FreeBytes().value_or(0) / 8 < options.write_buffer_bytes)
+    return false;
+  const std::string path = state.path + "/PROBE";
+  const Status written = WriteFileAtomically(path, std::string(1 << 20, 'x'));
+  return storage::RemoveTree(path).ok() && written.ok();
+}
 
 // Returns true if a snapshot file may be modified after it is installed.
 bool IsMutableFile(const std::string& name) {
@@ -1026,12 +1038,22 @@ void Shard::Tick() {
     return;
   }
   if (!store_error.ok()) {
+    if (now >= store_checked_at_.load() + kStoreRecoveryTimeout) {
+      store_checked_at_ = now;
+      if (HasSpaceToReopen(*state, options_)) {
+        return state->MarkCorrupt(
+            MakeError(Reason::kUnavailable,
+                      fmt::format("shard {} does not recover from this error: {}",
+                                  options_.shard.value(), std::string(store_error.message()))));
+      }
+    }
     // RocksDB resumes by itself only after errors that it recognizes as out-of-space errors. Other
     // errors need an explicit call to Resume, which logs the outcome.
     background_.Start([state] { state->store->database().Resume().IgnoreError(); },
                       environment_.background);
     return;
   }
+  store_checked_at_ = now;
   state->recovery_memory_reservation.SetIndexBytes(state->index->MemoryBytes());
   if (state->recovery_memory_reservation.NeedsCheckpoint()) checkpointer_.StartCheckpoint();
   if (state->checkpoint_policy.IsDue(state->index->Counts(), now)) checkpointer_.StartFlush();

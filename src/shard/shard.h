@@ -2,6 +2,7 @@
 
 #include <absl/functional/function_ref.h>
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -208,7 +209,8 @@ class Shard : public consensus::StateMachine {
   // will be cheaper to index (see BatchWaitPolicy).
   bool IsWaitingForBatch();
   // Starts a checkpoint if one is due. If a full disk has stopped the store's writes, tries to
-  // resume them. Call about once a second.
+  // resume them. If that does not work although the disk has space again, CorruptionStatus() asks
+  // for the shard to be reopened. Call about once a second.
   void Tick();
   // Returns the amount of data that a Compaction would reclaim.
   GarbageStats garbage() const;
@@ -345,6 +347,8 @@ class Shard : public consensus::StateMachine {
   BatchTracker batches_;
   mutable RateMeter searches_;
   RateMeter writes_;
+  // When Tick last saw that the store had no error, or a good reason for one.
+  std::atomic<TimePoint> store_checked_at_{environment_.runtime->Now()};
 
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.

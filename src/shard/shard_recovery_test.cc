@@ -6,6 +6,8 @@
 
 #include "base/atomic_file.h"
 #include "base/random.h"
+#include "base/testing/eventually.h"
+#include "base/testing/manual_runtime.h"
 #include "shard/store.h"
 #include "shard/testing/shard_fixture.h"
 
@@ -431,6 +433,30 @@ TEST_F(ShardRecoveryTest, ShardCannotBeOpenedTwice) {
   Start();
   const auto second = Shard::Open(options_, Environment());
   EXPECT_EQ(ReasonOf(second.status()), Reason::kUnavailable) << second.status();
+}
+
+TEST_F(ShardRecoveryTest, StoreThatStaysInErrorIsReopenedOnceTheDiskHasSpace) {
+  Random random(7);
+  testing::ManualRuntime runtime;
+  ShardEnvironment environment = Environment();
+  environment.runtime = &runtime;
+  shard_ = Shard::Open(options_, environment).value();
+  WriteMany(20, &random);
+  disk_.SetFull(true);
+  shard_->RequestFlush();
+  EXPECT_TRUE(Eventually([&] { return !shard_->CheckStoreWritable().ok(); }));
+  runtime.Advance(std::chrono::hours(1));
+  shard_->Tick();
+  EXPECT_TRUE(shard_->CorruptionStatus().ok()) << "a full disk must not stop reads";
+
+  disk_.SetFreeBytesHook([] { return uint64_t{1} << 40; });  // Writes still fail.
+  runtime.Advance(std::chrono::hours(1));
+  shard_->Tick();
+  EXPECT_EQ(ReasonOf(shard_->CorruptionStatus()), Reason::kUnavailable);
+  Kill();
+  disk_.SetFull(false);
+  Start();
+  ExpectEqualToModel();
 }
 
 TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {

@@ -148,16 +148,16 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
 
   IOStatus GetFreeSpace(const std::string& path, const IOOptions& options, uint64_t* free_bytes,
                         IODebugContext* debug) override {
-    if (disk_.full.load()) {
-      *free_bytes = 0;
-      return IOStatus::OK();
-    }
     {
       MutexLock lock(disk_.mutex);
       if (disk_.free_bytes_hook) {
         *free_bytes = disk_.free_bytes_hook();
         return IOStatus::OK();
       }
+    }
+    if (disk_.full.load()) {
+      *free_bytes = 0;
+      return IOStatus::OK();
     }
     return FileSystemWrapper::GetFreeSpace(path, options, free_bytes, debug);
   }

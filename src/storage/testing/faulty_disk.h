@@ -21,7 +21,8 @@ class FaultyDisk {
 
   // While the disk is full, every write fails with NoSpace and the free space is reported as 0.
   void SetFull(bool full);
-  // Reports the result of `free_bytes_hook` as the free space. A null hook restores the real value.
+  // Reports the result of `free_bytes_hook` as the free space, even of a full disk. A null hook
+  // restores the real value.
   void SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook);
 
   // Sets a hook that is called with the path before each GetFileSize. Set it only while no database
