@@ -254,7 +254,7 @@ struct ReplicaReport {
   std::string failure = {};
   uint64_t fence_version = 0;  // Version of the last applied fence.
   bool is_warm = false;        // It has replayed its log and built its payload indexes.
-  bool is_filled = false;      // It was the target of a resharding, and all its feeds have ended.
+  bool is_filled = false;      // It was the target of a resharding, and has flushed all its feeds.
   bool is_sealed = false;
   FeedReport feed = {};
   // Ascending hashes that each stand for an equal part of the data. Only for a multi-tenant

@@ -29,7 +29,8 @@
 //    a target tells it that another source has. A gateway that gets SealedError turns to the
 //    targets in its cached map. (gateway/shard_call.h)
 //
-// 5. Publish. The placement driver replaces the sources with the targets, and deletes the sources.
+// 5. Publish. Once a majority of each target's replicas has flushed its feeds, the placement driver
+//    replaces the sources with the targets, and deletes the sources.
 //
 // Invariant: at most one shard serves a hash at any time, because a target's last batch is read
 // from a source that has applied its seal.

@@ -26,9 +26,6 @@ using Step = AdvanceResharding::Step;
 // Each feed scans its whole source, so one resharding gives a source at most this many targets.
 constexpr size_t kTargetsPerSourceMax = 8;
 constexpr double kMergedFullnessMax = 0.25;
-// How far above its sources' logs a target's log starts. A resharding starts again if a source uses
-// up half of this.
-constexpr uint64_t kStartIndexMargin = uint64_t{1} << 30;
 // A target with this many unindexed vectors, beyond those of its sources, is still slow to search.
 constexpr uint64_t kUnindexedCountMax = 1'000;
 
@@ -237,11 +234,11 @@ class CollectionPlanner {
                : cluster::FeedReport();
   }
 
-  static bool AnyReplicaReports(const Group& group, bool cluster::ReplicaReport::*flag) {
-    return std::any_of(group.replicas.begin(), group.replicas.end(),
-                       [flag](const Replica& replica) {
-                         return replica.report != nullptr && replica.report->*flag;
-                       });
+  static size_t CountReports(const Group& group, bool cluster::ReplicaReport::*flag) {
+    return static_cast<size_t>(
+        std::count_if(group.replicas.begin(), group.replicas.end(), [flag](const Replica& replica) {
+          return replica.report != nullptr && replica.report->*flag;
+        }));
   }
 
   std::optional<Step> NextStep(Groups sources, Groups targets) const {
@@ -249,14 +246,14 @@ class CollectionPlanner {
       return std::any_of(groups.begin(), groups.end(), is);
     };
     if (collection_.resharding->is_switching) {
-      const bool is_filling = any(targets, [](const Group& target) {
-        return !AnyReplicaReports(target, &cluster::ReplicaReport::is_filled);
+      const bool needs_sources = any(targets, [](const Group& target) {
+        return 2 * CountReports(target, &cluster::ReplicaReport::is_filled) <= target.voter_count();
       });
-      return is_filling ? std::nullopt : std::optional(Step::kPublish);
+      return needs_sources ? std::nullopt : std::optional(Step::kPublish);
     }
     // An unsafe recovery of the placement group can lose the decision to switch.
     if (any(sources, [](const Group& source) {
-          return AnyReplicaReports(source, &cluster::ReplicaReport::is_sealed);
+          return CountReports(source, &cluster::ReplicaReport::is_sealed) > 0;
         })) {
       return Step::kSwitch;
     }

@@ -11,6 +11,10 @@
 
 namespace vectron::placement {
 
+// How far above its sources' logs a target's log starts. A resharding starts again if a source uses
+// up half of this.
+inline constexpr uint64_t kStartIndexMargin = uint64_t{1} << 30;
+
 // The placement driver's side of resharding (model/resharding.h). For each collection, it advances
 // or aborts the resharding in progress, or begins one for the first of these reasons:
 // 1. An operator has requested a number of shards, or there are fewer than the minimum.

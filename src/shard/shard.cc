@@ -218,6 +218,13 @@ Status Shard::CheckOwnsRange() const {
   return RecoveringError("the shard is waiting for the last writes of the shards that it replaces");
 }
 
+bool Shard::IsFillDurable() const {
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
+  const uint64_t filled_at = state.filled_at;
+  return filled_at == 0 || state.store->DurableAppliedIndex().value() >= filled_at;
+}
+
 internal::ReshardingState Shard::resharding() const {
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
   MutexLock lock(state->hash_mutex);
@@ -470,6 +477,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
   state.Publish(stage.state(), stage.recorded_hashes());
   state.failure = ApplyToIndex(state, stage);
   if (!state.failure.ok()) return state.failure;
+  if (state.filled_at == state.stored().value()) checkpointer_.StartFlush();
   return results;
 }
 
@@ -1057,6 +1065,7 @@ void Shard::Tick() {
   state->recovery_memory_reservation.SetIndexBytes(state->index->MemoryBytes());
   if (state->recovery_memory_reservation.NeedsCheckpoint()) checkpointer_.StartCheckpoint();
   if (state->checkpoint_policy.IsDue(state->index->Counts(), now)) checkpointer_.StartFlush();
+  if (state->filled_at != ShardState::kStillFilling && !IsFillDurable()) checkpointer_.StartFlush();
 }
 
 GarbageStats Shard::garbage() const {

@@ -168,6 +168,8 @@ class Shard : public consensus::StateMachine {
   // Returns SealedError for a sealed source, UNAVAILABLE for a target that is filling, and
   // otherwise OK: the shard serves its hash range (model/resharding.h).
   Status CheckOwnsRange() const;
+  // Returns false until the store of a target has flushed the last batch of its feeds.
+  bool IsFillDurable() const;
   internal::ReshardingState resharding() const;
   // See ReadFeedBatch in change_feed.h. Reads up to a few megabytes.
   Status ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) const;

@@ -68,6 +68,7 @@ Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardO
     recorded_hashes.assign(old->recorded_hashes.begin(), old->recorded_hashes.end());
   }
   next->Publish(stored, recorded_hashes);
+  next->filled_at = old->filled_at.load();
   next->open_times = old->open_times;
   next->replay_from = old->replay_from;
   next->serveable_from = old->serveable_from;

@@ -196,9 +196,11 @@ Duration ClusterLink::CheckReplicas() {
     current = SummaryOf(*hosted, *status);
     if (status->is_leader) CommitFence(*hosted);
     is_resharding |= hosted->is_resharding;
-    if (status->is_leader &&
-        (hosted->is_resharding || hosted->shard->resharding().feed_start() != 0))
-      environment_.resharder->Wake(hosted->info.id);
+    if (status->is_leader) {
+      const internal::ReshardingState state = hosted->shard->resharding();
+      if (hosted->is_resharding || state.feed_start() != 0 || state.is_filling())
+        environment_.resharder->Wake(hosted->info.id);
+    }
     if (environment_.clock->Now() < map_is_fresh_until_)
       environment_.reconciler->Reconcile(hosted, *status);
   }
@@ -239,7 +241,7 @@ ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
           .is_stalled = status.is_stalled,
           .fence_version = shard.fence().version(),
           .is_warm = shard.Serveable() && shard.HasPayloadIndexes(hosted.index_filter),
-          .is_filled = resharding.is_filled(),
+          .is_filled = resharding.is_filled() && shard.IsFillDurable(),
           .is_sealed = resharding.handover().is_sealed(),
           .has_caught_up = environment_.resharder->ReportOf(hosted.info.id).has_caught_up};
 }

@@ -55,6 +55,22 @@ google::protobuf::RepeatedPtrField<Handover::Target> TargetsOf(
   return targets;
 }
 
+// Returns a batch that makes a filling shard filled: it ends the feed of a source that does not
+// exist, and counts only the sources that have ended. It has no effect on a filled shard.
+internal::FeedBatch EndOfFeeds(const internal::ReshardingState& state) {
+  internal::FeedBatch batch;
+  batch.mutable_to()->set_phase(FeedCursor::ENDED);
+  batch.set_source_count(1);
+  for (const auto& [source, cursor] : state.cursors()) {
+    if (source == batch.source()) {
+      *batch.mutable_from() = cursor;  // An earlier attempt raced with a source's last batch.
+    } else if (cursor.phase() == FeedCursor::ENDED) {
+      batch.set_source_count(batch.source_count() + 1);
+    }
+  }
+  return batch;
+}
+
 }  // namespace
 
 Resharder::Resharder(Environment environment)
@@ -100,6 +116,10 @@ bool Resharder::Advance(ShardId id, Source* source) {
     return false;
   }
   const internal::ReshardingState state = hosted->shard->resharding();
+  const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
+  if (state.is_filling() && !hosted->is_resharding && !source->is_proposing) {
+    Propose(*hosted, shard::EncodeFeedCommand(EndOfFeeds(state), *descriptor), source);
+  }
   const auto& targets = state.handover().targets();
   std::erase_if(source->feeds, [&](const auto& entry) {
     return targets.empty() || entry.first.value() < targets[0].shard();
@@ -108,7 +128,7 @@ bool Resharder::Advance(ShardId id, Source* source) {
 
   Handover next = NextHandover(*hosted, state, *source);
   if (!source->is_proposing && next.SerializeAsString() != state.handover().SerializeAsString()) {
-    Propose(*hosted, std::move(next), source);
+    Propose(*hosted, shard::EncodeHandoverCommand(std::move(next), *descriptor), source);
   }
   for (const Handover::Target& target : targets) {
     Send(*hosted, target, &source->feeds.at(ShardId(target.shard())));
@@ -145,21 +165,17 @@ Handover Resharder::NextHandover(const HostedShard& hosted, const internal::Resh
   return next;
 }
 
-void Resharder::Propose(const HostedShard& hosted, Handover handover, Source* source) {
+void Resharder::Propose(const HostedShard& hosted, std::string command, Source* source) {
   source->is_proposing = true;
-  environment_.host->Propose(
-      hosted.group(),
-      {{},
-       shard::EncodeHandoverCommand(std::move(handover), *hosted.shard->descriptor()),
-       DiskSpaceUse::kEssential},
-      environment_.runtime->Now() + kFeedTimeout,
-      PostingTo<consensus::ProposalResult>(executor_,
-                                           [this, id = hosted.info.id](const auto& result) {
-                                             const auto found = sources_.find(id);
-                                             if (found == sources_.end()) return;
-                                             found->second.is_proposing = false;
-                                             if (result.ok()) Advance(id, &found->second);
-                                           }));
+  environment_.host->Propose(hosted.group(), {{}, std::move(command), DiskSpaceUse::kEssential},
+                             environment_.runtime->Now() + kFeedTimeout,
+                             PostingTo<consensus::ProposalResult>(
+                                 executor_, [this, id = hosted.info.id](const auto& result) {
+                                   const auto found = sources_.find(id);
+                                   if (found == sources_.end()) return;
+                                   found->second.is_proposing = false;
+                                   if (result.ok()) Advance(id, &found->second);
+                                 }));
 }
 
 void Resharder::Send(const HostedShard& hosted, const Handover::Target& target, Feed* feed) {

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "base/mutex.h"
@@ -22,6 +23,9 @@ namespace vectron::worker {
 // their handovers and seals, and sends their feeds. All that a successor needs is in the logs of
 // the source and the targets, so a leader can fail at any time.
 //
+// After an unsafe recovery or a salvage, a shard can be filling although its sources are gone. Its
+// leader then ends the feeds, so that it serves the points that it has.
+//
 // Thread-safe. The work runs on one thread of its own, with one batch in flight for each feed.
 class Resharder {
  public:
@@ -38,7 +42,8 @@ class Resharder {
   void Stop() { executor_->Stop(); }
 
   void SetMap(cluster::ClusterMapPtr map);
-  // Call periodically for each shard that this node leads and that is, or has been, a source.
+  // Call periodically for each shard that this node leads and that is filling, or is or has been a
+  // source.
   void Wake(ShardId source);
 
   cluster::FeedReport ReportOf(ShardId source) const;
@@ -75,7 +80,7 @@ class Resharder {
   // Returns the handover that the source should have.
   internal::Handover NextHandover(const HostedShard& hosted, const internal::ReshardingState& state,
                                   const Source& source) const;
-  void Propose(const HostedShard& hosted, internal::Handover handover, Source* source);
+  void Propose(const HostedShard& hosted, std::string command, Source* source);
   void Send(const HostedShard& hosted, const internal::Handover::Target& target, Feed* feed);
   void OnResponse(ShardId id, const internal::Handover::Target& target,
                   const StatusOr<cluster::FeedResponse>& response);
