@@ -13,6 +13,13 @@ constexpr Term kSalvageTerm{1};
 
 }  // namespace
 
+LogIndex IndexBeforeEntries(const LogStore* log, GroupId group) {
+  const std::optional<GroupLogState> state = log == nullptr ? std::nullopt : log->GetState(group);
+  if (!state.has_value()) return LogIndex();
+  if (state->term_runs.empty()) return std::max(state->last_index, state->hard_state.commit);
+  return LogIndex(state->term_runs.front().first.value() - 1);
+}
+
 SalvagedEntries SalvageEntries(const LogStore* log, GroupId group, LogIndex after) {
   SalvagedEntries salvaged{after, after};
   const std::optional<GroupLogState> state = log == nullptr ? std::nullopt : log->GetState(group);

@@ -24,8 +24,13 @@ struct SalvagedEntries {
   LogIndex first_lost = {};  // 0 if none is lost.
 };
 
+// Returns the index before the group's first entry that `log` still has, or 0 if `log` is null or
+// lacks the group.
+LogIndex IndexBeforeEntries(const LogStore* log, GroupId group);
+
 // Reads the group's entries that follow `after`, whether committed or not. `log` may be damaged
-// (LogStore::OpenDamaged), or null if there is none.
+// (LogStore::OpenDamaged), or null if there is none. Each lost entry takes time and memory, and a
+// log can start at any index, so `after` must be one that the group has really had.
 SalvagedEntries SalvageEntries(const LogStore* log, GroupId group, LogIndex after);
 
 // Returns true if `log` belongs to replica `self` of the group, and a state machine that has

@@ -26,6 +26,7 @@ vectron_library(vectron_placement
     resharding_planner.cc
     salvage.cc
     scheduler.cc
+    shard_recovery.cc
   DEPS vectron_model vectron_consensus vectron_proto_v1
   PRIVATE_DEPS vectron_catalog_proto vectron_coroutines)
 

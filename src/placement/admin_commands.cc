@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "model/payload/path.h"
-#include "placement/node_selector.h"
 #include "placement/resharding_planner.h"
+#include "placement/shard_recovery.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::placement {
@@ -36,12 +36,6 @@ const Replica* ReplicaOn(const Group& group, NodeId node) {
       std::find_if(group.replicas.begin(), group.replicas.end(),
                    [&](const Replica& replica) { return replica.info.node == node; });
   return found == group.replicas.end() ? nullptr : &*found;
-}
-
-std::string NameOf(const Group& group) {
-  if (group.is_placement()) return "the placement group";
-  return fmt::format("shard {} of collection '{}'", group.group.value(),
-                     group.collection->config.name);
 }
 
 // Checks that a membership change can start now.
@@ -222,95 +216,9 @@ StatusOr<AdminPlan> PlanRemoveNode(NodeId id, const ClusterView& view) {
   return AdminPlan{SetNodeState{id, cluster::NodeState::kRemoved, view.catalog().map_version}, {}};
 }
 
-// The live voter or read replica with the highest applied index, or null if there is none.
-const Replica* FindSurvivor(const Group& group) {
-  const Replica* best = nullptr;
-  for (const auto* replicas : {&group.replicas, &group.read_replicas}) {
-    for (const Replica& replica : *replicas) {
-      if (!replica.live || replica.info.state == cluster::ReplicaState::kJoining) continue;
-      if (replica.report == nullptr) continue;
-      const auto applied = [](const Replica& r) { return r.report->stats.applied; };
-      if (best == nullptr || applied(*best) < applied(replica)) best = &replica;
-    }
-  }
-  return best;
-}
-
-// Checks that the group has lost its quorum, as far as heartbeats show.
-Status CheckQuorumLost(const Group& group, const ClusterView& view) {
-  std::string live_nodes;
-  size_t live = 0;
-  for (const Replica& replica : group.replicas) {
-    const ClusterView::Node& node = view.nodes()[replica.node];
-    // A newly elected leader of the placement group assumes at first that a node is alive. Only a
-    // heartbeat from the node confirms this.
-    if (node.alive && !node.confirmed_alive) {
-      return MakeError(
-          Reason::kUnavailable,
-          fmt::format("it is not yet known whether node {} is alive: retry in a few seconds",
-                      replica.info.node.value()));
-    }
-    live += replica.live ? 1 : 0;
-    if (replica.live) live_nodes += fmt::format(" {}", replica.info.node.value());
-  }
-  const bool can_elect_leader = 2 * group.live_voter_count() > group.voter_count() &&
-                                2 * live > group.replicas.size() && group.has_quorum_after_change();
-  if (!group.leader.has_value() && !can_elect_leader) return OkStatus();
-  return InvalidArgument(fmt::format(
-      "{} has {}: there is nothing to recover", NameOf(group),
-      group.leader.has_value() ? "a leader" : "a quorum of live replicas, on nodes" + live_nodes));
-}
-
-std::string DataLossWarning(const Group& group, const Replica& survivor) {
-  std::string others;
-  for (const Replica& replica : group.replicas) {
-    if (&replica == &survivor) continue;
-    others += fmt::format("{}{}", others.empty() ? "" : ", ", replica.info.node.value());
-  }
-  return fmt::format(
-      "{} would be recovered from 1 of {} replicas: the one on node {}, which has {} points. This "
-      "may lose data: writes that this replica has not received are lost even if they were "
-      "acknowledged, and the replicas on nodes {} are deleted when those nodes return. If enough "
-      "nodes for a quorum can be restarted with their data directories, do that instead. "
-      "Otherwise, repeat the command with --accept-data-loss",
-      NameOf(group), group.shard->copy_count(), survivor.info.node.value(),
-      survivor.report->stats.point_count, others);
-}
-
-StatusOr<AdminPlan> PlanRefill(const Group& target, bool accepts_data_loss,
-                               const ClusterView& view) {
-  const std::optional<size_t> node =
-      NodeSelector(view, {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX}).Select(target, {});
-  if (!node.has_value()) {
-    return InvalidArgument(fmt::format("no other worker has room for {}: add one", NameOf(target)));
-  }
-  if (!accepts_data_loss) {
-    return InvalidArgument(fmt::format(
-        "{} has no surviving replica, and would be copied again from the shards that it replaces. "
-        "This loses any writes that it has acknowledged since it took over from them. If its nodes "
-        "can be restarted with their data directories, do that instead. Otherwise, repeat the "
-        "command with --accept-data-loss",
-        NameOf(target)));
-  }
-  return AdminPlan{
-      RecoverShard{target.shard->id, target.conf_version, {}, view.nodes()[*node].info->node}, {}};
-}
-
-StatusOr<AdminPlan> PlanShardRecovery(const v1::RecoverShard& change, const ClusterView& view) {
-  const ShardId shard(change.shard_id());
-  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, shard));
-  VECTRON_RETURN_IF_ERROR(CheckQuorumLost(*group, view));
-  const Replica* survivor = FindSurvivor(*group);
-  if (survivor == nullptr && group->is_target())
-    return PlanRefill(*group, change.accept_data_loss(), view);
-  if (survivor == nullptr) {
-    return InvalidArgument(
-        fmt::format("{} has no surviving replica: restart one of its nodes with its data "
-                    "directory, or drop the collection",
-                    NameOf(*group)));
-  }
-  if (!change.accept_data_loss()) return InvalidArgument(DataLossWarning(*group, *survivor));
-  return AdminPlan{RecoverShard{shard, group->conf_version, survivor->info.replica}, {}};
+StatusOr<AdminPlan> PlanChange(const v1::RecoverShard& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, ShardId(change.shard_id())));
+  return PlanShardRecovery(*group, change.accept_data_loss(), view);
 }
 
 StatusOr<AdminPlan> PlanAddMember(NodeId id, const ClusterView& view) {
@@ -380,7 +288,7 @@ StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const Cl
     case Request::kRemovePlacementMember:
       return PlanRemoveMember(NodeId(request.remove_placement_member().node_id()), view);
     case Request::kRecoverShard:
-      return PlanShardRecovery(request.recover_shard(), view);
+      return PlanChange(request.recover_shard(), view);
     case Request::kReshard:
       return PlanReshard(request.reshard(), view);
     case Request::kSetReadReplicas:
@@ -392,6 +300,12 @@ StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const Cl
 }
 
 }  // namespace
+
+std::string NameOf(const Group& group) {
+  if (group.is_placement()) return "the placement group";
+  return fmt::format("shard {} of collection '{}'", group.group.value(),
+                     group.collection->config.name);
+}
 
 StatusOr<AdminPlan> PlanAdminCommand(const cluster::ClusterChange& change,
                                      const ClusterView& view) {

@@ -19,7 +19,12 @@ struct AdminPlan {
   // Set if the operator moves a shard's replica or transfers its leadership. Exempts that shard
   // from automatic rebalancing. If `command` is set, the pin takes effect after it is applied.
   std::optional<Pin> pin;
+  // If true, `command` is only a first step. Plan again after it is applied.
+  bool is_partial = false;
 };
+
+// Names a Raft group in a message to the operator.
+std::string NameOf(const ClusterView::Group& group);
 
 // Validates an admin command and plans it, without side effects. Errors describe the problem and
 // the remedy: COLLECTION_NOT_FOUND or INVALID_ARGUMENT if the command is impossible or would lose

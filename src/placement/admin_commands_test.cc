@@ -157,12 +157,20 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndTheAcceptDataLossFlag) {
   EXPECT_EQ(cluster_.violation(), "");
 }
 
-TEST_F(AdminCommandsTest, RecoveryFailsWithoutASurvivor) {
-  for (const uint64_t node : {2, 3, 4}) cluster_.Kill(NodeId(node));
+TEST_F(AdminCommandsTest, ShardWithoutASurvivorIsReplacedAndItsFilesAreKept) {
+  cluster_.Kill(NodeId(5));
   cluster_.Run(seconds(10));
-  EXPECT_EQ(ErrorOf(admin_request::RecoverShard(a_, true)),
-            "shard 16 of collection 'a' has no surviving replica: restart one of its nodes with "
-            "its data directory, or drop the collection");
+  const std::string preview = ErrorOf(admin_request::RecoverShard(b_, false));
+  for (const char* part : {"replaced by an empty shard", "replica on node 5: unreachable",
+                           "(5) would be permanently removed"}) {
+    EXPECT_NE(preview.find(part), std::string::npos) << preview;
+  }
+  const cluster::ShardInfo lost = Shard("b");
+  RunOk(admin_request::RecoverShard(b_, true));
+  EXPECT_NE(Shard("b").id, lost.id);
+  EXPECT_EQ(Shard("b").range, lost.range);
+  EXPECT_EQ(cluster_.catalog().nodes.at(NodeId(5)).state, cluster::NodeState::kRemoved);
+  EXPECT_TRUE(cluster_.catalog().tombstones.empty());
 }
 
 TEST_F(AdminCommandsTest, DrainedNodeCanBeRemovedWhileAlive) {

@@ -9,6 +9,8 @@
 #include <set>
 #include <string>
 
+#include "placement/shard_recovery.h"
+
 namespace vectron::placement {
 namespace {
 
@@ -183,6 +185,7 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
     *out = resharding;
     out->set_blocked_reason(EscapeUnlessUtf8(resharding.blocked_reason()));
   }
+  for (const std::string& advice : ShardRecoveryAdvice(view)) status.add_advice(advice);
   AddAdvice(view, &status);
   return status;
 }

@@ -592,14 +592,15 @@ Task<uint64_t> Driver::RunAdminCommand(cluster::ClusterChange change, Deadline d
 
     // If one of these commands has no effect (result id 0), the catalog changed after it was
     // planned.
+    const auto* const update = std::get_if<UpdateReplicas>(&*plan->command);
     const bool retry_if_noop =
-        std::holds_alternative<UpdateReplicas>(*plan->command) ||
+        (update != nullptr && !update->changes.empty()) ||
         std::holds_alternative<vectron::placement::DropCollection>(*plan->command);
     Command command = WithTimestamp(*std::move(plan->command));
     const StatusOr<CommandResult> result =
         co_await CommitFenced(std::move(command), std::move(catalog), mode, deadline);
     if (ReasonOf(result.status()) == Reason::kStaleEpoch ||
-        (result.ok() && retry_if_noop && result->id == 0)) {
+        (result.ok() && (plan->is_partial || (retry_if_noop && result->id == 0)))) {
       retry_cause =
           MakeError(Reason::kUnavailable, "the command conflicted with concurrent cluster changes");
       continue;

@@ -97,15 +97,20 @@ std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input) 
 StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input) {
   const cluster::ClusterMap& map = *input.newest_map;
   bool is_member = false;
+  NodeId surviving_member;
   ReplicaId highest;
   for (const cluster::ShardReplica& replica : map.placement.replicas) {
     is_member |= replica.replica == input.survivor.replica && replica.node == input.survivor.node;
     highest = std::max(highest, replica.replica);
+    if (replica.state != cluster::ReplicaState::kJoining && !input.lost.contains(replica.node))
+      surviving_member = replica.node;
   }
-  if (!is_member) {
+  // A member's log may have changes that no cached map has.
+  if (!is_member && surviving_member != NodeId()) {
     return InvalidArgument(
-        fmt::format("node {} is not a member of the placement group: recover from a node that is",
-                    input.survivor.node.value()));
+        fmt::format("node {} is not a member of the placement group: recover from node {}, or add "
+                    "that node to --lost-nodes if it is permanently lost",
+                    input.survivor.node.value(), surviving_member.value()));
   }
   VECTRON_RETURN_IF_ERROR(CheckLostNodes(input));
   if (const auto missing = NodesWithoutResponse(input); !missing.empty()) {
@@ -133,7 +138,7 @@ std::string DescribeRecovery(const RecoveryInput& input) {
       input.survivor.node.value(), map.version, map.collections.size());
   for (const cluster::NodeInfo& info : map.nodes) {
     if (!input.lost.contains(info.node)) continue;
-    text += fmt::format("\n  node {} ({}) is removed, and its data can never be used again",
+    text += fmt::format("\n  node {} ({}) is removed, and can never rejoin with its data",
                         info.node.value(), info.addresses.internal);
   }
   for (const auto& [name, info] : CatalogFromMap(map).collections) {
@@ -144,8 +149,10 @@ std::string DescribeRecovery(const RecoveryInput& input) {
         return replica.state != cluster::ReplicaState::kJoining &&
                !input.lost.contains(replica.node);
       });
-      text += fmt::format("\n  shard {} of collection '{}' {}", shard.id.value(), name,
-                          has_copy ? "needs `vectron admin recover-shard`" : "loses all its data");
+      text += fmt::format(
+          "\n  shard {0} of collection '{1}' {2}needs `vectron admin recover-shard "
+          "--shard {0}`",
+          shard.id.value(), name, has_copy ? "" : "loses all its data, and ");
     }
   }
   return text;
@@ -159,13 +166,19 @@ StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir) {
 
 Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment) {
-  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
-                           OpenExistingCatalog(options.dir, environment.runtime));
+  const bool has_log = options.self != ReplicaId();
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::shared_ptr<CatalogMachine> machine,
+      has_log ? OpenExistingCatalog(options.dir, environment.runtime)
+              : CatalogMachine::Open({.dir = options.dir, .runtime = environment.runtime}));
+  consensus::GroupOptions group;
+  group.group = kPlacementGroup;
+  group.self = command.member.replica;
+  group.recovered_from = options.self;
+  if (!has_log) group.initial_members = {{group.self, options.node}};
   // Start only the Raft group, without the rest of the placement driver, so that no cluster map is
   // published and no replica is moved on the basis of the old catalog.
-  VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
-      {.group = kPlacementGroup, .self = command.member.replica, .recovered_from = options.self},
-      machine));
+  VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(group, machine));
   const auto executor = std::make_shared<TimerQueue>(environment.runtime, "recovery");
   GroupClient client({environment.runtime, environment.host, executor, machine, options.node});
   Status status = ProposeRecovery(command, *environment.runtime, executor.get(), &client);

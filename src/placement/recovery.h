@@ -12,14 +12,14 @@
 #include "placement/placement.h"
 
 // Unsafe recovery of the placement group (the Raft group that stores the cluster map) after it has
-// permanently lost its quorum (ADR 64). Recovery runs on a surviving member, before
-// Placement::Start.
+// permanently lost its quorum (ADR 64). Recovery runs before Placement::Start, on a surviving
+// member, or on any other node if no member survives.
 
 namespace vectron::placement {
 
 // The cluster state that the surviving member has collected from disk and from other nodes.
 struct RecoveryInput {
-  cluster::ShardReplica survivor;
+  cluster::ShardReplica survivor;     // its replica id is 0 if it is not a member
   std::set<NodeId> lost;              // the nodes that the operator declared lost
   std::set<NodeId> running;           // nodes in `lost` that still responded
   std::set<NodeId> responded;         // nodes not in `lost` that sent their cluster map
@@ -43,9 +43,9 @@ std::string DescribeRecovery(const RecoveryInput& input);
 StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir);
 
 // Gives the survivor a new replica id: the new replica `command.member` takes over the Raft log of
-// the old replica `options.self`, which can never start again. Then commits `command` and writes a
-// checkpoint. Blocks until done, and leaves the group stopped. After an error or a crash, call this
-// again with the same `command.member`.
+// the old replica `options.self`, which can never start again, or starts a new log if that id is 0.
+// Then commits `command` and writes a checkpoint. Blocks until done, and leaves the group stopped.
+// After an error or a crash, call this again with the same `command.member`.
 Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment);
 

@@ -109,6 +109,20 @@ TEST_F(PlacementRecoveryTest, RejectsUnnecessaryOrUnsafeRecovery) {
   EXPECT_TRUE(IsRejected(input, "not a member"));
 }
 
+TEST_F(PlacementRecoveryTest, OtherNodeRecoversOnlyIfNoMemberSurvives) {
+  testing::ApplyOk({1, testing::Registration(6)}, &catalog_);
+  input_.newest_map = MakeClusterMap(catalog_);
+  input_.survivor = {ReplicaId(), NodeId(6)};
+  input_.checkpoint_version = 0;
+  input_.lost.insert(NodeId(1));
+  EXPECT_TRUE(IsRejected(input_, "recover from node 2"));
+  input_.lost.insert(NodeId(2));
+  catalog_ = Catalog();
+  Recover();
+  EXPECT_EQ(catalog_.placement.replicas.at(0).node, NodeId(6));
+  EXPECT_TRUE(catalog_.collections.contains("old"));
+}
+
 TEST_F(PlacementRecoveryTest, DescriptionNamesOnlyTheAffectedShards) {
   Create("gone", 3, &catalog_);
   input_.newest_map = MakeClusterMap(catalog_);

@@ -1,14 +1,18 @@
 #include "placement/salvage.h"
 
+#include <absl/functional/function_ref.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "consensus/applier.h"
 #include "consensus/salvage.h"
 #include "placement/catalog_machine.h"
+#include "placement/shard_recovery.h"
 
 namespace vectron::placement {
 namespace {
@@ -41,6 +45,38 @@ StatusOr<cluster::ClusterMapPtr> LoadRemains(const std::string& dir, const conse
   if (!map->cluster_id.empty()) return map;
   return Corruption(
       "the catalog, its log and the cached cluster map are all lost: restore a backup");
+}
+
+// Returns the next command that lets `node` serve the shard without other nodes, if there is one.
+std::optional<decltype(Command::body)> NextTakeoverStep(const cluster::CollectionInfo& collection,
+                                                        const cluster::ShardInfo& shard,
+                                                        NodeId node) {
+  for (const cluster::ShardReplica& copy : shard.Copies()) {
+    if (copy.node != node) continue;
+    // Only the running node knows whether a joining replica has received anything.
+    if (copy.state == cluster::ReplicaState::kJoining || shard.replicas == std::vector{copy})
+      return std::nullopt;
+    return RecoverShard{shard.id, shard.epoch.conf_version, copy.replica};
+  }
+  if (collection.IsTarget(shard.id)) return std::nullopt;
+  return NextReplacementStep(collection, shard, LogIndex(), node).value_or(AdminPlan()).command;
+}
+
+// Applies such commands until none of them changes the catalog.
+Status TakeOverShards(NodeId node, const CatalogMachine& machine,
+                      absl::FunctionRef<Status(decltype(Command::body))> apply) {
+  for (cluster::ClusterMapPtr map; map == nullptr || map->version != machine.Map()->version;) {
+    map = machine.Map();
+    for (const auto& [name, collection] : map->collections) {
+      for (const cluster::ShardInfo* shard : collection.AllShards()) {
+        auto command = NextTakeoverStep(collection, *shard, node);
+        if (!command.has_value()) continue;
+        VECTRON_RETURN_IF_ERROR(apply(*std::move(command)));
+        break;  // `collection` is out of date.
+      }
+    }
+  }
+  return OkStatus();
 }
 
 }  // namespace
@@ -84,12 +120,16 @@ StatusOr<SalvagedCatalog> SalvageCatalog(const std::string& dir, const std::stri
     if (remove_other_nodes && info.node != node) command.lost_nodes.push_back(info.node);
   }
   // Use an index beyond the old log. If a crash leaves that log in place, it is then found damaged.
-  salvaged.applied =
-      Next(consensus::SalvageEntries(log, kPlacementGroup, machine->AppliedIndex()).last);
-  const std::string encoded = EncodeCommand({0, std::move(command)});
-  const consensus::CommittedEntry entry{salvaged.applied, Term(1), {}, encoded};
-  VECTRON_ASSIGN_OR_RETURN(const auto results, machine->Apply({&entry, 1}));
-  VECTRON_RETURN_IF_ERROR(results.front().status());
+  salvaged.applied = consensus::SalvageEntries(log, kPlacementGroup, machine->AppliedIndex()).last;
+  const auto apply = [&](decltype(Command::body) body) -> Status {
+    salvaged.applied = Next(salvaged.applied);
+    const std::string encoded = EncodeCommand({0, std::move(body)});
+    const consensus::CommittedEntry entry{salvaged.applied, Term(1), {}, encoded};
+    VECTRON_ASSIGN_OR_RETURN(const auto results, machine->Apply({&entry, 1}));
+    return results.front().status();
+  };
+  VECTRON_RETURN_IF_ERROR(apply(std::move(command)));
+  if (remove_other_nodes) VECTRON_RETURN_IF_ERROR(TakeOverShards(node, *machine, apply));
   VECTRON_RETURN_IF_ERROR(machine->WriteCheckpoint());
   return salvaged;
 }

@@ -31,8 +31,9 @@ struct SalvagedCatalog {
 
 // Writes a checkpoint into the new directory `new_dir`, from the newer of two sources: the
 // checkpoint in `dir` plus the entries of `log` up to the first lost one, and `cached_map`. As in
-// an unsafe recovery (ADR 64), `node` becomes the only member of the placement group. `log` and
-// `cached_map` may be null. Returns CORRUPTION if neither source is usable.
+// an unsafe recovery (ADR 64), `node` becomes the only member of the placement group. With
+// `remove_other_nodes`, it also becomes the only member of each shard, which starts empty if it has
+// no copy. `log` and `cached_map` may be null. Returns CORRUPTION if neither source is usable.
 StatusOr<SalvagedCatalog> SalvageCatalog(const std::string& dir, const std::string& new_dir,
                                          const consensus::LogStore* log,
                                          const cluster::ClusterMapPtr& cached_map, NodeId node,

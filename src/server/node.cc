@@ -479,6 +479,8 @@ void Node::RequireAuthIfKeysExist() {
 void Node::SaveMap() {
   const cluster::ClusterMapPtr map = local_status_->Map();
   if (map == nullptr || (cached_map_ != nullptr && map->version == cached_map_->version)) return;
+  // A removed node keeps the map that has its shards, so that they can still be salvaged.
+  if (!CheckNotRemoved(identity_, map).ok()) return;
   const Status saved = SaveCachedMap(dir_->path(), map);
   if (saved.ok()) {
     cached_map_ = map;

@@ -1,6 +1,7 @@
 #include "server/salvage.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -59,6 +60,12 @@ Identity IdentityInMap(const cluster::ClusterMap& map, const cluster::NodeInfo& 
   return identity;
 }
 
+bool IsRemoved(const cluster::ClusterMap& map, NodeId node) {
+  return std::any_of(map.nodes.begin(), map.nodes.end(), [node](const cluster::NodeInfo& info) {
+    return info.node == node && info.state == cluster::NodeState::kRemoved;
+  });
+}
+
 // One run of Salvage.
 class Salvager {
  public:
@@ -68,14 +75,14 @@ class Salvager {
         quarantine_(dir.quarantine_path()),
         scratch_(dir.path() + "/salvage-scratch") {}
 
-  StatusOr<std::vector<std::string>> Run() {
+  StatusOr<SalvageReport> Run() {
     VECTRON_RETURN_IF_ERROR(storage::RemoveTree(scratch_));
     VECTRON_RETURN_IF_ERROR(OpenLogs());
     VECTRON_RETURN_IF_ERROR(LoadOrRebuildIdentity());
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, SalvagePlacement());
     for (const auto& [name, collection] : map->collections) {
       for (const cluster::ShardInfo* shard : collection.AllShards()) {
-        VECTRON_RETURN_IF_ERROR(SalvageShard(collection, *shard));
+        VECTRON_RETURN_IF_ERROR(SalvageShard(*map, collection, *shard));
       }
     }
     if (log_ != nullptr) {
@@ -87,6 +94,11 @@ class Salvager {
   }
 
  private:
+  void ReportRepair(std::string line) {
+    report_.lines.push_back(std::move(line));
+    report_.has_repairs = true;
+  }
+
   Status OpenLogs() {
     consensus::LogFileSystem* const file_system = &consensus::SystemLogFileSystem();
     VECTRON_ASSIGN_OR_RETURN(const bool has_log, dir_.HasLog());
@@ -136,8 +148,8 @@ class Salvager {
           "again with an empty data directory");
     }
     identity_ = IdentityInMap(*map, *self);
-    report_.push_back(fmt::format("the identity: it is rebuilt as node {} of cluster {}",
-                                  identity_.node.value(), identity_.cluster_id));
+    ReportRepair(fmt::format("the identity: it is rebuilt as node {} of cluster {}",
+                             identity_.node.value(), identity_.cluster_id));
     if (!options_.accept_data_loss) return OkStatus();
     for (const char* name : {"/identity", "/identity.copy"})
       VECTRON_RETURN_IF_ERROR(quarantine_.Keep(dir_.path() + name, stored.status()));
@@ -146,15 +158,14 @@ class Salvager {
 
   // Salvages the catalog if that is needed and allowed. Returns the newest known cluster map.
   StatusOr<cluster::ClusterMapPtr> SalvagePlacement() {
-    const cluster::ClusterMapPtr cached_map = LoadCachedMap(dir_.path());
+    cluster::ClusterMapPtr cached_map = LoadCachedMap(dir_.path());
     if (identity_.placement_replica == ReplicaId()) {
-      if (options_.abandon_peers) {
-        return InvalidArgument(
-            "--abandon-peers needs a node that is a member of the placement group");
-      }
       if (cached_map == nullptr)
         return Corruption("the cached cluster map is lost: start the node once");
-      return cached_map;
+      if (!options_.abandon_peers) return cached_map;
+    } else if (options_.abandon_peers && cached_map != nullptr &&
+               IsRemoved(*cached_map, identity_.node)) {
+      cached_map = nullptr;  // It may no longer have this node's shards.
     }
     if (log_ != nullptr && !options_.abandon_peers) {
       auto map =
@@ -167,12 +178,17 @@ class Salvager {
         placement::SalvageCatalog(dir_.placement_path(), new_dir, LogOf(kPlacementGroup),
                                   cached_map, identity_.node, options_.abandon_peers));
     if (catalog.map->placement.replicas.size() > 1 && !options_.abandon_peers) return catalog.map;
-    report_.push_back(fmt::format(
+    if (IsRemoved(*catalog.map, identity_.node)) {
+      return InvalidArgument("this node has no cluster map from before it was removed");
+    }
+    ReportRepair(fmt::format(
         "the catalog: map version {} with {} collections is intact; later changes of metadata and "
         "API keys may be LOST{}",
         catalog.map->version, catalog.map->collections.size(),
-        options_.abandon_peers ? "; all other nodes are removed, and their data is LOST" : ""));
+        options_.abandon_peers ? "; all other nodes are removed, and what only they have is LOST"
+                               : ""));
     if (!options_.accept_data_loss) return catalog.map;
+    VECTRON_RETURN_IF_ERROR(SaveCachedMap(dir_.path(), catalog.map));
     VECTRON_RETURN_IF_ERROR(quarantine_.Keep(dir_.placement_path(), Corruption("it was salvaged")));
     VECTRON_RETURN_IF_ERROR(storage::RenameDurably(new_dir, dir_.placement_path()));
     VECTRON_RETURN_IF_ERROR(consensus::ReplaceGroupLog(
@@ -193,40 +209,83 @@ class Salvager {
     const std::vector<GroupId> groups = log_->Groups();
     const auto is_torn = [this](GroupId group) { return log_->GetState(group)->is_torn; };
     if (map.nodes.size() == 1 || std::none_of(groups.begin(), groups.end(), is_torn)) return;
-    report_.emplace_back(
+    ReportRepair(
         "the Raft log: its last record was incomplete; if that record was acknowledged, its writes "
         "may be LOST when this node votes without the peers that have them");
     if (!options_.accept_data_loss) return;
     for (const GroupId group : groups) log_->MarkComplete(group);
   }
 
-  Status SalvageShard(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard) {
-    const auto local =
-        std::find_if(shard.replicas.begin(), shard.replicas.end(),
-                     [this](const auto& replica) { return replica.node == identity_.node; });
-    const bool is_replicated = shard.replicas.size() > 1;
-    if (local == shard.replicas.end() || local->state == cluster::ReplicaState::kJoining ||
-        (is_replicated && !options_.abandon_peers)) {
-      return OkStatus();
+  Status SalvageShard(const cluster::ClusterMap& map, const cluster::CollectionInfo& collection,
+                      const cluster::ShardInfo& shard) {
+    cluster::ShardReplica local;
+    std::vector<uint64_t> peers;
+    for (const cluster::ShardReplica& copy : shard.Copies()) {
+      if (copy.node != identity_.node) {
+        if (!IsRemoved(map, copy.node)) peers.push_back(copy.node.value());
+      } else {
+        local = copy;
+      }
     }
-    const LogStore* const log = LogOf(GroupOf(shard.id));
-    VECTRON_ASSIGN_OR_RETURN(
-        const std::string text,
-        worker::SalvageReplica(collection, shard, local->replica,
-                               {.shards_dir = dir_.shards_path(),
-                                .scratch_dir = scratch_ + "/replica",
-                                .quarantine_dir = quarantine_.dir(),
-                                .source_log = log,
-                                .is_source_log_damaged = log != log_.get(),
-                                .target_log = options_.accept_data_loss ? log_.get() : nullptr}));
     const std::string name =
         fmt::format("shard {} of '{}'", shard.id.value(), collection.config.name);
-    if (!text.empty()) report_.push_back(fmt::format("{}: {}", name, text));
-    if (is_replicated) {
-      report_.push_back(
-          fmt::format("{}: needs `vectron admin recover-shard` once the node runs", name));
+    const std::string nodes =
+        fmt::format("{} {}", peers.size() == 1 ? "node" : "nodes", fmt::join(peers, ", "));
+    const std::string recover =
+        fmt::format("`vectron admin recover-shard --shard {}`", shard.id.value());
+    const bool is_joining = local.state == cluster::ReplicaState::kJoining;
+    if (!options_.abandon_peers) {
+      if (is_joining || shard.replicas != std::vector{local}) return OkStatus();
+    } else if (is_joining || local.replica == ReplicaId()) {
+      ReportRepair(is_joining
+                       ? fmt::format("{}: this node was still receiving it, so points may be LOST; "
+                                     "start the node, and run {}",
+                                     name, recover)
+                       : fmt::format("{}: this node has no copy, so its points are LOST", name));
+      return OkStatus();
+    } else if (!peers.empty()) {
+      ReportRepair(
+          fmt::format("{}: continues from this node's copy; writes that reached only {} "
+                      "are LOST",
+                      name, nodes));
+    }
+
+    // The cluster would overwrite a read replica with the salvaged copy, which may have less.
+    const bool has_better_copy = !peers.empty() && !options_.abandon_peers;
+    VECTRON_ASSIGN_OR_RETURN(
+        const std::string text,
+        SalvageAsOnlyReplica(collection, shard, local,
+                             options_.accept_data_loss && !has_better_copy ? log_.get() : nullptr));
+    if (text.empty()) return OkStatus();
+    if (has_better_copy) {
+      report_.lines.push_back(
+          fmt::format("{}: is damaged, but is left unchanged because it has a read replica on {}; "
+                      "start this node, and run {}",
+                      name, nodes, recover));
+    } else {
+      ReportRepair(fmt::format("{}: {}", name, text));
     }
     return OkStatus();
+  }
+
+  // See worker::SalvageReplica.
+  StatusOr<std::string> SalvageAsOnlyReplica(const cluster::CollectionInfo& collection,
+                                             cluster::ShardInfo shard, cluster::ShardReplica local,
+                                             LogStore* target_log) const {
+    // The node may have yet to give its files the id that an unsafe recovery has assigned.
+    if (worker::ReplicaDirectories(dir_.shards_path()).Exists({shard.id, local.recovered_from})) {
+      local.replica = local.recovered_from;
+    }
+    shard.replicas = {{local.replica, local.node}};
+    shard.read_replicas.clear();
+    const LogStore* const log = LogOf(GroupOf(shard.id));
+    return worker::SalvageReplica(collection, shard, local.replica,
+                                  {.shards_dir = dir_.shards_path(),
+                                   .scratch_dir = scratch_ + "/replica",
+                                   .quarantine_dir = quarantine_.dir(),
+                                   .source_log = log,
+                                   .is_source_log_damaged = log != log_.get(),
+                                   .target_log = target_log});
   }
 
   const SalvageOptions& options_;
@@ -236,12 +295,12 @@ class Salvager {
   Identity identity_;
   std::unique_ptr<LogStore> log_;  // Null in a dry run if the log is damaged.
   std::vector<std::unique_ptr<const LogStore>> damaged_logs_;  // Oldest first.
-  std::vector<std::string> report_;
+  SalvageReport report_;
 };
 
 }  // namespace
 
-StatusOr<std::vector<std::string>> Salvage(const SalvageOptions& options) {
+StatusOr<SalvageReport> Salvage(const SalvageOptions& options) {
   if (std::error_code error; !HasIdentity(options.data_dir) &&
                              !std::filesystem::exists(options.data_dir + "/raft", error)) {
     return InvalidArgument(fmt::format(

@@ -10,15 +10,19 @@ namespace vectron::server {
 struct SalvageOptions {
   std::string data_dir;
   bool accept_data_loss = false;  // If false, the node's data is not changed.
-  // Also salvages the groups that have replicas on other nodes, and removes those nodes from the
-  // cluster. Otherwise such groups are left to be rebuilt from their peers.
+  // Removes all other nodes from the cluster, and continues each group from this node's copy.
+  // Otherwise a group that has a copy on another node is left to be rebuilt from that copy.
   bool abandon_peers = false;
 };
 
+struct SalvageReport {
+  std::vector<std::string> lines;  // One per affected Raft group: what is kept, and may be lost.
+  bool has_repairs = false;        // If false, the lines describe only what is left unchanged.
+};
+
 // Makes the damaged data directory of a stopped node usable again, from whatever is intact, and
-// quarantines what it replaces (ADR 71). Returns one line per damaged Raft group, which says what
-// is kept and what may be lost. Safe to repeat after an error or a crash. Errors: those of
+// quarantines what it replaces (ADR 71). Safe to repeat after an error or a crash. Errors: those of
 // DataDir::Open, INVALID_ARGUMENT, DISK_FULL, or CORRUPTION if no cluster map is left.
-StatusOr<std::vector<std::string>> Salvage(const SalvageOptions& options);
+StatusOr<SalvageReport> Salvage(const SalvageOptions& options);
 
 }  // namespace vectron::server

@@ -69,7 +69,7 @@ class StoreSalvager {
   StoreSalvager(const Store::Remains* from, Store* to, SalvagedShard* result)
       : from_(*from), to_(*to), result_(*result), batch_(to->database()) {}
 
-  Status Run() {
+  Status Run(const StoreProgress& initial) {
     VECTRON_RETURN_IF_ERROR(from_.database->ForEach(
         Store::kPoints, [this](auto key, const Value& record) { return CopyPoint(key, record); }));
     VECTRON_RETURN_IF_ERROR(CopyIdSets());
@@ -79,15 +79,22 @@ class StoreSalvager {
     if (is_state_current) result_.original_point_count = original.hash.point_count;
     result_.may_be_outdated |=
         !is_state_current || found_.low != original.hash.low || found_.high != original.hash.high;
-    // The first entry of every log is a membership change, so nothing is lost by starting after it.
-    result_.applied = std::max({LogIndex(1), found_.index, original.applied()});
+    const bool has_state = original.applied() != LogIndex();
+    state_.fence = original.fence;
+    // The changes that a source has recorded are not salvaged, so a resharding that is copying
+    // starts again.
+    state_.resharding.set_is_filled(original.resharding.is_filled());
+    state_.resharding.set_is_filling(has_state
+                                         ? original.resharding.is_filling()
+                                         : initial.is_filling && found_.index <= initial.applied);
+    *state_.resharding.mutable_cursors() = original.resharding.cursors();
+    result_.progress = {std::max(found_.index, has_state ? original.applied() : initial.applied),
+                        state_.resharding.is_filling()};
+    result_.is_filled = state_.resharding.is_filled();
 
     VECTRON_ASSIGN_OR_RETURN(const auto check, to_.CheckHash([] { return OkStatus(); }));
-    state_.fence = original.fence;
-    // The changes of a feed are not salvaged, so a resharding that is copying starts again.
-    state_.resharding.set_is_filled(original.resharding.is_filled());
     state_.hash = check.computed;
-    state_.hash.index = result_.applied;
+    state_.hash.index = result_.progress.applied;
     result_.point_count = state_.hash.point_count;
     Store::PutState(state_, &batch_);
     VECTRON_RETURN_IF_ERROR(WriteIfAtLeast(0));
@@ -188,8 +195,9 @@ class StoreSalvager {
 
 }  // namespace
 
-StatusOr<LogIndex> VerifyShardFiles(const std::string& dir, const std::string& scratch,
-                                    const std::shared_ptr<storage::SharedResources>& resources) {
+StatusOr<StoreProgress> VerifyShardFiles(
+    const std::string& dir, const std::string& scratch,
+    const std::shared_ptr<storage::SharedResources>& resources) {
   VECTRON_ASSIGN_OR_RETURN(const StateDirectory directory,
                            StateDirectory::Open(dir, /*must_exist=*/true));
   const std::string copy = scratch + "/store";
@@ -198,11 +206,12 @@ StatusOr<LogIndex> VerifyShardFiles(const std::string& dir, const std::string& s
                            Store::Open(SalvageStoreOptions(copy, nullptr), resources));
   VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(store->database()));
   VECTRON_ASSIGN_OR_RETURN(const StoreState state, store->ReadState());
-  return state.applied();
+  return StoreProgress{state.applied(), state.resharding.is_filling()};
 }
 
 StatusOr<SalvagedShard> SalvageShard(const std::string& dir, const std::string& scratch,
                                      const ShardDescriptor& descriptor,
+                                     const StoreProgress& initial,
                                      const std::shared_ptr<storage::SharedResources>& resources) {
   const auto fallback = std::make_shared<const ShardDescriptor>(descriptor);
   VECTRON_ASSIGN_OR_RETURN(
@@ -219,7 +228,7 @@ StatusOr<SalvagedShard> SalvageShard(const std::string& dir, const std::string& 
   options.create_if_missing = true;
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<Store> to, Store::Open(options, resources));
   VECTRON_RETURN_IF_ERROR(to->database().CreateMissingFamilies());
-  VECTRON_RETURN_IF_ERROR(StoreSalvager(&from, to.get(), &salvaged).Run());
+  VECTRON_RETURN_IF_ERROR(StoreSalvager(&from, to.get(), &salvaged).Run(initial));
   VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
   return salvaged;
 }

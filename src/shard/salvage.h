@@ -16,13 +16,21 @@
 
 namespace vectron::shard {
 
-// Verifies all files that the shard needs, and returns the applied index of its store.
-StatusOr<LogIndex> VerifyShardFiles(const std::string& dir, const std::string& scratch,
-                                    const std::shared_ptr<storage::SharedResources>& resources);
+// How far a store has applied its log.
+struct StoreProgress {
+  LogIndex applied;
+  bool is_filling = false;  // See model/resharding.h.
+};
+
+// Verifies all files that the shard needs.
+StatusOr<StoreProgress> VerifyShardFiles(
+    const std::string& dir, const std::string& scratch,
+    const std::shared_ptr<storage::SharedResources>& resources);
 
 struct SalvagedShard {
-  std::string dir;   // A complete shard directory, below `scratch`.
-  LogIndex applied;  // At least 1.
+  std::string dir;  // A complete shard directory, below `scratch`.
+  StoreProgress progress;
+  bool is_filled = false;  // It is known to have received all feeds of a resharding.
   uint64_t point_count = 0;
   std::optional<uint64_t> original_point_count = {};  // nullopt if it could not be read.
   bool has_lost_id_sets = false;
@@ -31,10 +39,11 @@ struct SalvagedShard {
 };
 
 // Builds a new shard from the points whose payload and vectors pass their checksums, whichever
-// other parts of the files are damaged. `descriptor` is used if the shard's own is lost. Damage is
-// not an error.
+// other parts of the files are damaged. `descriptor` and `initial` are used if the shard's own
+// descriptor and state are lost. Damage is not an error.
 StatusOr<SalvagedShard> SalvageShard(const std::string& dir, const std::string& scratch,
                                      const ShardDescriptor& descriptor,
+                                     const StoreProgress& initial,
                                      const std::shared_ptr<storage::SharedResources>& resources);
 
 // Deletes the index checkpoints in `dir`, so that the shard needs no log entry that its store has

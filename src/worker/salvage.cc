@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -53,10 +54,46 @@ std::string DescribeSalvagedEntries(const consensus::SalvagedEntries& entries,
   return text;
 }
 
-// Whether `log` has all entries of the group up to `applied`, so that the store is redundant.
-bool HasWholeHistory(const consensus::LogStore* log, GroupId group, LogIndex applied) {
-  const consensus::SalvagedEntries entries = consensus::SalvageEntries(log, group, LogIndex(1));
+// Whether `log` has all entries of the group from `origin` up to `applied`, so that the store is
+// redundant.
+bool HasWholeHistory(const consensus::LogStore* log, GroupId group, LogIndex origin,
+                     LogIndex applied) {
+  if (consensus::IndexBeforeEntries(log, group) > origin) return false;
+  const consensus::SalvagedEntries entries = consensus::SalvageEntries(log, group, origin);
   return entries.lost_count == 0 && entries.last >= applied && entries.last > entries.after;
+}
+
+// Builds a store in the scratch directory from the best source: the log, the shards that it is
+// about to replace, or the intact part of `dir`. Describes the result in `text`.
+StatusOr<shard::SalvagedShard> RebuildStore(
+    const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
+    const std::string& dir, const ReplicaSalvageOptions& options,
+    const std::shared_ptr<storage::SharedResources>& resources, std::string* text) {
+  const shard::ShardDescriptor descriptor{collection.config.vectors, shard.range,
+                                          shard.epoch.version};
+  const auto salvage = [&](const std::string& from,
+                           const shard::StoreProgress& initial) -> StatusOr<shard::SalvagedShard> {
+    VECTRON_RETURN_IF_ERROR(ClearDirectory(options.scratch_dir));
+    return shard::SalvageShard(from, options.scratch_dir, descriptor, initial, resources);
+  };
+  const std::string empty_dir = options.scratch_dir + "/none";
+  const GroupId group = GroupOf(shard.id);
+  // A log that starts at 0 starts with a membership change, so nothing is lost by skipping that.
+  const LogIndex origin = std::max(shard.start_index, LogIndex(1));
+  const LogIndex start = std::max(origin, consensus::IndexBeforeEntries(options.source_log, group));
+  const shard::StoreProgress initial{start, /*is_filling=*/start == shard.start_index};
+
+  VECTRON_ASSIGN_OR_RETURN(shard::SalvagedShard store, salvage(dir, initial));
+  if (HasWholeHistory(options.source_log, group, origin, store.progress.applied)) {
+    *text = "its store is rebuilt from the log";
+    return salvage(empty_dir, initial);
+  }
+  if (collection.IsTarget(shard.id) && !store.is_filled) {
+    *text = "its store is emptied";
+    return salvage(empty_dir, {start, /*is_filling=*/true});
+  }
+  *text = DescribeSalvagedStore(store);
+  return store;
 }
 
 }  // namespace
@@ -73,37 +110,41 @@ StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
       std::make_shared<storage::SharedResources>(storage::SharedResources::Options());
 
   VECTRON_RETURN_IF_ERROR(ClearDirectory(options.scratch_dir));
-  StatusOr<LogIndex> applied = shard::VerifyShardFiles(dir, options.scratch_dir, resources);
+  StatusOr<shard::StoreProgress> store =
+      shard::VerifyShardFiles(dir, options.scratch_dir, resources);
   if (const Status cluster = directories.ReadClusterId(key).status(); !cluster.ok())
-    applied = cluster;
-  const Reason reason = ReasonOf(applied.status());
-  if (reason == Reason::kDiskFull || reason == Reason::kIncompatibleFormat) return applied.status();
+    store = cluster;
+  const Status damage = store.status();
+  const Reason reason = ReasonOf(damage);
+  if (reason == Reason::kDiskFull || reason == Reason::kIncompatibleFormat) return damage;
   const bool is_log_intact = log != nullptr && !options.is_source_log_damaged;
-  if (applied.ok() && is_log_intact && consensus::CanResumeFrom(*log, group, replica, *applied)) {
+  if (store.ok() && is_log_intact &&
+      consensus::CanResumeFrom(*log, group, replica, store->applied)) {
     return std::string();
   }
 
-  const Status damage = applied.status();
-  std::string text = "its stored points are intact";
+  std::string text;
   std::string new_dir;
-  if (applied.value_or(LogIndex()) == LogIndex()) {
-    const shard::ShardDescriptor descriptor{collection.config.vectors, shard.range,
-                                            shard.epoch.version};
-    const auto salvage = [&](const std::string& from) -> StatusOr<shard::SalvagedShard> {
-      VECTRON_RETURN_IF_ERROR(ClearDirectory(options.scratch_dir));
-      return shard::SalvageShard(from, options.scratch_dir, descriptor, resources);
-    };
-    VECTRON_ASSIGN_OR_RETURN(shard::SalvagedShard store, salvage(dir));
-    if (!damage.ok()) text = DescribeSalvagedStore(store);
-    if (!damage.ok() && HasWholeHistory(log, group, store.applied)) {
-      VECTRON_ASSIGN_OR_RETURN(store, salvage(options.scratch_dir + "/none"));
-      text = "its store is rebuilt from the log";
-    }
-    applied = store.applied;
-    new_dir = store.dir;
+  if (!store.ok() || store->applied == LogIndex()) {
+    VECTRON_ASSIGN_OR_RETURN(const shard::SalvagedShard rebuilt,
+                             RebuildStore(collection, shard, dir, options, resources, &text));
+    store = rebuilt.progress;
+    new_dir = rebuilt.dir;
   }
-  consensus::SalvagedEntries entries = consensus::SalvageEntries(log, group, *applied);
+  if (damage.ok()) text = "its stored points are intact";
+  consensus::SalvagedEntries entries = consensus::SalvageEntries(log, group, store->applied);
   text += "; " + DescribeSalvagedEntries(entries, !is_log_intact);
+  // A filling shard ignores the batches after a lost one, and rejects writes.
+  if (store->is_filling && collection.IsTarget(shard.id)) {
+    text +=
+        "; what it lacks is copied again from the shards that it replaces, but writes since it "
+        "took "
+        "over from them may be LOST";
+  } else if (store->is_filling && (entries.lost_count > 0 || !is_log_intact)) {
+    text +=
+        "; the points of the shards that it replaced were only in its log, so those after the "
+        "damage, and all later writes, may be LOST";
+  }
   if (options.target_log == nullptr) return text;
 
   if (new_dir.empty()) {

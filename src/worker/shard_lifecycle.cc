@@ -144,6 +144,10 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
       for (auto it = entries_.lower_bound({info.id, ReplicaId()});
            it != entries_.end() && it->first.shard == info.id; ++it) {
         it->second.is_shard_in_map = true;
+        for (const cluster::ShardReplica& other : info.replicas) {
+          it->second.predates_recovery |=
+              other.recovered_from != ReplicaId() && it->first.replica < other.replica;
+        }
       }
       for (const cluster::ShardReplica& replica : info.Copies()) {
         if (replica.node != options_.node) continue;
@@ -513,12 +517,18 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
 }
 
 Status ShardLifecycle::RemoveDirectory(const ReplicaKey& key, const Status& failure) const {
+  if (options_.quarantine_dir.empty() || failure.ok()) return directories_.Remove(key);
+  bool may_be_newest = false;
+  {
+    MutexLock lock(mutex_);
+    may_be_newest = entries_.at(key).predates_recovery;
+  }
   // A replica that failed only because its log is gone has nothing wrong with its own files.
   const bool is_damaged =
       (ReasonOf(failure) == Reason::kCorruption || storage::IsDiskFault(failure)) &&
       environment_.host->HasLog(GroupOf(key.shard));
-  // The group has intact replicas, so the files must not take the space that a new one needs.
-  if (is_damaged && !options_.quarantine_dir.empty() && directories_.HasSpaceForTwoCopies(key)) {
+  // If the group has all writes, the files must not take the space that a new replica needs.
+  if (may_be_newest || (is_damaged && directories_.HasSpaceForTwoCopies(key))) {
     return storage::Quarantine(options_.quarantine_dir).Keep(directories_.PathOf(key), failure);
   }
   return directories_.Remove(key);

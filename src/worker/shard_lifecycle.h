@@ -155,6 +155,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     bool exists = false;  // The replica may have data on disk or in the log.
     bool is_tombstoned = false;
     bool is_shard_in_map = false;
+    bool predates_recovery = false;  // An unsafe recovery has continued from another replica.
     bool logged_unassigned = false;  // The replica's absence from the map has been logged.
     std::optional<DesiredState> desired;
     ReplicaId recovered_id;  // The replica that takes over its data in an unsafe recovery, or 0.

@@ -436,9 +436,6 @@ def test_cluster_whose_logs_are_all_damaged_continues_from_one_node(make_scenari
     damage_file(files_of_kind(survivor.data_dir, "log")[0], "zeroed", None)
     command = ("admin", "salvage", "--data-dir", survivor.data_dir, "--abandon-peers")
     salvaged = run(*command, "--accept-data-loss")
-    assert salvaged.returncode == 0 and "recover-shard" in salvaged.stdout, salvaged
+    assert salvaged.returncode == 0 and "only nodes" in salvaged.stdout, salvaged
     survivor.spawn()
-    shard_id = eventually(lambda: scenario.cluster.shards()[0]["shard_id"], "the catalog")
-    command = ("admin", "recover-shard", "--shard", shard_id, "--accept-data-loss")
-    eventually(lambda: survivor.client(*command), "the recovery")
     assert eventually(lambda: scenario.read(survivor), "a read") == scenario.ids

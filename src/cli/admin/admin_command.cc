@@ -153,8 +153,7 @@ ClusterOperation RecoverShard(const Arguments& arguments) {
   change->set_accept_data_loss(arguments.accept_data_loss);
   operation.description = fmt::format("recover shard {}", arguments.shard);
   operation.success_message = fmt::format(
-      "Shard {} has a leader again. Its other replicas will be recreated if enough workers are "
-      "available.",
+      "Recovered shard {}. Its other replicas will be recreated if enough workers are available.",
       arguments.shard);
   return operation;
 }
@@ -373,14 +372,15 @@ void AddKeyCommands(CLI::App* admin, int* exit_code) {
 
 Status RunSalvage(const server::SalvageOptions& options) {
   VECTRON_RETURN_IF_ERROR(SetUpLogging("warn"));
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> report, server::Salvage(options));
-  for (const std::string& line : report) fmt::print("{}\n", line);
-  if (report.empty()) {
+  VECTRON_ASSIGN_OR_RETURN(const server::SalvageReport report, server::Salvage(options));
+  for (const std::string& line : report.lines) fmt::print("{}\n", line);
+  if (report.lines.empty()) {
     fmt::print(
         "Nothing needs salvage. Replicas that have peers were not checked: the node rebuilds them "
         "from those.\n");
     return OkStatus();
   }
+  if (!report.has_repairs) return InvalidArgument("nothing was changed");
   if (!options.accept_data_loss) {
     return InvalidArgument(
         "nothing was changed; to salvage as described, repeat the command with --accept-data-loss");
@@ -466,7 +466,7 @@ void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] = commands->AddLongRunning(
         "recover-shard",
-        "Rebuild a shard from a surviving replica after a permanent loss of quorum (may lose data)",
+        "Continue a shard from its best copy after a permanent loss of quorum (may lose data)",
         RecoverShard);
     AddRequiredIdOption(command, "--shard", &arguments->shard,
                         "shard id, as listed by 'vectron admin shards'");

@@ -67,8 +67,15 @@ StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
 
 StatusOr<OperationProgress> ProgressOf(const v1::RecoverShard& change,
                                        const v1::ClusterStatusResponse& status) {
-  VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
+  const v1::GroupStatus* group = FindShard(status, change.shard_id()).value_or(nullptr);
   OperationProgress progress;
+  if (group == nullptr) return progress;  // It had no copy left, so a new shard has replaced it.
+  if (group->replicas_size() == 1 && !group->replicas(0).failure().empty()) {
+    return Corruption(fmt::format(
+        "the copy on node {} is now the only one, but cannot serve: {}. Stop that node, "
+        "and run `vectron admin salvage --data-dir DIR` on it",
+        group->replicas(0).node_id(), group->replicas(0).failure()));
+  }
   AddRemainingReplicas(*group, group->has_leader_node_id() ? 0 : 1, &progress);
   return progress;
 }

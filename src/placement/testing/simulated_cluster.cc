@@ -67,6 +67,7 @@ Status SimulatedCluster::RunAdminCommand(const cluster::ClusterChange& change) {
   VECTRON_ASSIGN_OR_RETURN(const auto admin_plan, PlanAdminCommand(change, View()));
   if (admin_plan.command.has_value())
     VECTRON_RETURN_IF_ERROR(TryApply(*admin_plan.command).status());
+  if (admin_plan.is_partial) return RunAdminCommand(change);
   if (admin_plan.pin.has_value()) pins_.push_back(*admin_plan.pin);
   return OkStatus();
 }

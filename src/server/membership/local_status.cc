@@ -1,6 +1,7 @@
 #include "server/membership/local_status.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -21,6 +22,13 @@ std::string AddressOf(NodeId node, const cluster::ClusterMap* map) {
       std::find_if(map->nodes.begin(), map->nodes.end(),
                    [node](const cluster::NodeInfo& info) { return info.node == node; });
   return found == map->nodes.end() ? std::string() : found->addresses.internal;
+}
+
+std::string RecoveryAdvice(NodeId survivor, const std::vector<uint64_t>& lost) {
+  return fmt::format(
+      "If the placement members that are down are permanently lost, restart node {0} with "
+      "`--recover-placement {0} --lost-nodes {1}`, which first shows what would be lost",
+      survivor.value(), fmt::join(lost, ","));
 }
 
 }  // namespace
@@ -71,23 +79,27 @@ std::string LocalStatus::PlacementDriverError(const cluster::ClusterMap* map,
     }
   }
   std::string unreachable_list;
-  size_t unreachable_count = 0;
+  std::vector<uint64_t> lost;
+  NodeId survivor = self_;
   for (const NodeId member : members) {
     const auto found = unreachable.find(member);
-    if (found == unreachable.end()) continue;
-    ++unreachable_count;
+    if (found == unreachable.end()) {
+      if (!group.ok()) survivor = member;
+      continue;
+    }
+    lost.push_back(member.value());
     const std::string address = AddressOf(member, map);
     unreachable_list +=
         fmt::format("{}node {}{} for {} s", unreachable_list.empty() ? "" : ", ", member.value(),
                     address.empty() ? "" : fmt::format(" ({})", address),
                     duration_cast<std::chrono::seconds>(found->second).count());
   }
-  if (members.empty() || 2 * (members.size() - unreachable_count) > members.size()) return {};
+  if (members.empty() || 2 * (members.size() - lost.size()) > members.size()) return {};
   return fmt::format(
       "the placement group (cluster metadata) has no quorum: {} of its {} members are unreachable: "
       "{}. Restart them with their data directories; if most nodes of the cluster have new "
-      "addresses, start each node with --moved-from and all of the new addresses in --peers",
-      unreachable_count, members.size(), unreachable_list);
+      "addresses, start each node with --moved-from and all of the new addresses in --peers. {}",
+      lost.size(), members.size(), unreachable_list, RecoveryAdvice(survivor, lost));
 }
 
 v1::GroupStatus LocalStatus::DescribeGroup(
@@ -136,6 +148,14 @@ cluster::ClusterStatus LocalStatus::Describe(
   status.set_cluster_id(map->cluster_id);
   status.set_map_version(map->version);
   status.set_cluster_version(map->cluster_version);
+  // A node notices only the loss of nodes with which it shares a Raft group.
+  if (status.placement_error().empty() && host_ != nullptr && !LocalGroup(kPlacementGroup).ok()) {
+    std::vector<uint64_t> members;
+    for (const cluster::ShardReplica& member : map->placement.replicas) {
+      if (member.node != self_) members.push_back(member.node.value());
+    }
+    if (!members.empty()) status.add_advice(RecoveryAdvice(self_, members) + ".");
+  }
   const std::vector<cluster::ReplicaReport> no_replicas;
   for (const cluster::NodeInfo& info : map->nodes) {
     v1::WorkerStatus* node =

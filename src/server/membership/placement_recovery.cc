@@ -177,7 +177,7 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
   }
   ProbeLostNodes(network->channels(), &input);
   VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(input));
-  if (replica_in_log == ReplicaId())
+  if (replica_in_log == ReplicaId() && identity->placement_replica != ReplicaId())
     return InvalidArgument("this node has no Raft log for the placement group");
   VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(*environment.runtime, network->placement()));
   const std::string description = placement::DescribeRecovery(input);
