@@ -55,6 +55,7 @@ endfunction()
 vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
 # The parts of a request that all layers share.
 vectron_proto(vectron_proto_model PROTOS vectron/internal/payload_index.proto
+                                         vectron/internal/time.proto
                                          vectron/internal/vector_field.proto
                                          vectron/model/filter.proto
                                          vectron/model/index.proto

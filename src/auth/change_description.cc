@@ -61,6 +61,9 @@ std::string DescribeRequest(const v1::ChangeClusterRequest& request) {
                          request.reshard().shard_count());
     case Request::kSetReadReplicas:
       return fmt::format("set read replicas of {}", request.set_read_replicas().collection());
+    case Request::kResumeExpiry:
+      return request.resume_expiry().time_has_passed() ? "resume expiry after time has passed"
+                                                       : "resume expiry";
     case Request::CHANGE_NOT_SET:
       break;
   }

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <chrono>
 #include <memory>
 #include <span>
 #include <utility>
@@ -30,6 +31,7 @@ struct RestorePlan {
   size_t voter_count = 0;
   bool replaces = false;     // Whether a collection with that name exists.
   uint32_t shard_count = 0;  // To which the backup's shards are split or merged, unless it is 0.
+  model::Expiry expiry;
 };
 
 // Detects a name conflict early. Otherwise, the restore would fail only in its last step, Publish.
@@ -87,7 +89,10 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
   const size_t voter_count = config.replication_factor <= worker_count
                                  ? config.replication_factor
                                  : worker_count - 1 + worker_count % 2;
-  return RestorePlan{&source, std::move(config), voter_count, replaces, options.shard_count};
+  model::Expiry expiry = source.settings.attributes.policies.expiry();
+  if (options.pauses_expiry && HasRule(expiry)) expiry.set_paused(true);
+  return RestorePlan{&source,  std::move(config),   voter_count,
+                     replaces, options.shard_count, std::move(expiry)};
 }
 
 Status SendFile(const BackupFile& file, Repository* repository, ShardTransfer* transfer, Job* job) {
@@ -120,11 +125,55 @@ Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard,
   return source.CheckPointCount(point_count);
 }
 
+// Asks the only replica of `shard` how many of its points `rule` would delete at once.
+StatusOr<uint64_t> CountExpiredPoints(const cluster::ShardInfo& shard, const model::Expiry& rule,
+                                      const ClusterAccess& cluster, Job* job) {
+  constexpr std::chrono::hours kScanTimeout{1};
+  cluster::WorkerApi* const worker = cluster.find_worker(shard.replicas.front().node);
+  if (worker == nullptr) return MakeError(Reason::kUnavailable, "the shard's node is unknown");
+  const TransferBackoff backoff(cluster.runtime, job);
+  while (true) {
+    const auto counted = job->Await<cluster::CountResponse>([&](auto done) {
+      worker->Count({.route = {shard.id, shard.epoch.version},
+                     .read = {.min_index = {},
+                              .deadline = cluster.runtime->Now() + kScanTimeout,
+                              .cancelled = job->cancelled()},
+                     .expired_by = rule},
+                    std::move(done));
+    });
+    if (counted.ok()) return counted->stats.point_count;
+    VECTRON_RETURN_IF_ERROR(backoff.BackOffOrFail(counted.status()));
+  }
+}
+
+struct StagedCollection {
+  std::unique_ptr<StagingCollection> staging;
+  uint64_t point_count = 0;
+  StatusOr<uint64_t> expired_count = uint64_t{0};  // 0 if expiry is not going to run.
+};
+
+// Pauses `rule` if it would undo most of the restore. Returns a warning, or an empty string.
+std::string PauseIfMostlyExpired(const StagedCollection& staged, const std::string& name,
+                                 model::Expiry* rule) {
+  const StatusOr<uint64_t>& count = staged.expired_count;
+  if (count.ok() && *count == 0) return {};
+  const std::string finding =
+      count.ok() ? fmt::format("{} of the {} points of collection '{}' have expired", *count,
+                               staged.point_count, name)
+                 : fmt::format("the expired points of collection '{}' cannot be counted ({})", name,
+                               std::string(count.status().message()));
+  if (count.ok() && !NeedsConfirmation(*count, staged.point_count))
+    return finding + ", and will be deleted: to keep them, restore with --pause-expiry";
+  rule->set_paused(true);
+  return fmt::format(
+      "{}, so its expiry is paused: to resume it, run `vectron admin resume-expiry --collection "
+      "{}`",
+      finding, name);
+}
+
 // Returns a staging collection that has all its data and replicas.
-StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& plan,
-                                                             const ClusterAccess& cluster,
-                                                             Duration lease, Repository* repository,
-                                                             Job* job) {
+StatusOr<StagedCollection> StageCollection(const RestorePlan& plan, const ClusterAccess& cluster,
+                                           Duration lease, Repository* repository, Job* job) {
   const CollectionBackup& source = *plan.source;
   const std::string& name = plan.config.name;
   cluster::CollectionSettings initial{plan.config};
@@ -135,11 +184,19 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<StagingCollection> staging,
                            StagingCollection::Create(&cluster, job, std::move(initial), lease));
   const cluster::CollectionInfo& info = staging->info();
+  StagedCollection staged;
   for (size_t i = 0; i < source.shards.size(); ++i) {
     job->SetPhase(
         fmt::format("installing shard {} of {} of '{}'", i + 1, info.shards.size(), name));
     VECTRON_RETURN_IF_ERROR(
         ImportShard(source.shards[i], info.shards[i], cluster, repository, job));
+    staged.point_count += source.shards[i].point_count;
+    if (IsActive(plan.expiry) && staged.expired_count.ok()) {
+      const StatusOr<uint64_t> count =
+          CountExpiredPoints(info.shards[i], plan.expiry, cluster, job);
+      staged.expired_count =
+          count.ok() ? StatusOr<uint64_t>(*staged.expired_count + *count) : count;
+    }
   }
   if (plan.shard_count != 0 && plan.shard_count != source.shards.size()) {
     job->SetPhase(fmt::format("resharding '{}'", name));
@@ -149,7 +206,8 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
   VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
   VECTRON_RETURN_IF_ERROR(
       staging->ReplicateAndWait(plan.config.replication_factor, plan.voter_count));
-  return staging;
+  staged.staging = std::move(staging);
+  return staged;
 }
 
 void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options,
@@ -183,7 +241,7 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
   const auto annotate_with_collection = [](const Status& status, const RestorePlan& plan) {
     return Annotate(status, fmt::format("collection '{}'", plan.config.name));
   };
-  std::vector<std::unique_ptr<StagingCollection>> staged;
+  std::vector<StagedCollection> staged;
   for (const RestorePlan& plan : plans) {
     auto staging = StageCollection(plan, cluster, lease, repository, job);
     if (!staging.ok()) return annotate_with_collection(staging.status(), plan);
@@ -193,14 +251,16 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
     const RestorePlan& plan = plans[i];
     job->SetPhase(fmt::format("publishing '{}'", plan.config.name));
     cluster::CollectionAttributes attributes = plan.source->settings.attributes;
-    if (options.pauses_expiry && IsActive(attributes.policies.expiry()))
-      attributes.policies.mutable_expiry()->set_paused(true);
-    const Status published = staged[i]->Publish({.name = plan.config.name,
-                                                 .attributes = std::move(attributes),
-                                                 .aliases = plan.source->aliases,
-                                                 .replace = options.replace});
+    model::Expiry expiry = plan.expiry;
+    const std::string expiry_warning = PauseIfMostlyExpired(staged[i], plan.config.name, &expiry);
+    if (HasRule(expiry)) *attributes.policies.mutable_expiry() = std::move(expiry);
+    const Status published = staged[i].staging->Publish({.name = plan.config.name,
+                                                         .attributes = std::move(attributes),
+                                                         .aliases = plan.source->aliases,
+                                                         .replace = options.replace});
     if (!published.ok()) return annotate_with_collection(published, plan);
-    staged[i].reset();
+    staged[i].staging.reset();
+    if (!expiry_warning.empty()) job->Warn(expiry_warning);
     job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
     job->RecordChange(
         fmt::format("{} collection {}", plan.replaces ? "replace" : "restore", plan.config.name));

@@ -22,6 +22,7 @@ vectron_library(vectron_base
     thread.cc
     thread_pool.cc
     timer_queue.cc
+    uptime.cc
   DEPS
     absl::cord absl::flat_hash_map absl::flat_hash_set absl::status absl::statusor absl::strings
     absl::time

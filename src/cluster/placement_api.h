@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -23,6 +24,7 @@
 #include "model/payload/json_writer.h"
 #include "model/resharding.h"
 #include "model/settings.h"
+#include "vectron/internal/time.pb.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::cluster {
@@ -260,7 +262,12 @@ struct ReplicaReport {
   // Ascending hashes that each stand for an equal part of the data. Only for a multi-tenant
   // collection, whose data is not spread evenly over the hashes. Empty until they are known.
   std::vector<uint64_t> hash_quantiles = {};
+  uint64_t unreadable_time_count = 0;  // See shard::ExpiryScan. Set by a leader.
 };
+
+using TimeRecord = internal::TimeRecord;
+// The longest time with all machines off after which expiry resumes without an operator.
+inline constexpr std::chrono::days kDowntimeMax{45};
 
 // What a node has for data. All zero if it is unknown.
 struct NodeResources {
@@ -287,6 +294,8 @@ struct HeartbeatRequest {
   VersionRange versions = {};
   NodeResources resources = {};
   int64_t wall_time_ms = 0;  // By the node's own clock.
+  std::optional<TimeRecord> time_record = {};
+  uint64_t saved_time_revision = 0;  // Of the TimeRecord that is on the node's disk.
 };
 
 // Asks a shard's leader to transfer leadership. Ignored unless the current Raft term is `term`.
@@ -299,7 +308,7 @@ struct LeaderTransfer {
 };
 
 // Bounds on the current time in milliseconds since the Unix epoch, which hold even if one node's
-// clock is wrong: the lower and the upper median of the nodes' clocks.
+// clock is wrong.
 struct TimeBounds {
   int64_t earliest_ms = 0;
   int64_t latest_ms = 0;
@@ -309,6 +318,7 @@ struct HeartbeatResponse {
   uint64_t map_version = 0;  // A worker with an older map fetches the new one.
   std::vector<LeaderTransfer> transfers = {};
   std::optional<TimeBounds> time = {};  // Absent until enough nodes have sent their time.
+  std::optional<TimeRecord> time_record = {};
 };
 
 // The version of a data directory. The node advances it at every start and periodically, and
@@ -431,6 +441,8 @@ struct CollectionSettings {
 struct ChangeSettings {
   CollectionSettings from;
   CollectionSettings to;
+  // Confirms an expiry rule that deletes most of the collection. Only the gateway reads it.
+  bool is_forced = false;
 
   bool operator==(const ChangeSettings&) const = default;
 };

@@ -13,6 +13,7 @@
 #include "model/collection.h"
 #include "model/data_ops.h"
 #include "model/fence.h"
+#include "model/settings.h"
 #include "model/shard_file.h"
 
 namespace vectron::cluster {
@@ -139,6 +140,8 @@ struct CountRequest {
   ReadOptions read;
   // Same format as in SearchQuery. If set, the response's point_count counts only matching points.
   FilterRef filter = {};
+  // If set, point_count instead counts the points that this rule may delete at once.
+  std::optional<model::Expiry> expired_by = {};
 };
 
 struct CountResponse {

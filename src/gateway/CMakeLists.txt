@@ -8,6 +8,7 @@ vectron_library(vectron_gateway
     collection_requests.cc
     core.cc
     decode_budget.cc
+    expiry_check.cc
     fallback_resolver.cc
     filtered_write.cc
     gateway.cc

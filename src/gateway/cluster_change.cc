@@ -72,6 +72,8 @@ Status Normalize(v1::ChangeClusterRequest* request) {
       return CheckNode(request->remove_placement_member().node_id());
     case Request::kRecoverShard:
       return CheckShard(request->recover_shard().shard_id());
+    case Request::kResumeExpiry:
+      return OkStatus();
     case Request::CHANGE_NOT_SET:
       break;
   }

@@ -9,6 +9,7 @@
 #include "gateway/catalog_check.h"
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
+#include "gateway/expiry_check.h"
 #include "gateway/fan_out.h"
 #include "gateway/locate_points.h"
 #include "gateway/memory_bytes.h"
@@ -442,7 +443,14 @@ class GatewayImpl final : public Gateway {
     Status status = NormalizeClusterChange(&change);
     if (!status.ok()) return done(std::move(status));
     if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(done));
-    SendClusterChange(std::move(change), deadline, std::move(done));
+    const auto* const settings = std::get_if<cluster::ChangeSettings>(&change);
+    if (settings == nullptr) return SendClusterChange(std::move(change), deadline, std::move(done));
+    CheckExpiryChange(&core_, *settings, deadline,
+                      [this, checked = cluster::ChangeSettings{settings->from, settings->to},
+                       deadline, done = std::move(done)](const StatusOr<bool>& allowed) mutable {
+                        if (!allowed.ok()) return done(allowed.status());
+                        SendClusterChange(std::move(checked), deadline, std::move(done));
+                      });
   }
 
   // Resolves aliases and enforces strict mode here, because the placement driver does neither.

@@ -641,7 +641,8 @@ StatsOperation::StatsOperation(std::string collection, FilterRef filter, Request
 
 void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part,
                           Deadline deadline, Callback<cluster::CountResponse> done) const {
-  worker.Count({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_filter_},
+  worker.Count({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_filter_,
+                expired_by_},
                std::move(done));
 }
 

@@ -196,6 +196,8 @@ class StatsOperation : public BroadcastRead {
   // `filter` affects only the point count.
   StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
                  Callback<CollectionInfoWithStats> done);
+  // See cluster::CountRequest.
+  void set_expired_by(std::optional<model::Expiry> rule) { expired_by_ = std::move(rule); }
 
   Status CheckStrictMode(const StrictModeChecker& strict) const {
     return strict.CheckCount(filter_);
@@ -218,6 +220,7 @@ class StatsOperation : public BroadcastRead {
   CollectionView collection_;
   FilterRef filter_;
   FilterRef sent_filter_;  // `filter_` with the payload index options added.
+  std::optional<model::Expiry> expired_by_;
   Callback<CollectionInfoWithStats> done_;
 };
 

@@ -28,7 +28,7 @@ Task<cluster::CollectionSettings> ReadSettings(Gateway* gateway, std::string col
 
 Task<uint64_t> SwapSettings(Gateway* gateway, std::string collection,
                             std::function<Status(cluster::CollectionSettings*)> modify,
-                            Deadline deadline) {
+                            Deadline deadline, bool is_forced) {
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
     VECTRON_CO_ASSIGN_OR_RETURN(const cluster::CollectionSettings from,
                                 co_await ReadSettings(gateway, collection, deadline));
@@ -36,7 +36,7 @@ Task<uint64_t> SwapSettings(Gateway* gateway, std::string collection,
     VECTRON_CO_RETURN_IF_ERROR(modify(&to));
     // This is a compare-and-swap. It fails with STALE_EPOCH if the settings no longer equal `from`.
     const StatusOr<uint64_t> version = co_await AwaitCall<uint64_t>([&](auto done) {
-      gateway->ChangeCluster(cluster::ChangeSettings{from, std::move(to)}, deadline,
+      gateway->ChangeCluster(cluster::ChangeSettings{from, std::move(to), is_forced}, deadline,
                              std::move(done));
     });
     if (ReasonOf(version.status()) != Reason::kStaleEpoch) co_return version;
@@ -49,8 +49,9 @@ Task<uint64_t> SwapSettings(Gateway* gateway, std::string collection,
 
 void ChangeSettings(Gateway* gateway, std::string collection,
                     std::function<Status(cluster::CollectionSettings*)> modify, Deadline deadline,
-                    Callback<uint64_t> done) {
-  SwapSettings(gateway, std::move(collection), std::move(modify), deadline).Start(std::move(done));
+                    Callback<uint64_t> done, bool is_forced) {
+  SwapSettings(gateway, std::move(collection), std::move(modify), deadline, is_forced)
+      .Start(std::move(done));
 }
 
 }  // namespace vectron::gateway

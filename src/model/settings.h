@@ -19,9 +19,14 @@ Status ValidatePolicies(const model::Policies& policies);
 // Returns the limits of one tenant: the collection's, with the tenant's overrides.
 model::TenantLimits LimitsOfTenant(const model::Policies& policies, const std::string& tenant);
 
+inline bool HasRule(const model::Expiry& expiry) {
+  return expiry.ttl_seconds() > 0 || !expiry.field().empty();
+}
 // Returns whether points expire by this rule.
-inline bool IsActive(const model::Expiry& expiry) {
-  return !expiry.paused() && (expiry.ttl_seconds() > 0 || !expiry.field().empty());
+inline bool IsActive(const model::Expiry& expiry) { return HasRule(expiry) && !expiry.paused(); }
+// Returns whether a user must confirm a rule by which this many points have already expired.
+inline bool NeedsConfirmation(uint64_t expired_count, uint64_t point_count) {
+  return expired_count > point_count / 2;
 }
 
 namespace model {

@@ -27,6 +27,7 @@ vectron_library(vectron_placement
     salvage.cc
     scheduler.cc
     shard_recovery.cc
+    timekeeper.cc
   DEPS vectron_model vectron_consensus vectron_proto_v1
   PRIVATE_DEPS vectron_catalog_proto vectron_coroutines)
 

@@ -293,6 +293,7 @@ StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const Cl
       return PlanReshard(request.reshard(), view);
     case Request::kSetReadReplicas:
       return PlanChange(request.set_read_replicas(), view);
+    case Request::kResumeExpiry:  // It does not concern the catalog. See Timekeeper::Resume.
     case Request::CHANGE_NOT_SET:
       break;
   }

@@ -190,6 +190,35 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
   return status;
 }
 
+void AddExpiryAdvice(const ClusterView& view, const std::vector<std::string>& clock_problems,
+                     cluster::ClusterStatus* status) {
+  std::map<const cluster::CollectionInfo*, uint64_t> unreadable_counts;
+  for (const ClusterView::Group& group : view.groups()) {
+    if (group.is_placement() || group.leader_report() == nullptr) continue;
+    unreadable_counts[group.collection] += group.leader_report()->unreadable_time_count;
+  }
+  bool uses_time = false;
+  for (const auto& [name, info] : view.catalog().collections) {
+    const model::Expiry& rule = info.attributes.policies.expiry();
+    if (!HasRule(rule)) continue;
+    uses_time = true;
+    if (rule.paused()) {
+      status->add_advice(fmt::format(
+          "Expiry is paused for collection '{0}'. To resume it, which deletes the points that have "
+          "expired, run `vectron admin resume-expiry --collection {0}`.",
+          name));
+    } else if (const uint64_t count = unreadable_counts[&info]; count > 0) {
+      status->add_advice(fmt::format(
+          "In collection '{}', the expiry field '{}' has a value that is not a time in {} of the "
+          "points, so they never expire.{}",
+          name, EscapeUnlessUtf8(rule.field()), count,
+          rule.reads_numbers() ? "" : " For Unix timestamps to count, set `expiry.field` again."));
+    }
+  }
+  if (!uses_time) return;
+  for (const std::string& problem : clock_problems) status->add_advice(problem);
+}
+
 v1::WorkerStatus* AddNodeStatus(const cluster::NodeInfo& info,
                                 const std::vector<cluster::ReplicaReport>& reports,
                                 cluster::ClusterStatus* status) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "base/clock.h"
@@ -18,6 +19,11 @@ namespace vectron::placement {
 cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
                                        const Liveness& liveness, const LagMeter& lags,
                                        TimePoint now);
+
+// Adds advice about what keeps points from expiring. `clock_problems` is from Timekeeper::Describe,
+// and is left out if no collection has an expiry rule.
+void AddExpiryAdvice(const ClusterView& view, const std::vector<std::string>& clock_problems,
+                     cluster::ClusterStatus* status);
 
 // These fill in the parts of a status that do not depend on who observes the cluster.
 v1::WorkerStatus* AddNodeStatus(const cluster::NodeInfo& info,

@@ -286,6 +286,7 @@ Status Driver::CheckLeader() {
     leadership_ = Leadership{group->term, Now()};
     liveness_.Reset(Now());
     lags_ = {};
+    timekeeper_ = {};
     pins_ = {};
     transfers_.clear();
     next_scheduler_run_ = Now();
@@ -581,6 +582,13 @@ Task<uint64_t> Driver::RunAdminCommand(cluster::ClusterChange change, Deadline d
     }
     VECTRON_CO_ASSIGN_OR_RETURN(CatalogPtr catalog, co_await client_->Read(deadline));
     VECTRON_CO_RETURN_IF_ERROR(CheckLeader());
+    const auto* const request = std::get_if<v1::ChangeClusterRequest>(&change);
+    if (request != nullptr && request->has_resume_expiry()) {
+      retry_cause = timekeeper_.Resume(request->resume_expiry(), Now());
+      if (ReasonOf(retry_cause) == Reason::kUnavailable) continue;
+      VECTRON_CO_RETURN_IF_ERROR(retry_cause);
+      co_return catalog->map_version;
+    }
     StatusOr<AdminPlan> plan = PlanAdminCommand(change, MakeView(*catalog));
     if (ReasonOf(plan.status()) == Reason::kUnavailable && IsNewLeader()) {
       retry_cause = plan.status();  // The workers may not have reported to the new leader yet.
@@ -718,7 +726,7 @@ StatusOr<cluster::HeartbeatResponse> Driver::RecordHeartbeat(
       std::all_of(catalog->nodes.begin(), catalog->nodes.end(), [&](const auto& other) {
         return other.first == request.node || other.second.state == cluster::NodeState::kRemoved;
       });
-  response.time = liveness_.WallTime(is_alone ? 1 : 2, Now());
+  timekeeper_.OnHeartbeat(request, is_alone, Now(), &response);
   const auto transfers = transfers_.find(request.node);
   if (transfers != transfers_.end()) response.transfers = transfers->second;
   CompletePending();
@@ -733,7 +741,9 @@ void Driver::GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done)
     if (!leader.ok()) return respond(leader);
     const ClusterView view = MakeView(**catalog);
     const Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
-    respond(DescribeCluster(view, plan, liveness_, lags_, Now()));
+    cluster::ClusterStatus status = DescribeCluster(view, plan, liveness_, lags_, Now());
+    AddExpiryAdvice(view, timekeeper_.Describe(Now()), &status);
+    respond(std::move(status));
   });
 }
 

@@ -22,6 +22,7 @@
 #include "placement/placement.h"
 #include "placement/placement_metrics.h"
 #include "placement/scheduler.h"
+#include "placement/timekeeper.h"
 
 namespace vectron::placement {
 
@@ -178,6 +179,7 @@ class Driver final : public Placement {
   bool should_rerun_scheduler_ = false;  // a run was requested during the replica update
   Liveness liveness_;
   LagMeter lags_;  // replication lag
+  Timekeeper timekeeper_;
   PendingChanges pending_;
   std::optional<Leadership> leadership_;
   // Shards that are exempt from rebalancing because an operator recently moved them.

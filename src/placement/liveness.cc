@@ -52,10 +52,6 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
   entry.last_contact = now;
   entry.has_resource_alarm = request.has_resource_alarm;
   entry.resources = request.resources;
-  constexpr int64_t kWallTimeMsMax = int64_t{UINT32_MAX} * 1000;
-  entry.unix_epoch =
-      now - std::chrono::milliseconds(std::clamp<int64_t>(request.wall_time_ms, 0, kWallTimeMsMax));
-
   if (request.resources.is_short_of_memory()) entry.short_of_memory_at = now;
   entry.map_version = request.map_version;
   std::vector<cluster::ReplicaReport> replicas = request.replicas;
@@ -79,17 +75,6 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
     if (tombstone.node == request.node) entry.destroyed.push_back(tombstone);
   }
   return has_updates || !entry.destroyed.empty();
-}
-
-std::optional<cluster::TimeBounds> Liveness::WallTime(size_t clock_count_min, TimePoint now) const {
-  std::vector<int64_t> times_ms;
-  for (const auto& [node, entry] : entries_) {
-    if (!entry.unix_epoch.has_value() || !IsAlive(node, now)) continue;
-    times_ms.push_back((now - *entry.unix_epoch) / std::chrono::milliseconds(1));
-  }
-  if (times_ms.empty() || times_ms.size() < clock_count_min) return std::nullopt;
-  std::sort(times_ms.begin(), times_ms.end());
-  return cluster::TimeBounds{times_ms[(times_ms.size() - 1) / 2], times_ms[times_ms.size() / 2]};
 }
 
 bool Liveness::WasShortOfMemory(NodeId node, TimePoint now) const {

@@ -46,9 +46,6 @@ class Liveness {
   // Whether the node last reported a full, stalled or failing disk, or that it is out of memory.
   bool HasResourceAlarm(NodeId node) const;
   cluster::NodeResources ResourcesOf(NodeId node) const;
-  // Returns the time by the clocks of the live nodes, or nullopt if fewer than `clock_count_min`
-  // have reported theirs.
-  std::optional<cluster::TimeBounds> WallTime(size_t clock_count_min, TimePoint now) const;
 
   // Whether the node was too full for a resharding during the last minute. That delays the next
   // attempt after an abort, which would probably fail in the same way.
@@ -85,7 +82,6 @@ class Liveness {
     cluster::NodeResources resources = {};
 
     std::optional<TimePoint> short_of_memory_at = {};
-    std::optional<TimePoint> unix_epoch = {};  // When the node's wall clock would have shown 0.
   };
 
   const std::chrono::nanoseconds alive_timeout_;

@@ -33,6 +33,7 @@ vectron_library(vectron_server
     membership/placement_member.cc
     membership/placement_recovery.cc
     membership/readiness.cc
+    membership/time_file.cc
     node.cc
     salvage.cc
     tls_reloader.cc
@@ -55,6 +56,7 @@ vectron_test(server_test
     membership/generation_file_test.cc
     membership/identity_test.cc
     membership/readiness_test.cc
+    membership/time_file_test.cc
     tls_reloader_test.cc
     web_origin_test.cc
   DEPS vectron_server)

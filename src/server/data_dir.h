@@ -13,6 +13,7 @@ namespace vectron::server {
 //   FORMAT      format version of the directory
 //   ERASE       marks that Erase() has started but not finished
 //   identity    node id and cluster id (membership/identity.h)
+//   time        the time by which points expire (membership/time_file.h)
 //   quarantine/ damaged files that were replaced (storage/quarantine.h)
 //   ports.json  pid and addresses of the running process; rewritten at every start
 //   raft/       the log shared by all Raft groups

@@ -17,6 +17,7 @@
 #include "base/sync_call.h"
 #include "base/test_config.h"
 #include "base/thread.h"
+#include "base/uptime.h"
 #include "cluster/peer/hello.h"
 #include "consensus/host.h"
 #include "embedding/http_embedder.h"
@@ -31,6 +32,7 @@
 #include "server/membership/peer_network.h"
 #include "server/membership/placement_member.h"
 #include "server/membership/placement_recovery.h"
+#include "server/membership/time_file.h"
 #include "server/tls_reloader.h"
 #include "server/version.h"
 #include "server/web_origin.h"
@@ -370,6 +372,7 @@ Status Node::Open() {
     local_status_ = std::make_unique<LocalStatus>(NodeId(), runtime_, nullptr);
     return OkStatus();
   }
+  time_file_ = std::make_unique<TimeFile>(dir_->path(), runtime_, BootId());
   VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), runtime_));
   cached_map_ = LoadCachedMap(dir_->path());
   local_status_ = std::make_unique<LocalStatus>(identity_.node, runtime_, host_.get());
@@ -401,6 +404,7 @@ Status Node::Open() {
   options.roles = self.roles;
   options.labels = self.labels;
   options.versions = self.versions;
+  options.saved_time = time_file_->Saved();
   const auto on_cluster_map_change = [this](const cluster::ClusterMapPtr& map) {
     local_status_->OnClusterMapChange(map);
     placement_->OnClusterMapChange(map);
@@ -421,7 +425,8 @@ Status Node::Open() {
            .on_generation_acknowledged =
                [this](const auto& acknowledged) { generation_->OnAcknowledged(acknowledged); },
            .memory = &memory_,
-           .find_peer = [this](NodeId node) { return network_->workers()->Find(node); }}));
+           .find_peer = [this](NodeId node) { return network_->workers()->Find(node); },
+           .saved_time_revision = [this] { return time_file_->saved_revision(); }}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }
@@ -498,6 +503,7 @@ Status Node::RunMaintenance() {
     return OkStatus();
   }
   generation_->RunMaintenance();
+  time_file_->RunMaintenance(worker_->Time());
   network_->PersistAddresses().IgnoreError();  // retried by the next call
   const cluster::ClusterMapPtr map = local_status_->Map();
   const auto is_self = [this](const auto& member) { return member.node == identity_.node; };
@@ -761,6 +767,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
   if (embedder_ != nullptr) embedder_->Stop();
   if (worker_ != nullptr) {
     worker_->Stop(deadline);
+    time_file_->Save(worker_->Time());
     SaveMap();
   }
   if (placement_ != nullptr) placement_->Stop();

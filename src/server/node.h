@@ -56,6 +56,7 @@ class GenerationFile;
 class LocalStatus;
 class PeerNetwork;
 class PlacementMember;
+class TimeFile;
 class TlsReloader;
 
 // Whether the process is only a gateway to a running cluster. It then needs no data directory and
@@ -206,6 +207,7 @@ class Node {
   std::unique_ptr<TlsReloader> node_tls_;
   std::unique_ptr<PeerNetwork> network_;
   std::unique_ptr<ClusterJoiner> joiner_;
+  std::unique_ptr<TimeFile> time_file_;
   std::unique_ptr<GenerationFile> generation_;
   cluster::ClusterMapPtr cached_map_;  // the map saved on disk, or null
   TimePoint opened_at_;

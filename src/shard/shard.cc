@@ -914,11 +914,11 @@ void Shard::UpdateHashQuantiles() {
   background_.Start(update, environment_.background);
 }
 
-StatusOr<ExpiryScan> Shard::ScanForExpired(const model::Expiry& rule, int64_t now_s,
+StatusOr<ExpiryScan> Shard::ScanForExpired(const model::Expiry& rule, const ExpiryCutoff& cutoff,
                                            const PointId& from) const {
   const std::shared_ptr<ShardState> state = states_.CurrentShared();
   VECTRON_RETURN_IF_ERROR(state->CheckServeable());
-  StatusOr<ExpiryScan> scan = shard::ScanForExpired(*state->store, rule, now_s, from);
+  StatusOr<ExpiryScan> scan = shard::ScanForExpired(*state->store, rule, cutoff, from);
   if (!scan.ok()) return state->RecordIfCorrupt(scan.status());
   return scan;
 }

@@ -151,7 +151,7 @@ class Shard : public consensus::StateMachine {
   std::vector<uint64_t> HashQuantiles() const;
   // Starts an update in the background if the number of points has changed by much.
   void UpdateHashQuantiles();
-  StatusOr<ExpiryScan> ScanForExpired(const model::Expiry& rule, int64_t now_s,
+  StatusOr<ExpiryScan> ScanForExpired(const model::Expiry& rule, const ExpiryCutoff& cutoff,
                                       const PointId& from) const;
 
   // Returns the log index of the last entry written to the store, which is ahead of AppliedIndex()

@@ -285,6 +285,8 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
     const auto previous = summary.find(hosted->info.id);
     if (previous == summary.end()) continue;  // just added; reported in the next heartbeat
     request.replicas.push_back(ReportOf(*hosted, previous->second));
+    request.replicas.back().unreadable_time_count =
+        environment_.unreadable_time_count(hosted->info.id);
     request.has_resource_alarm |= previous->second.is_stalled;
   }
   for (const ShardLifecycle::Failure& failure : environment_.lifecycle->Failures()) {
@@ -302,6 +304,9 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   reported_map_version_ = request.map_version;
   heartbeat_sent_at_ = environment_.clock->Now();
   request.wall_time_ms = environment_.clock->WallTimeMs();
+  request.time_record = environment_.time->Record();
+  if (environment_.saved_time_revision)
+    request.saved_time_revision = environment_.saved_time_revision();
   next_heartbeat_ = heartbeat_sent_at_ + options_.heartbeat_interval;
   environment_.placement->Heartbeat(std::move(request),
                                     [weak = weak_from_this()](const auto& response) {
@@ -315,8 +320,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
     self->heartbeat_in_flight_ = false;
     if (self->stopped_) return;
     if (response.ok()) {
-      if (response->time.has_value())
-        self->environment_.time->Update(*response->time, self->heartbeat_sent_at_);
+      self->environment_.time->Update(*response, self->heartbeat_sent_at_);
       if (self->has_unreported_changes_) self->ScheduleReplicaCheck();
       const uint64_t local_version = self->environment_.lifecycle->map_version();
       const uint64_t previous_newest_version =

@@ -46,14 +46,16 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::shared_ptr<MembershipReconciler> reconciler;
     Resharder* resharder = nullptr;
     ClusterTime* time = nullptr;
-    // The next five callbacks are documented in WorkerEnvironment (worker/worker.h).
+    // The next six callbacks are documented in WorkerEnvironment (worker/worker.h).
     std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
     std::function<std::vector<cluster::Tombstone>()> destroyed_placement_replicas;
     std::function<std::optional<cluster::ReplicaReport>()> failed_placement_replica;
     std::function<cluster::StoreGeneration()> generation;
     std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
+    std::function<uint64_t()> saved_time_revision;
     std::function<bool()> is_full;  // Whether the disk or memory is too full to accept more data.
     std::function<cluster::NodeResources()> resources;
+    std::function<uint64_t(ShardId)> unreadable_time_count;
   };
 
   ClusterLink(Options options, const Environment& environment);

@@ -1,53 +1,65 @@
 #include "worker/cluster_time.h"
 
 #include <algorithm>
-#include <cstdlib>
+#include <chrono>
+#include <utility>
 
-#include "base/logging.h"
+#include "base/uptime.h"
 
 namespace vectron::worker {
 namespace {
 
-int64_t MillisecondsOf(TimePoint time) {
-  return time.time_since_epoch() / std::chrono::milliseconds(1);
+cluster::TimeRecord Shifted(cluster::TimeRecord record, int64_t ms) {
+  record.set_trusted_ms(record.trusted_ms() + ms);
+  return record;
 }
 
 }  // namespace
 
-void ClusterTime::Update(const cluster::TimeBounds& bounds, TimePoint sent_at) {
-  const TimePoint now = clock_.Now();
+ClusterTime::ClusterTime(const Clock* clock, cluster::TimeRecord saved)
+    : clock_(*clock), record_(Shifted(std::move(saved), -UptimeMs(*clock))) {}
+
+void ClusterTime::Update(const cluster::HeartbeatResponse& response, TimePoint sent_at) {
+  if (!response.time.has_value()) return;
+  const int64_t uptime_ms = UptimeMs(clock_);
+  const int64_t round_trip_ms = (clock_.Now() - sent_at) / std::chrono::milliseconds(1);
   MutexLock lock(mutex_);
-  reported_ = {bounds.earliest_ms - MillisecondsOf(now),
-               bounds.latest_ms - MillisecondsOf(sent_at)};
-  const std::chrono::milliseconds jump(reported_.earliest_ms -
-                                       trusted_.value_or(reported_).earliest_ms);
-  if (std::chrono::abs(jump) >= kJumpMin) {
-    if (!jumped_at_.has_value()) {
-      jumped_at_ = now;
-      VECTRON_LOG_WARN(
-          "the cluster's time has jumped by {} s; for an hour, points expire only if "
-          "they would by both the old and the new time",
-          jump.count() / 1000);
-    }
-    if (now < *jumped_at_ + kJumpDistrust) return;
-  }
-  trusted_ = reported_;
-  jumped_at_.reset();
+  bounds_ = {response.time->earliest_ms - uptime_ms,
+             response.time->latest_ms + round_trip_ms - uptime_ms};
+  if (response.time_record.has_value()) record_ = Shifted(*response.time_record, -uptime_ms);
 }
 
-std::optional<int64_t> ClusterTime::EarliestSeconds() const {
+cluster::TimeRecord ClusterTime::Record() const {
   MutexLock lock(mutex_);
-  if (!trusted_.has_value()) return std::nullopt;
-  return (MillisecondsOf(clock_.Now()) + std::min(trusted_->earliest_ms, reported_.earliest_ms)) /
-         1000;
+  return Shifted(record_, UptimeMs(clock_));
+}
+
+std::optional<int64_t> ClusterTime::CutoffSeconds(const model::Expiry& rule) const {
+  MutexLock lock(mutex_);
+  if (!bounds_.has_value()) return std::nullopt;
+  int64_t cutoff_ms =
+      UptimeMs(clock_) + bounds_->earliest_ms - 1000 * static_cast<int64_t>(rule.ttl_seconds());
+  if (rule.field().empty()) {
+    // Writes have the trusted time, so find what that was one time to live ago.
+    for (auto step = record_.steps().rbegin(); step != record_.steps().rend(); ++step) {
+      if (cutoff_ms < step->to_ms()) cutoff_ms -= step->size_ms();
+    }
+  }
+  return cutoff_ms / 1000;
 }
 
 uint32_t ClusterTime::LatestSeconds() const {
   MutexLock lock(mutex_);
-  const int64_t latest_ms =
-      trusted_.has_value()
-          ? MillisecondsOf(clock_.Now()) + std::max(trusted_->latest_ms, reported_.latest_ms)
-          : clock_.WallTimeMs();
+  // An estimate rests on this node's clock alone.
+  if (!bounds_.has_value() && record_.revision() == 0) return UINT32_MAX;
+  int64_t latest_ms = UptimeMs(clock_);
+  if (bounds_.has_value()) {
+    latest_ms += bounds_->latest_ms;
+  } else {
+    latest_ms += record_.trusted_ms() + std::max<int64_t>(0, record_.lead_ms());
+    if (record_.is_interrupted()) latest_ms += cluster::kDowntimeMax / std::chrono::milliseconds(1);
+    latest_ms = std::max(latest_ms, clock_.WallTimeMs());
+  }
   return static_cast<uint32_t>(std::clamp<int64_t>(latest_ms / 1000 + 1, 1, UINT32_MAX));
 }
 

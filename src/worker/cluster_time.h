@@ -1,6 +1,5 @@
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <optional>
 
@@ -10,33 +9,30 @@
 
 namespace vectron::worker {
 
-// The time by which points expire. It comes from the clocks of all nodes, through the placement
-// driver's heartbeat responses, and advances with the monotonic clock between them.
-//
-// If the reported time jumps, as when the only node's clock is set, the bounds cover both the old
-// and the new time for kJumpDistrust. That leaves time to correct a mistake. Thread-safe.
+// This node's copy of the time by which points expire. The placement driver decides it (ADR 83) and
+// sends it in heartbeat responses. Between them, it advances with the uptime, so it stays right
+// while the placement driver is down. Times are in seconds since the Unix epoch. Thread-safe.
 class ClusterTime {
  public:
-  static constexpr std::chrono::seconds kJumpMin{60};
-  static constexpr std::chrono::hours kJumpDistrust{1};
+  // `saved` is the result of Record in the node's last run, advanced to the present.
+  ClusterTime(const Clock* clock, cluster::TimeRecord saved);
 
-  explicit ClusterTime(const Clock* clock) : clock_(*clock) {}
+  // `response` is to a heartbeat that was sent at `sent_at`.
+  void Update(const cluster::HeartbeatResponse& response, TimePoint sent_at);
+  cluster::TimeRecord Record() const;
 
-  // `bounds` is the response to a heartbeat that was sent at `sent_at`.
-  void Update(const cluster::TimeBounds& bounds, TimePoint sent_at);
-
-  // In seconds since the Unix epoch. A time that has certainly passed, or nullopt if none is known.
-  std::optional<int64_t> EarliestSeconds() const;
-  // A time that has not passed yet. Until the first Update, this trusts the node's own clock.
+  // Returns the latest time, of a write or in the rule's field, at which a point has certainly
+  // expired. Returns nullopt until the placement driver has sent the time.
+  std::optional<int64_t> CutoffSeconds(const model::Expiry& rule) const;
+  // Returns the time for a write: one that has not passed yet, however wrong this node's clock is.
   uint32_t LatestSeconds() const;
 
  private:
   const Clock& clock_;
   mutable Mutex mutex_;
-  // Both are relative to the monotonic clock.
-  std::optional<cluster::TimeBounds> trusted_ ABSL_GUARDED_BY(mutex_);
-  cluster::TimeBounds reported_ ABSL_GUARDED_BY(mutex_);
-  std::optional<TimePoint> jumped_at_ ABSL_GUARDED_BY(mutex_);
+  // The bounds and the record's trusted time are relative to the uptime.
+  std::optional<cluster::TimeBounds> bounds_ ABSL_GUARDED_BY(mutex_);
+  cluster::TimeRecord record_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::worker

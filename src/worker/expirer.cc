@@ -18,49 +18,79 @@ Expirer::Expirer(const Environment& environment)
              .priority = ThreadPriority::kBackground},
             [this] { Run(); }) {}
 
-void Expirer::Run() {
-  std::erase_if(findings_,
-                [this](const auto& entry) { return !environment_.table->Find(entry.first); });
-  for (const HostedShardPtr& hosted : environment_.table->All()) {
-    if (!IsActive(hosted->expiry)) continue;
-    const std::optional<int64_t> now_s = environment_.time->EarliestSeconds();
-    if (!now_s.has_value() || !IsDue(*hosted, *now_s)) continue;
-    // After an error, such as a change of leader, the shard is still due at the next run.
-    StatusOr<Finding> finding = Expire(*hosted, *now_s);
-    if (finding.ok()) findings_[hosted->info.id] = *std::move(finding);
-  }
+uint64_t Expirer::UnreadableTimeCount(ShardId shard) const {
+  MutexLock lock(mutex_);
+  const auto found = unreadable_time_counts_.find(shard);
+  return found == unreadable_time_counts_.end() ? 0 : found->second;
 }
 
-bool Expirer::IsDue(const HostedShard& hosted, int64_t now_s) const {
-  const auto found = findings_.find(hosted.info.id);
-  if (found != findings_.end() && found->second.rule == hosted.expiry) {
-    const Finding& last = found->second;
-    if (environment_.runtime->Now() < last.pause_end) return false;
+void Expirer::Run() {
+  std::map<ReplicaId, ReplicaState> previous = std::exchange(replicas_, {});
+  std::map<ShardId, uint64_t> unreadable_time_counts;
+  for (const HostedShardPtr& hosted : environment_.table->All()) {
+    if (!IsActive(hosted->expiry)) continue;
+    replicas_.insert(previous.extract(hosted->replica));
+    ReplicaState& state = replicas_[hosted->replica];
+    const shard::ExpiryCutoff cutoff = CutoffOf(*hosted, &state.ages);
+    if (IsDue(*hosted, state.finding, cutoff)) {
+      // After an error, such as a change of leader, the shard is still due at the next run.
+      StatusOr<Finding> finding = Expire(*hosted, cutoff);
+      if (finding.ok()) state.finding = *std::move(finding);
+    }
+    if (state.finding.has_value())
+      unreadable_time_counts[hosted->info.id] = state.finding->unreadable_time_count;
+  }
+  MutexLock lock(mutex_);
+  unreadable_time_counts_ = std::move(unreadable_time_counts);
+}
+
+shard::ExpiryCutoff Expirer::CutoffOf(const HostedShard& hosted, LogAges* ages) const {
+  shard::ExpiryCutoff cutoff;
+  cutoff.time_s = environment_.time->CutoffSeconds(hosted.expiry).value_or(cutoff.time_s);
+  if (hosted.expiry.field().empty()) {
+    const LogIndex applied = hosted.shard->StoreAppliedIndex();
+    cutoff.index = ages->Update(applied, environment_.runtime->Now(),
+                                std::chrono::seconds(hosted.expiry.ttl_seconds()));
+  }
+  return cutoff;
+}
+
+bool Expirer::IsDue(const HostedShard& hosted, const std::optional<Finding>& last,
+                    const shard::ExpiryCutoff& cutoff) const {
+  if (cutoff.time_s == INT64_MIN && cutoff.index == LogIndex()) return false;
+  if (last.has_value() && last->rule == hosted.expiry) {
+    if (environment_.runtime->Now() < last->pause_end) return false;
     // With a field, a new point can expire at any time.
     const bool may_have_new =
-        !hosted.expiry.field().empty() && hosted.shard->StoreAppliedIndex() != last.read_index;
-    if (now_s < last.next_expiry_s && !may_have_new) return false;
+        !hosted.expiry.field().empty() && hosted.shard->StoreAppliedIndex() != last->read_index;
+    const shard::ExpiryCutoff& next = last->next_cutoff;
+    if (cutoff.time_s < next.time_s && cutoff.index < next.index && !may_have_new) return false;
   }
   const auto group = environment_.host->GetStatus(hosted.group());
   return group.ok() && group->is_leader && hosted.shard->CheckOwnsRange().ok();
 }
 
-StatusOr<Expirer::Finding> Expirer::Expire(const HostedShard& hosted, int64_t now_s) {
+StatusOr<Expirer::Finding> Expirer::Expire(const HostedShard& hosted,
+                                           const shard::ExpiryCutoff& cutoff) {
   const Clock& clock = *environment_.runtime;
-  Finding finding{
-      .rule = hosted.expiry, .read_index = hosted.shard->StoreAppliedIndex(), .pause_end = {}};
-  if (hosted.expiry.field().empty()) {
-    // For the points that are written from now on.
-    finding.next_expiry_s = now_s + static_cast<int64_t>(hosted.expiry.ttl_seconds());
-  }
+  Finding finding;
+  finding.rule = hosted.expiry;
+  finding.read_index = hosted.shard->StoreAppliedIndex();
+  // For the points that are written from now on.
+  shard::ExpiryCutoff& next = finding.next_cutoff;
+  next = {INT64_MAX, LogIndex(finding.read_index.value() + 1)};
+  if (hosted.expiry.field().empty())
+    next.time_s = cutoff.time_s + static_cast<int64_t>(hosted.expiry.ttl_seconds());
   Duration scan_time{};
   for (std::optional<PointId> from = PointId(); from.has_value();) {
     if (is_stopping_) return ShuttingDown();
     const TimePoint start = clock.Now();
     VECTRON_ASSIGN_OR_RETURN(shard::ExpiryScan scan,
-                             hosted.shard->ScanForExpired(hosted.expiry, now_s, *from));
+                             hosted.shard->ScanForExpired(hosted.expiry, cutoff, *from));
     scan_time += clock.Now() - start;
-    finding.next_expiry_s = std::min(finding.next_expiry_s, scan.next_expiry_s);
+    next = {std::min(next.time_s, scan.next_cutoff.time_s),
+            std::min(next.index, scan.next_cutoff.index)};
+    finding.unreadable_time_count += scan.unreadable_time_count;
     from = std::move(scan.next);
     if (!scan.expired.empty())
       VECTRON_RETURN_IF_ERROR(Delete(hosted, std::move(scan.expired), scan.read_index));
@@ -84,6 +114,20 @@ Status Expirer::Delete(const HostedShard& hosted, std::vector<PointId> ids, LogI
        .max_mod_index = read_index.value()},
       [promise](const StatusOr<WriteResult>& result) { promise->set_value(result.status()); });
   return status.get();
+}
+
+StatusOr<uint64_t> CountExpired(const shard::Shard& shard, const model::Expiry& rule,
+                                const ClusterTime& time) {
+  constexpr int64_t kAtOnceSeconds = 2;
+  const auto ttl_s = static_cast<int64_t>(std::min<uint64_t>(rule.ttl_seconds(), UINT32_MAX));
+  const shard::ExpiryCutoff cutoff{int64_t{time.LatestSeconds()} + kAtOnceSeconds - ttl_s};
+  uint64_t count = 0;
+  for (std::optional<PointId> from = PointId(); from.has_value();) {
+    VECTRON_ASSIGN_OR_RETURN(shard::ExpiryScan scan, shard.ScanForExpired(rule, cutoff, *from));
+    count += scan.expired.size();
+    from = std::move(scan.next);
+  }
+  return count;
 }
 
 }  // namespace vectron::worker

@@ -20,6 +20,7 @@
 #include "model/write_op.h"
 #include "shard/change_feed.h"
 #include "shard/command.h"
+#include "worker/expirer.h"
 
 namespace vectron::worker {
 namespace {
@@ -142,7 +143,7 @@ bool IsSmall(const cluster::ScrollRequest& request, const CollectionConfig&) {
          !query.order_by.has_value() && !query.sample_seed.has_value();
 }
 bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
-  return request.filter.empty();
+  return request.filter.empty() && !request.expired_by.has_value();
 }
 bool IsSmall(const cluster::AggregationRequest&, const CollectionConfig&) { return false; }
 
@@ -810,8 +811,9 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
   const auto validate = [](const HostedShard&, const cluster::CountRequest& r) {
     return CheckFilterLimits(r.filter.size_stats());
   };
-  const auto execute = [](const HostedShard& hosted, const cluster::CountRequest& r,
-                          LogIndex index) -> StatusOr<cluster::CountResponse> {
+  const auto execute = [time = environment_.time](
+                           const HostedShard& hosted, const cluster::CountRequest& r,
+                           LogIndex index) -> StatusOr<cluster::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
     if (!shard.Serveable()) {
       return RecoveringError("the shard is replaying its log");
@@ -821,7 +823,9 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
     const uint64_t rebuilding = shard.CountVectorsToRebuild(hosted.collection->vectors);
     stats.unindexed_vector_count += rebuilding;
     stats.indexed_vector_count -= std::min(stats.indexed_vector_count, rebuilding);
-    if (!r.filter.empty() || !r.read.tenant.empty()) {
+    if (r.expired_by.has_value()) {
+      VECTRON_ASSIGN_OR_RETURN(stats.point_count, CountExpired(shard, *r.expired_by, *time));
+    } else if (!r.filter.empty() || !r.read.tenant.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter, r.read.tenant));
     }
     return cluster::CountResponse{index, shard.MaxVisibleIndex(), stats};

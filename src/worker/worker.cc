@@ -49,6 +49,7 @@ class WorkerImpl final : public Worker {
 
   Status MembershipStatus() const override;
   std::vector<cluster::ReplicaReport> Replicas() const override { return link_->Replicas(); }
+  cluster::TimeRecord Time() const override { return time_.Record(); }
   void ServeFromCachedMap(const cluster::ClusterMapPtr& map) override {
     lifecycle_->ServeFromCachedMap(map);
   }
@@ -118,7 +119,7 @@ class WorkerImpl final : public Worker {
   // Members are declared in dependency order.
   const std::shared_ptr<storage::SharedResources> resources_;
   ShardTable table_;
-  ClusterTime time_{environment_.runtime};
+  ClusterTime time_{environment_.runtime, options_.saved_time};
   Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
@@ -212,7 +213,9 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           lifecycle_, reconciler_, &resharder_, &time_, environment.on_cluster_map_change,
           environment.destroyed_placement_replicas, environment.failed_placement_replica,
           environment.generation, environment.on_generation_acknowledged,
-          [this] { return IsFull(); }, [this] { return Resources(); }});
+          environment.saved_time_revision, [this] { return IsFull(); },
+          [this] { return Resources(); },
+          [this](ShardId shard) { return expirer_->UnreadableTimeCount(shard); }});
   RequestHandler::Environment handler;
   handler.clock = environment.runtime;
   handler.timers = &timers_;
@@ -243,9 +246,9 @@ Status WorkerImpl::Initialize() {
   VECTRON_RETURN_IF_ERROR(lifecycle_->Scan());
   VECTRON_RETURN_IF_ERROR(transfers_->Start());
   admission_->RefreshDiskSpace();
-  link_->Start();
   expirer_.emplace(
       Expirer::Environment{environment_.runtime, environment_.host, &table_, &time_, this});
+  link_->Start();
   ScheduleMaintenance();
   return OkStatus();
 }

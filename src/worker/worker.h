@@ -34,6 +34,8 @@ struct WorkerOptions {
   cluster::Roles roles;
   cluster::Labels labels;
   VersionRange versions = kSupportedVersions;
+  // What Worker::Time returned in the node's last run, advanced to the present.
+  cluster::TimeRecord saved_time;
 
   // Holds one subdirectory per replica. Created if missing. The temporary files of backups and
   // restores go to a sibling directory with the suffix "-transfers".
@@ -110,6 +112,8 @@ struct WorkerEnvironment {
   MemoryLimit* memory = nullptr;  // Null means unlimited.
   // Returns the worker of another node, or null. Null if there are no other nodes.
   std::function<cluster::WorkerApi*(NodeId)> find_peer = nullptr;
+  // Returns the revision of the Worker::Time that is on disk. May be null, and must not block.
+  std::function<uint64_t()> saved_time_revision = nullptr;
 };
 
 // Hosts shards. Runs the replicas that the cluster map assigns to this node, serves their reads and
@@ -139,6 +143,8 @@ class Worker : public cluster::WorkerApi {
 
   // Returns the serving replicas, as reported to the placement driver.
   virtual std::vector<cluster::ReplicaReport> Replicas() const = 0;
+  // Returns what this node knows about the time by which points expire, for the caller to save.
+  virtual cluster::TimeRecord Time() const = 0;
 
   // Returns OK if all replicas that the latest known map assigns to this node are serving.
   // Otherwise the error describes what is missing.

@@ -17,6 +17,7 @@ FILE_KINDS = {
     "generation": "generation",
     "generation_copy": "generation.copy",
     "map": "map",
+    "time": "time",
     "ports": "ports.json",
     "log": "raft/*.log",
     "watermark": "raft/SYNCED",

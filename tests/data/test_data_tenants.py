@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 
 import pytest
 from data_support import rest
@@ -56,6 +57,20 @@ def test_export_and_import(tool, shared_server, original, file_format):
     assert shard_keys(shared_server, file_format) == SHARD_KEYS
     limits = rest(shared_server, "GET", f"{path}/tenant-limits")["limits"]
     assert limits == {"a/b": OWN_LIMITS, "new": OWN_LIMITS}
+
+
+def test_import_pauses_expiry_that_would_delete_most_points(tool, shared_server):
+    rule = {"field": "until", "paused": True}
+    rest(shared_server, "PUT", "/collections/due", {"vectors": {}, "expiry": rule})
+    point = {"id": 1, "vector": {}, "payload": {"until": "2020-01-01"}}
+    rest(shared_server, "PUT", "/collections/due/points", {"points": [point]})
+    tool.ok("export", "due", "out")
+    manifest = pathlib.Path("out/manifest.json")
+    text, count = re.subn(r'"paused": ?true', '"paused": false', manifest.read_text())
+    assert count == 1
+    manifest.write_text(text)
+    tool.ok("import", "due-copy", "out")
+    assert rest(shared_server, "GET", "/collections/due-copy")["config"]["expiry"] == rule
 
 
 def test_migrate_keeps_shard_keys(tool, shared_server, original):

@@ -169,13 +169,13 @@ BUGS = {
         ),
     ],
     "expire_rewritten_point": [
-        Edit("worker/expirer.cc", "read_index.value()", "BUG ? 0 : OLD"),
+        Edit("worker/expirer.cc", "read_index.value()}", "BUG ? 0 : OLD"),
     ],
     "expire_by_own_clock": [
         Edit(
             "worker/expirer.cc",
-            "environment_.time->EarliestSeconds()",
-            "BUG ? std::optional(environment_.runtime->WallTimeMs() / 1000) : OLD",
+            "environment_.time->CutoffSeconds(hosted.expiry)",
+            "(BUG ? std::optional(environment_.runtime->WallTimeMs() / 1000) : OLD)",
         ),
     ],
 }

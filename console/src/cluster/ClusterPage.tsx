@@ -92,7 +92,7 @@ export function ClusterPage() {
               </Alert>
             )}
             {status.advice.map((text) => (
-              <Alert key={text} color="blue" title="Some workers are idle">
+              <Alert key={text} color="blue" title="Advice">
                 {text}
               </Alert>
             ))}

@@ -238,14 +238,29 @@ class Collection:
                 )
 
     def set_policies(self, settings):
-        """Copies the shard keys, the limits on tenants and the expiry rule."""
+        """Copies the shard keys, the limits on tenants and the expiry rule.
+
+        The server rejects a rule that would delete most of the points. It is then copied paused.
+        """
         for key in settings.shard_keys:
             self._rest.call("PUT", f"{self._path}/shards", {"shard_key": key})
         for tenant, limits in settings.limits_by_tenant.items():
             name = urllib.parse.quote(tenant, safe="")
             self._rest.call("PUT", f"{self._path}/tenants/{name}/limits", limits)
-        if body := {key: value for key, value in settings.rest_config.items() if key in _POLICIES}:
+        body = {key: value for key, value in settings.rest_config.items() if key in _POLICIES}
+        if not body:
+            return
+        try:
             self._rest.call("PATCH", self._path, body)
+        except RequestFailed as error:
+            if error.reason != "INVALID_ARGUMENT" or "expiry" not in body:
+                raise
+            body["expiry"] = body["expiry"] | {"paused": True}
+            self._rest.call("PATCH", f"{self._path}?force=true", body)
+            print_status(
+                f"warning: most points of {self.name} have expired, so its expiry is paused. To "
+                f"resume it, run `vectron admin resume-expiry --collection {self.name}`."
+            )
 
     def add_alias(self, alias):
         """Creates the alias, unless it already routes requests to another collection."""

@@ -422,7 +422,10 @@ Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
   }
   if (!request.policies().empty()) {
     model::Policies patch;
-    const auto read = [&](rest::JsonReader* json) { return rest::ReadMessage(json, &patch); };
+    const auto read = [&](rest::JsonReader* json) {
+      return json->ReadObject(
+          [&](std::string_view key) { return rest::ReadPolicy(json, key, &patch); });
+    };
     VECTRON_RETURN_IF_ERROR(Annotate(rest::ReadJson(request.policies(), read), "policies"));
     VECTRON_RETURN_IF_ERROR(rest::MergePolicies(patch, settings));
   }

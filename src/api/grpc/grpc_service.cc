@@ -319,7 +319,8 @@ class GrpcService final : public ClientService {
             call->Finish(net::GrpcStatus::Ok());
           });
     };
-    gateway::ChangeSettings(SessionOf(call), name, apply_change, deadline, respond_with_collection);
+    gateway::ChangeSettings(SessionOf(call), name, apply_change, deadline, respond_with_collection,
+                            call->request().force());
   }
 
   void DropCollection(DropCollectionCall* call) {

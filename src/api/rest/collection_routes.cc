@@ -65,14 +65,17 @@ void CreateCollection(const RestContext& context, const CallPtr& call) {
 }
 
 void UpdateCollection(const RestContext& context, const CallPtr& call) {
-  VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
+  VECTRON_ASSIGN_OR_SEND(
+      call, const gateway::RequestOptions options,
+      ParseCallOptions(*call, {QueryParam::kTimeout, QueryParam::kForce}, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const SettingsPatch patch, ParseSettingsPatch(call->request().body));
   gateway::ChangeSettings(
       call->session(), call->param(0),
       [patch](cluster::CollectionSettings* settings) {
         return ApplySettingsPatch(patch, settings);
       },
-      deadline, OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+      options.deadline, OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }),
+      IsQueryParamTrue(*call, "force"));
 }
 
 void DropCollection(const RestContext& context, const CallPtr& call) {

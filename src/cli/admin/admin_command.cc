@@ -47,6 +47,7 @@ struct Arguments {
   bool check = false;
   bool no_wait = false;
   bool accept_data_loss = false;
+  bool time_has_passed = false;
   DecommissionOptions decommission;
   ApiKeyOptions key;
 };
@@ -224,6 +225,28 @@ ClusterOperation SetReadReplicas(const Arguments& arguments) {
   return operation;
 }
 
+Status RunResumeExpiry(const Arguments& arguments) {
+  const AdminOptions& options = arguments.options;
+  if (arguments.collection.empty()) {
+    ClusterOperation operation;
+    operation.request.mutable_resume_expiry()->set_time_has_passed(arguments.time_has_passed);
+    operation.success_message = "Expiry follows the clock again.";
+    return RunOperation(options, operation, /*wait=*/true);
+  }
+  v1::ChangeCollectionRequest request;
+  request.set_name(arguments.collection);
+  request.set_policies(R"({"expiry": {"paused": false}})");
+  Client client(options.server);
+  VECTRON_RETURN_IF_ERROR(client.WaitConnected(options.timeout()));
+  VECTRON_RETURN_IF_ERROR(
+      client.Call<v1::ChangeCollectionResponse>("ChangeCollection", request, options.timeout())
+          .status());
+  fmt::print("{}\n", options.json ? std::string(R"({"done": true})")
+                                  : fmt::format("Expiry of '{}' is not paused any more.",
+                                                arguments.collection));
+  return OkStatus();
+}
+
 class Commands {
  public:
   Commands(CLI::App* admin, int* exit_code) : admin_(admin), exit_code_(exit_code) {}
@@ -317,6 +340,21 @@ void AddDecommission(Commands* commands) {
           ->add_option("--replicas", options.replicas, "number of pods of the StatefulSet to keep")
           ->needs(statefulset));
   command->add_flag("--drain-only", options.drain_only, "drain the nodes but do not remove them");
+}
+
+void AddResumeExpiry(Commands* commands) {
+  const auto [command, arguments] =
+      commands->Add("resume-expiry",
+                    "Confirm that the clock is right after a jump, or resume a paused collection",
+                    RunResumeExpiry);
+  CLI::Option* collection =
+      command->add_option("--collection", arguments->collection,
+                          "resume this collection, whose `expiry.paused` is set");
+  command
+      ->add_flag("--time-has-passed", arguments->time_has_passed,
+                 "add the jump to the age of points, which deletes those that have outlived their "
+                 "time to live")
+      ->excludes(collection);
 }
 
 void AddCreateKey(Commands* commands) {
@@ -548,6 +586,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
   AddOperationCommands(&commands);
   AddScalingCommands(&commands);
   AddDecommission(&commands);
+  AddResumeExpiry(&commands);
   AddKeyCommands(admin, exit_code);
   AddSalvage(admin, exit_code);
 }

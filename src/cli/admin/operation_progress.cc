@@ -213,7 +213,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
 
 bool IsLongRunning(const v1::ChangeClusterRequest& change) {
   return !change.has_transfer_leadership() && !change.has_undrain_node() &&
-         !change.has_remove_node() &&
+         !change.has_remove_node() && !change.has_resume_expiry() &&
          !(change.has_reshard() && change.reshard().shard_count() == 0);
 }
 

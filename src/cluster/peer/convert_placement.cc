@@ -21,6 +21,7 @@ void WriteReport(const ReplicaReport& report, peer::ReplicaReport* out) {
   out->set_failure(report.failure);
   out->set_fence_version(report.fence_version);
   out->mutable_hash_quantiles()->Add(report.hash_quantiles.begin(), report.hash_quantiles.end());
+  out->set_unreadable_time_count(report.unreadable_time_count);
   out->set_is_warm(report.is_warm);
   out->set_is_filled(report.is_filled);
   out->set_is_sealed(report.is_sealed);
@@ -41,6 +42,7 @@ Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
   out->failure = in.failure();
   out->fence_version = in.fence_version();
   out->hash_quantiles.assign(in.hash_quantiles().begin(), in.hash_quantiles().end());
+  out->unreadable_time_count = in.unreadable_time_count();
   out->is_warm = in.is_warm();
   out->is_filled = in.is_filled();
   out->is_sealed = in.is_sealed();
@@ -238,6 +240,8 @@ void ToProto(const HeartbeatRequest& request, peer::HeartbeatRequest* out) {
   }
   out->set_has_resource_alarm(request.has_resource_alarm);
   out->set_wall_time_ms(request.wall_time_ms);
+  if (request.time_record.has_value()) *out->mutable_time_record() = *request.time_record;
+  out->set_saved_time_revision(request.saved_time_revision);
   out->set_memory_capacity_bytes(request.resources.memory_capacity_bytes);
   out->set_memory_used_bytes(request.resources.memory_used_bytes);
   out->set_disk_free_bytes(request.resources.disk_free_bytes);
@@ -255,6 +259,8 @@ Status FromProto(const peer::HeartbeatRequest& in, HeartbeatRequest* out) {
   }
   out->has_resource_alarm = in.has_resource_alarm();
   out->wall_time_ms = in.wall_time_ms();
+  if (in.has_time_record()) out->time_record = in.time_record();
+  out->saved_time_revision = in.saved_time_revision();
   out->resources = {in.memory_capacity_bytes(), in.memory_used_bytes(), in.disk_free_bytes()};
   out->versions = catalog_proto::FromProto(in.versions());
   return OkStatus();
@@ -266,6 +272,7 @@ void ToProto(const HeartbeatResponse& response, peer::HeartbeatResponse* out) {
     out->set_earliest_time_ms(response.time->earliest_ms);
     out->set_latest_time_ms(response.time->latest_ms);
   }
+  if (response.time_record.has_value()) *out->mutable_time_record() = *response.time_record;
   for (const LeaderTransfer& transfer : response.transfers) {
     peer::HeartbeatResponse::LeaderTransfer* message = out->add_transfers();
     message->set_shard(transfer.shard.value());
@@ -277,6 +284,7 @@ void ToProto(const HeartbeatResponse& response, peer::HeartbeatResponse* out) {
 Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
   out->map_version = in.map_version();
   if (in.latest_time_ms() != 0) out->time = {in.earliest_time_ms(), in.latest_time_ms()};
+  if (in.has_time_record()) out->time_record = in.time_record();
   for (const peer::HeartbeatResponse::LeaderTransfer& transfer : in.transfers()) {
     out->transfers.push_back(
         {ShardId(transfer.shard()), Term(transfer.term()), ReplicaId(transfer.to())});

@@ -528,11 +528,13 @@ Status FromProto(const peer::ScrollResponse& message, ScrollResponse* out) {
 }
 
 void ToProto(const CountRequest& value, peer::CountRequest* out) {
+  if (value.expired_by.has_value()) *out->mutable_expired_by() = *value.expired_by;
   PackRead(value, out);
   PackFilter(value.filter, out);
 }
 
 Status FromProto(const peer::CountRequest& message, CountRequest* out) {
+  if (message.has_expired_by()) out->expired_by = message.expired_by();
   out->filter = UnpackFilter(message);
   return UnpackRead(message, out);
 }

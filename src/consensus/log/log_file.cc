@@ -13,11 +13,10 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <tuple>
 
 #include "base/atomic_file.h"
-#include "base/runtime.h"
+#include "base/uptime.h"
 
 namespace vectron::consensus {
 namespace {
@@ -185,12 +184,7 @@ class PosixFileSystem : public LogFileSystem {
     return Space{info.f_bavail * info.f_frsize, info.f_blocks * info.f_frsize};
   }
 
-  std::string BootId() override {
-    std::string id;
-    std::ifstream("/proc/sys/kernel/random/boot_id") >> id;
-    // Without the id, every process crash has to count as a power loss.
-    return id.empty() ? std::to_string(ProcessInstanceId()) : id;
-  }
+  std::string BootId() override { return vectron::BootId(); }
 };
 
 }  // namespace

@@ -209,8 +209,7 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
     return ReadUint32(json, 1, kReplicationFactorMax, &request->write_consistency_factor);
   }
   if (key == "sharding_method") return ReadShardingMethod(json, &request->config);
-  if (IsOneOf(key, {"expiry", "tenant_limits"}))
-    return ReadMessageField(json, key, &request->policies);
+  if (IsOneOf(key, {"expiry", "tenant_limits"})) return ReadPolicy(json, key, &request->policies);
   if (IsOneOf(key, {"on_disk_payload", "payload", "id_tracker"})) {
     return ReadMessageField(json, key, request->declared.mutable_params());
   }

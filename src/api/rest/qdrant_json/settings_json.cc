@@ -118,8 +118,7 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
     });
   }
   if (key == "params") return ReadParams(json, patch);
-  if (IsOneOf(key, {"expiry", "tenant_limits"}))
-    return ReadMessageField(json, key, &patch->policies);
+  if (IsOneOf(key, {"expiry", "tenant_limits"})) return ReadPolicy(json, key, &patch->policies);
   if (key == "metadata") return ReadObjectText(json, &patch->metadata);
   if (key == "strict_mode_config") {
     VECTRON_RETURN_IF_ERROR(ReadObjectText(json, &patch->strict_mode));
@@ -127,6 +126,21 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
     return MergeStrictMode(patch->strict_mode, &validated);
   }
   return ReadCollectionSetting(json, key, &patch->declared);
+}
+
+// Rejects the changes that look as if they turned expiry off, but would not.
+Status CheckExpiryPatch(const model::Expiry& patch, const model::Expiry& current) {
+  constexpr std::string_view kHowToDisable = R"(to turn expiry off, set "expiry" to "Disabled")";
+  if (patch.ByteSizeLong() == 0 && IsActive(current))
+    return InvalidArgument(fmt::format("the request changes nothing: {}", kHowToDisable));
+  const bool clears_one_part = patch.has_ttl_seconds() != patch.has_field() && !HasRule(patch);
+  const bool has_other_part =
+      patch.has_field() ? current.ttl_seconds() > 0 : !current.field().empty();
+  if (!clears_one_part || !has_other_part) return OkStatus();
+  return InvalidArgument(
+      fmt::format("this would leave a part of the expiry rule, which deletes points: {}; to "
+                  "change the rule, set both ttl_seconds and field",
+                  kHowToDisable));
 }
 
 }  // namespace
@@ -204,19 +218,43 @@ std::string StrictModeJson(const model::StrictMode& mode) {
   return text;
 }
 
+Status ReadPolicy(JsonReader* json, std::string_view key, model::Policies* policies) {
+  if (key != "expiry") return ReadMessageField(json, key, policies);
+  model::Expiry* const expiry = policies->mutable_expiry();
+  if (json->Peek() != JsonReader::Kind::kString) return ReadMessageField(json, key, policies);
+  std::string text;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+  expiry->set_ttl_seconds(0);
+  expiry->set_field("");
+  expiry->set_paused(false);
+  return text == "Disabled" ? OkStatus() : json->Error("expected an object or \"Disabled\"");
+}
+
 Status MergePolicies(const model::Policies& patch, cluster::CollectionSettings* settings) {
   if (!settings->config.is_multitenant &&
       (patch.has_tenant_limits() || !patch.tenant_overrides().empty())) {
     return InvalidArgument("only a multi-tenant collection can have limits on tenants");
   }
-  settings->attributes.policies.MergeFrom(patch);
-  return ValidatePolicies(settings->attributes.policies);
+  model::Policies& policies = settings->attributes.policies;
+  if (patch.has_expiry())
+    VECTRON_RETURN_IF_ERROR(CheckExpiryPatch(patch.expiry(), policies.expiry()));
+  policies.MergeFrom(patch);
+  if (!patch.expiry().field().empty()) policies.mutable_expiry()->set_reads_numbers(true);
+  if (patch.has_expiry() && !HasRule(policies.expiry()) && !policies.expiry().paused())
+    policies.clear_expiry();
+  return ValidatePolicies(policies);
 }
 
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body) {
   SettingsPatch patch;
-  VECTRON_RETURN_IF_ERROR(ParseJsonObjectBody(
-      body, [&](JsonReader* json, std::string_view key) { return ReadMember(json, key, &patch); }));
+  int member_count = 0;
+  VECTRON_RETURN_IF_ERROR(ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) {
+    ++member_count;
+    return ReadMember(json, key, &patch);
+  }));
+  // Clients send null for the settings that they leave unchanged.
+  if (member_count > 1 && patch.policies.expiry().ByteSizeLong() == 0)
+    patch.policies.clear_expiry();
   return patch;
 }
 

@@ -42,8 +42,10 @@ Status MergeStrictMode(std::string_view text, model::StrictMode* mode);
 // Returns a JSON object, or an empty string if nothing is set.
 std::string StrictModeJson(const model::StrictMode& mode);
 
+// Reads the member `key` of a request into `policies`. `expiry` may also be "Disabled".
+Status ReadPolicy(JsonReader* json, std::string_view key, model::Policies* policies);
 // Merges `patch` into the collection's policies. Returns INVALID_ARGUMENT if it limits tenants and
-// the collection has none.
+// the collection has none, or if it looks like a failed attempt to turn expiry off.
 Status MergePolicies(const model::Policies& patch, cluster::CollectionSettings* settings);
 
 // These two read the member `key` of a collection's settings or of a dense vector field's, in

@@ -181,6 +181,10 @@ class RandomFiller {
     FillFields(message);
     message->is_high_priority = false;
   }
+  void Fill(cluster::ChangeSettings* change) {
+    FillFields(change);
+    change->is_forced = false;
+  }
   void Fill(Deadline*) {}
   void Fill(TextInputPtr*) {}
   void Fill(const std::atomic<bool>**) {}
