@@ -73,7 +73,7 @@ class _HttpEnd(End):
 
 
 class Cluster:
-    def __init__(self, world, directory, build, planted_bug):
+    def __init__(self, world, directory, build, planted_bug, node_counts=(3, 3, 3, 3, 4, 5)):
         self.world = world
         self.network = Network(world)
         self.directory = directory
@@ -94,7 +94,7 @@ class Cluster:
             "VECTRON_TEST_NEXT_RELEASE": "1",  # support one more cluster version
             "VECTRON_TEST_SMALL_THRESHOLDS": str(int(self.has_small_thresholds)),
         }
-        node_count = world.rng.choice([3, 3, 3, 3, 4, 5])
+        node_count = world.rng.choice(node_counts)
         self.nodes = [Node(self, f"node-{i + 1}") for i in range(node_count)]
         self._idle_operators = []
         peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)

@@ -15,12 +15,13 @@ import tempfile
 import time
 import traceback
 
-from simulation import scenario
+from simulation import clocks, scenario
 from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
 ADDR_NO_RANDOMIZE = 0x40000
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
+CLOCK_SEED_PERIOD = 8  # Seeds that are a multiple of this run clocks.py.
 
 # `failure` is a message, and `trace_path` is set if the trace was written. `marks` are the coverage
 # marks that the run reached.
@@ -74,10 +75,16 @@ def _start_worker(cores):
 def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
     world, start, failure, trace_path = World(seed), time.monotonic(), None, None
     with tempfile.TemporaryDirectory(dir=scratch) as directory:
-        cluster = Cluster(world, pathlib.Path(directory), build, planted_bug)
+        arguments = (world, pathlib.Path(directory), build, planted_bug)
+        if seed % CLOCK_SEED_PERIOD == 0:
+            cluster = Cluster(*arguments, clocks.NODE_COUNTS)
+            run = functools.partial(clocks.run, cluster)
+        else:
+            cluster = Cluster(*arguments)
+            run = functools.partial(scenario.run, cluster, build / "tests/check_history")
         node_count = len(cluster.nodes)
         try:
-            world.run(lambda: scenario.run(cluster, build / "tests/check_history"))
+            world.run(run)
         except Failure as error:
             failure = str(error)
         except Exception:  # often a response that the clients did not expect
