@@ -36,6 +36,17 @@ bool IsJsonNumber(std::string_view text) {
   return p == end || *p != '.' || (p + 1 != end && IsDigit(p[1]));
 }
 
+// Appends the decimal digits at `p` to `number`, which may wrap around. Returns their end.
+[[gnu::always_inline]] inline const char* AppendDigits(const char* p, const char* limit,
+                                                       uint64_t* number) {
+  for (; p != limit; ++p) {
+    const uint64_t digit = static_cast<unsigned char>(*p) - uint64_t{'0'};
+    if (digit > 9) break;
+    *number = *number * 10 + digit;
+  }
+  return p;
+}
+
 // Parses the usual form of a vector's component: a JSON number without an exponent. Returns its
 // end, or null if the text is anything else or is too close to halfway between two floats.
 //
@@ -46,27 +57,26 @@ const char* ParsePlainFloat(const char* p, const char* limit, float* value) {
   static constexpr std::array kPowersOfTen = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
                                               1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
                                               1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
-  int64_t digits = 0;
-  const auto read_digits = [&]() -> size_t {
-    constexpr int64_t kDigitsMax = INT64_MAX / 10 - 1;
-    const char* const first = p;
-    for (; p != limit && IsDigit(*p) && digits <= kDigitsMax; ++p)
-      digits = digits * 10 + (*p - '0');
-    return p - first;
-  };
   const bool is_negative = p != limit && *p == '-';
-  p += is_negative ? 1 : 0;
-  const size_t integer_length = read_digits();
-  if (integer_length == 0 || (integer_length > 1 && *(p - integer_length) == '0')) return nullptr;
+  const char* const begin = p + (is_negative ? 1 : 0);
+  uint64_t digits = 0;
+  p = AppendDigits(begin, limit, &digits);
+  if (p == begin || (*begin == '0' && p != begin + 1)) return nullptr;
   size_t fraction_length = 0;
   if (p != limit && *p == '.') {
-    ++p;
-    fraction_length = read_digits();
+    const char* const fraction = p + 1;
+    p = AppendDigits(fraction, limit, &digits);
+    fraction_length = p - fraction;
     if (fraction_length == 0 || fraction_length >= kPowersOfTen.size()) return nullptr;
   }
-  if (p != limit && (IsDigit(*p) || *p == 'e' || *p == 'E')) return nullptr;
+  if (p != limit && (*p == 'e' || *p == 'E')) return nullptr;
+  // `digits` has not overflowed if all but the last 18 characters are leading zeros.
+  for (const char* c = begin; p - c > 18; ++c) {
+    if (*c != '0' && *c != '.') return nullptr;
+  }
 
-  const double quotient = static_cast<double>(digits) / kPowersOfTen[fraction_length];
+  const double quotient =
+      static_cast<double>(static_cast<int64_t>(digits)) / kPowersOfTen[fraction_length];
   constexpr int64_t kHalfway = int64_t{1} << 28;  // A double has 29 more bits than a float.
   constexpr int64_t kErrorMax = 4;
   const int64_t extra_bits = std::bit_cast<int64_t>(quotient) & (2 * kHalfway - 1);
