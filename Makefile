@@ -6,7 +6,10 @@ SHELL := /bin/bash
 
 export JOBS ?= $(shell nproc)
 # The Python tests spend much of their time waiting for servers, so more of them than cores can run.
-TEST_JOBS ?= $(shell echo $$(($(JOBS) + 1)))
+TEST_JOBS ?= $(shell echo $$((2 * $(JOBS))))
+# Container images often set this. Each Python process of the tests would then spend seconds on
+# compiling its libraries again.
+unexport PYTHONDONTWRITEBYTECODE
 VENV := build/venv
 IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
@@ -86,6 +89,12 @@ test-clients: $(if $(VECTRON_BINARY),,build) ## test Qdrant's Go and Java client
 	@scripts/install-deps example
 	@scripts/test-environment $(VENV)
 	@$(VENV)/bin/python -m pytest tests/clients/compiled
+
+.PHONY: check-costs
+check-costs: $(if $(VECTRON_BINARY),,build) ## check the instructions, allocations and system calls of requests against their budgets
+	@scripts/install-deps costs
+	@scripts/test-environment $(VENV)
+	@VECTRON_BINARY=$(or $(VECTRON_BINARY),build/release/vectron) $(VENV)/bin/python -m pytest -q -s tests/costs $(PYTEST_ARGS)
 
 lint: ## check C++ formatting, run clang-tidy and thread-safety analysis, and compile the benchmarks
 	@scripts/install-deps build lint

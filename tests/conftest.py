@@ -25,6 +25,11 @@ def pytest_addoption(parser):
     )
 
 
+def pytest_collection_modifyitems(items):
+    """Starts the simulation first. As the last test, it would run alone for minutes."""
+    items.sort(key=lambda item: item.path.parent.name != "simulation")
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     report = yield
