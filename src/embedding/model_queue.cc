@@ -245,10 +245,10 @@ bool ModelQueue::TryPause(Job* job, Duration retry_after) {
                              ? std::max(retry_after, kPauseMin)
                              : std::clamp<Duration>(now - since, kPauseMin, kPauseMax);
   job->paused_until = std::max(job->paused_until, now + pause);
-  const Duration patience = job->request.role == TextRole::kQuery
+  const Duration wait_max = job->request.role == TextRole::kQuery
                                 ? std::min(batch_timeout_, kQueryPatience)
                                 : batch_timeout_;
-  return job->paused_until <= std::min(since + patience, job->pause_deadline);
+  return job->paused_until <= std::min(since + wait_max, job->pause_deadline);
 }
 
 Status ModelQueue::CheckJob(const Job& job) const {
