@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "fuzz_target.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 
 // Property: if the input is a valid shard command (a Raft log entry), encoding the command and
 // decoding it again gives the same command.

@@ -90,6 +90,7 @@ target_compile_options(vectron_proto_qdrant PRIVATE -Wno-deprecated-declarations
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/backup.proto
                                             vectron/internal/placement.proto
                                             vectron/internal/shard.proto
+                                            vectron/internal/shard_index.proto
               DEPS vectron_proto_model
               COLD vectron/internal/backup.proto)
 # The requests and responses that nodes exchange.

@@ -6,7 +6,7 @@
 
 #include "backup/job.h"
 #include "model/cluster_version.h"
-#include "shard/snapshot_store.h"
+#include "shard/recovery/snapshot_store.h"
 
 namespace vectron::backup {
 namespace {

@@ -14,7 +14,7 @@
 #include "cluster/peer/convert.h"
 #include "model/payload/index_message.h"
 #include "model/payload/path.h"
-#include "shard/snapshot_store.h"
+#include "shard/recovery/snapshot_store.h"
 #include "vectron/internal/backup.pb.h"
 
 namespace vectron::backup {

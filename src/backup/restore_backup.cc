@@ -12,7 +12,7 @@
 
 #include "backup/staging_collection.h"
 #include "backup/streams.h"
-#include "shard/snapshot_store.h"
+#include "shard/recovery/snapshot_store.h"
 
 namespace vectron::backup {
 namespace {

@@ -16,7 +16,7 @@ namespace vectron::gateway {
 // Thread-safe.
 //
 // A write to several shards uses the same session and sequence on all of them. A shard
-// remembers which hashes each part was for (shard/write_outcome.h).
+// remembers which hashes each part was for (shard/apply/write_outcome.h).
 //
 // One write that is retried for a long time keeps acked_below from advancing, but a shard retains
 // only a bounded number of outcomes per session. To stay within that bound, a session is replaced

@@ -33,6 +33,15 @@ vectron_library(vectron_index
     multi/multi_checkpoint.cc
     multi/multi_index.cc
     dot_product_scale.cc
+    postings/live_numbers.cc
+    postings/max_score.cc
+    postings/number_set.cc
+    postings/page_cache.cc
+    postings/posting_list.cc
+    postings/postings.cc
+    postings/segment.cc
+    postings/segment_builder.cc
+    postings/sparse_vector.cc
     quantizer.cc
     rabitq_quantizer.cc
     random_rotation.cc
@@ -42,19 +51,10 @@ vectron_library(vectron_index
     search/low_bit_rescorer.cc
     search/search_plan.cc
     search/searcher.cc
-    sparse/posting_list.cc
-    sparse/epoch_allocator.cc
-    sparse/sparse_checkpoint.cc
-    sparse/sparse_index.cc
-    sparse/sparse_searcher.cc
-    sparse/sparse_vector.cc
-    sparse/term_counter.cc
-    sparse/term_table.cc
     unindexed_queue.cc
     vector_space.cc
     vector_store.cc
-  DEPS vectron_model
-  PRIVATE_DEPS roaring::roaring)
+  DEPS vectron_model roaring::roaring)
 
 # The index has loops that only -O3 vectorizes and unrolls.
 target_compile_options(vectron_index PRIVATE $<$<CONFIG:Release>:-O3>)
@@ -92,6 +92,7 @@ vectron_test(index_test
     low_bit_index_test.cc
     magnitudes_test.cc
     multi/multi_index_test.cc
+    postings/postings_test.cc
     quantizer_test.cc
     rabitq_quantizer_test.cc
     reachability_test.cc
@@ -100,10 +101,6 @@ vectron_test(index_test
     search/full_scan_test.cc
     search/search_plan_test.cc
     search/search_test.cc
-    sparse/posting_list_test.cc
-    sparse/sparse_checkpoint_test.cc
-    sparse/sparse_index_test.cc
-    sparse/testing/sparse_model.cc
     testing/fixtures.cc
     testing/synthetic_datasets.cc
     vectors_on_disk_test.cc
@@ -118,8 +115,6 @@ vectron_test(index_threads_test
     bulk/bulk_threads_test.cc
     checkpoint/checkpoint_runs_test.cc
     memory/epoch_test.cc
-    sparse/sparse_stress_test.cc
-    sparse/testing/sparse_model.cc
     stress_test.cc
     testing/fixtures.cc
     vector_store_test.cc

@@ -47,17 +47,14 @@ bool ExternalVectors::TryRead(Slot slot, float* vector, Status* read_error) cons
   if (ReadCache(slot, vector)) return true;
   SearchTrace::AddVectorRead();
   const std::optional<uint64_t> label = context_.live_label(slot);
-  const StatusOr<bool> found = source_->Read(label, fingerprints_[slot], {vector, dimension_});
+  if (!label.has_value()) return false;
+  const StatusOr<bool> found = source_->Read(*label, fingerprints_[slot], {vector, dimension_});
   if (found.value_or(false)) {
     FillCache(slot, vector);
     return true;
   }
   if (!found.ok()) failed_read_count_.fetch_add(1, std::memory_order_relaxed);
-  if (read_error == nullptr) return false;
-  read_error->Update(found.status());
-  if (label.has_value()) {
-    read_error->Update(Internal(fmt::format("the vector of slot {} is not stored", slot)));
-  }
+  if (read_error != nullptr) read_error->Update(found.status());
   return false;
 }
 

@@ -47,7 +47,7 @@ class ExternalVectors {
   uint64_t fingerprint(Slot slot) const { return fingerprints_[slot]; }
 
   // Copies the vector of `slot` to `vector`, or an approximation if it cannot be read, so that
-  // distance loops need no error path. If the source fails or lacks a live vector, also stores the
+  // distance loops need no error path. If the source fails, also stores the
   // error in `*read_error`, unless that already holds one. Graph construction tolerates
   // approximations and passes null. An operation whose result reaches a client must not.
   void Read(Slot slot, float* vector, Status* read_error) const;

@@ -217,7 +217,7 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
     if (!is_new) free_.Add({&slot, 1});
     return OutOfMemoryError();
   }
-  core_.labels[slot] = label;
+  core_.labels.Set(slot, label);
   core_.graph.Reset(slot);
   core_.live_count.fetch_add(1, std::memory_order_relaxed);
   core_.unindexed_vector_count.fetch_add(1, std::memory_order_relaxed);
@@ -230,14 +230,19 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
   return slot;
 }
 
-uint64_t HnswIndex::Label(Slot slot) const {
+void HnswIndex::Relabel(Slot slot, uint64_t label) {
   VECTRON_CHECK(slot < core_.SlotCount() && core_.live.Test(slot));
-  return core_.labels[slot];
+  core_.labels.Set(slot, label);
 }
 
 uint64_t HnswIndex::FingerprintOf(Slot slot) const {
-  VECTRON_CHECK(core_.external != nullptr && slot < core_.SlotCount() && core_.live.Test(slot));
-  return core_.external->fingerprint(slot);
+  VECTRON_CHECK(slot < core_.SlotCount() && core_.live.Test(slot));
+  if (core_.external != nullptr) return core_.external->fingerprint(slot);
+  if (restorer_ != nullptr) return restorer_->fingerprint(slot);
+  const EpochManager::Guard guard = core_.epochs.Enter();
+  std::vector<float> scratch;
+  return Fingerprint(
+      {core_.vectors.Vector(slot, &scratch, /*read_error=*/nullptr), core_.options.dimension});
 }
 
 void HnswIndex::Delete(Slot slot) {
@@ -356,7 +361,7 @@ StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
   VECTRON_RETURN_IF_ERROR(core_.space.Validate(query, "query"));
   if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   ThreadScratch<SearchScratch> scratch;
-  SlotFilter filter(options, core_.live);
+  SlotFilter filter(options, core_.live, core_.labels);
   const DotProductScale scale(core_.options.metric, query, &scratch.get()->scaled_query);
   Searcher searcher(core_, options, scale, filter, scratch.get());
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, searcher.Run(scale.vector()));

@@ -32,7 +32,8 @@ class HnswIndex final : public VectorIndex {
   std::vector<Slot> FinishLoad() override;
   const IndexOptions& options() const override { return core_.options; }
   StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) override;
-  uint64_t Label(Slot slot) const override;
+  uint64_t Label(Slot slot) const override { return core_.labels[slot]; }
+  void Relabel(Slot slot, uint64_t label) override;
   uint64_t FingerprintOf(Slot slot) const override;
   void Delete(Slot slot) override;
   size_t IndexPending(size_t count_max) override;

@@ -6,6 +6,7 @@
 #include "index/code_store.h"
 #include "index/external_vectors.h"
 #include "index/graph/graph.h"
+#include "index/label_store.h"
 #include "index/memory/epoch.h"
 #include "index/memory/slot_bitmap.h"
 #include "index/unindexed_queue.h"
@@ -74,7 +75,7 @@ struct IndexCore {
   EpochManager epochs;
   std::atomic<uint64_t> slot_count{0};  // Slots ever used. Only the apply thread increases it.
   SlotBitmap live;                      // Written by the apply thread.
-  TypedSlabArray<uint64_t> labels;      // Same access rules as `vectors`.
+  LabelStore labels;
   // Gives `vectors` access to floats that are stored outside the index, in a VectorSource. Null if
   // the index stores the floats itself.
   const std::unique_ptr<ExternalVectors> external;

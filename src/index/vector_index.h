@@ -117,6 +117,10 @@ struct SearchOptions {
   // a caller that caches them must check the labels of the hits.
   const roaring_bitmap_s* filter_slots = nullptr;
   std::function<bool(Slot)> filter;
+  // Ignores the slots that Put or Relabel has given a larger label. A caller whose labels only grow
+  // thus searches the index as of an earlier moment, less what was deleted or relabeled since. A
+  // slot that is relabeled during the search may be returned with its new label.
+  uint64_t label_max = UINT64_MAX;
   // Approximate number of live slots that pass the filter. Estimated by sampling if absent.
   std::optional<uint64_t> filter_count;
   FilterPlan filter_plan = FilterPlan::kAuto;  // Override only in tests and benchmarks.
@@ -183,7 +187,7 @@ class VectorIndex {
   //
   // A checkpoint holds no vectors. Unless `options` has a VectorSource, next call RestoreVector for
   // each live slot. Then call FinishLoad. Until then, the only other methods that may be called are
-  // Label, ForEachLive and Stats.
+  // Label, FingerprintOf, ForEachLive and Stats.
   static StatusOr<std::unique_ptr<VectorIndex>> Load(const IndexOptions& options,
                                                      const std::string& path);
 
@@ -203,9 +207,13 @@ class VectorIndex {
   // INVALID_ARGUMENT for an invalid vector, or OVERLOADED if out of slots or memory.
   virtual StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) = 0;
 
-  // Returns the label of `slot`, which must be live. Apply thread only.
+  // Returns the label of `slot`. Call it on the apply thread for a live slot, or from
+  // SearchOptions::filter for the slot that it is given.
   virtual uint64_t Label(Slot slot) const = 0;
-  // Like Label, but returns the hash of the vector (see Fingerprint). Requires a VectorSource.
+  // Changes the label of a live slot. Apply thread only. A checkpoint that is being written may get
+  // either label.
+  virtual void Relabel(Slot slot, uint64_t label) = 0;
+  // Returns the Fingerprint of a live slot's vector. Apply thread only.
   virtual uint64_t FingerprintOf(Slot slot) const = 0;
 
   // Marks `slot`, which must be live, as deleted. Searches that start afterwards do not return it.
@@ -244,7 +252,7 @@ class VectorIndex {
   };
   virtual std::unique_ptr<Snapshot> TakeSnapshot() = 0;
 
-  // Creates and fsyncs a checkpoint at `path`, without renaming it. Labels and fingerprints are
+  // Creates and fsyncs a checkpoint at `path`, without renaming it. The live slots are
   // exactly as of `snapshot`, but the graph's links are copied while they keep changing. Load
   // therefore drops links to newer vectors and treats vectors without saved links as unindexed. The
   // write rate is limited to `bytes_per_second_max` unless it is 0. Blocks on disk I/O.

@@ -30,7 +30,8 @@ struct Limits {
 
   // Work and memory budgets (base/budget.h). A work unit is roughly one nanosecond of CPU time.
   uint64_t read_work_max = 100'000'000'000;
-  // Per shard (shard/scan_bytes.h). A write blocks later writes to its shard while it is applied.
+  // Per shard (shard/apply/scan_bytes.h). A write blocks later writes to its shard while it is
+  // applied.
   size_t write_scan_bytes_max = 128 << 20;
   size_t request_memory_bytes_max = 256 << 20;
   // The memory limit for all requests in flight in a process, combined.

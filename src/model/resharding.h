@@ -9,7 +9,7 @@
 //
 // 2. Copy. Each source commits a *handover*, which names the targets. From that entry on, all its
 //    replicas record which points and id sets change. The source's leader sends each target a
-//    *feed*: the points, and then the changes. (shard/change_feed.h, worker/resharder.h)
+//    *feed*: the points, and then the changes. (shard/apply/change_feed.h, worker/resharder.h)
 //
 //    A target commits each batch of a feed together with a cursor, and only if the batch starts at
 //    its current cursor. A batch has the sender's current state of its points, and never moves the
@@ -22,8 +22,9 @@
 //    driver commits the decision to switch, which is final.
 //
 // 4. Seal. Each source commits a seal. It then answers every request with SealedError, and its
-//    feeds send their last changes and the results of recent writes (shard/write_outcome.h). A
-//    target starts to serve when all its feeds have ended. Requests wait from the seal until then.
+//    feeds send their last changes and the results of recent writes (shard/apply/write_outcome.h).
+//    A target starts to serve when all its feeds have ended. Requests wait from the seal until
+//    then.
 //
 //    This step does not need the placement driver. A source that has missed the decision seals when
 //    a target tells it that another source has. A gateway that gets SealedError turns to the

@@ -130,6 +130,7 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.index_thread_count = config.index_threads;
   options.recall_cpu_percent = config.recall_cpu_percent;
   memory.ClampToFraction(&options.block_cache_bytes, kCacheDivisor);
+  memory.ClampToFraction(&options.page_cache_bytes, kCacheDivisor);
   memory.ClampToFraction(&options.write_buffer_bytes, kCacheDivisor);
   memory.ClampToFraction(&options.delayed_write_bytes_max, kQueueDivisor);
   return options;

@@ -1,78 +1,79 @@
 vectron_library(vectron_shard
   SOURCES
+    apply/applier.cc
+    apply/change_feed.cc
+    apply/command.cc
+    apply/scan_bytes.cc
+    apply/write_outcome.cc
+    apply/write_stage.cc
     background_runner.cc
-    batch_tracker.cc
-    batch_wait_policy.cc
-
-    change_feed.cc
-    checkpoint_policy.cc
-    checkpointer.cc
-    command.cc
-    compaction.cc
-    expiry_scan.cc
-    fields/column.cc
-    fields/facet_counter.cc
-    fields/payload_index_cache.cc
-    fields/payload_indexes.cc
-    fields/geo_column.cc
-    fields/version_set.cc
-    fields/text_postings.cc
-    id_table.cc
-    index_checkpoints.cc
-    index_rebuilder.cc
-    payload_indexer.cc
-    point_id_pool.cc
-    point_index.cc
-    record.cc
-    recovery_memory_reservation.cc
-    salvage.cc
-    scan_bytes.cc
-    schema.cc
-    sets/id_set_store.cc
-    sets/id_set_bitmap_cache.cc
+    index/batch_wait_policy.cc
+    index/checkpoint_policy.cc
+    index/dense_index.cc
+    index/index.cc
+    index/index_definition.cc
+    index/index_directory.cc
+    index/index_set.cc
+    index/index_stats.cc
+    index/indexer.cc
+    index/postings_index.cc
+    index/recovery_memory_reservation.cc
+    index/slot_map.cc
+    index/stored_vectors.cc
+    index/terms.cc
+    index/vector_field_index.cc
+    read/expiry_scan.cc
+    read/facet_counter.cc
+    read/filter_evaluator.cc
+    read/id_set_cache.cc
+    read/point_order.cc
+    read/read_context.cc
+    read/read_view.cc
+    read/shard_reader.cc
+    read/value_lookup.cc
+    read/vector_search.cc
+    recovery/compaction.cc
+    recovery/integrity.cc
+    recovery/salvage.cc
+    recovery/snapshot.cc
+    recovery/snapshot_store.cc
+    recovery/state_directory.cc
+    recovery/upgrade.cc
     shard.cc
-    shard_descriptor.cc
-    shard_reader.cc
     shard_state.cc
-    snapshot_store.cc
-    state_directory.cc
-    state_holder.cc
-    store.cc
-    stored_vectors.cc
-    tenant_table.cc
-    vector_field_index.cc
-    write_outcome.cc
-    write_stage.cc
+    store/id_set_store.cc
+    store/point_numbers.cc
+    store/record.cc
+    store/schema.cc
+    store/shard_descriptor.cc
+    store/store.cc
+    store/tenant_table.cc
   DEPS vectron_model vectron_consensus vectron_index vectron_storage roaring::roaring
-       vectron_proto_internal)
+       vectron_proto_internal
+  COLD recovery)
 
 vectron_test(shard_test
-  OPTIMIZED
   SOURCES
-    batch_wait_policy_test.cc
-
-    change_feed_test.cc
-    checkpoint_policy_test.cc
-    command_test.cc
-    compaction_test.cc
-    fields/payload_indexes_test.cc
-    fields/field_values_test.cc
-    fields/ordered_values_test.cc
-    id_table_test.cc
-    point_id_pool_test.cc
-    vector_field_index_test.cc
-    sets/id_set_test.cc
+    apply/change_feed_test.cc
+    apply/command_test.cc
+    apply/write_budget_test.cc
+    apply/write_stage_test.cc
+    index/batch_wait_policy_test.cc
+    index/checkpoint_policy_test.cc
+    index/vector_change_test.cc
+    index/vector_field_index_test.cc
+    index/vectors_on_disk_test.cc
+    read/field_values_test.cc
+    read/filter_test.cc
+    read/id_set_test.cc
+    read/sparse_test.cc
+    recovery/compaction_test.cc
+    recovery/recovery_test.cc
+    recovery/snapshot_store_test.cc
     shard_concurrency_test.cc
     shard_memory_test.cc
-    shard_recovery_test.cc
     shard_replica_test.cc
-    shard_sparse_test.cc
     shard_test.cc
-    snapshot_store_test.cc
     testing/shard_fixture.cc
-    vector_change_test.cc
-    vectors_on_disk_test.cc
-    write_budget_test.cc
-    write_stage_test.cc
   DEPS vectron_shard vectron_proto_internal vectron_storage_testing
   TIMEOUT 300)

@@ -1,36 +1,34 @@
 #include "shard/background_runner.h"
 
-#include <utility>
-
 namespace vectron::shard {
 
-void BackgroundRunner::Start(std::function<void()> task, ThreadPool* pool) {
+void BackgroundRunner::Start() {
   MutexLock lock(mutex_);
-  if (running_ || stopping_) return;
-  running_ = pool->TrySubmit([this, task = std::move(task)] {
-    task();
-    MutexLock done_lock(mutex_);
-    running_ = false;
-    done_.NotifyAll();
-  });
+  is_wanted_ = true;
+  if (!is_submitted_) Submit();
+}
+
+void BackgroundRunner::Submit() {
+  is_submitted_ = is_wanted_ && !is_stopping_ && pool_.TrySubmit([this] { Run(); });
+  if (!is_submitted_) done_.NotifyAll();
+}
+
+void BackgroundRunner::Run() {
+  {
+    MutexLock lock(mutex_);
+    is_wanted_ = false;
+    if (is_stopping_) return Submit();
+  }
+  const bool has_more = task_();
+  MutexLock lock(mutex_);
+  is_wanted_ |= has_more;
+  Submit();
 }
 
 void BackgroundRunner::Stop() {
   MutexLock lock(mutex_);
-  stopping_ = true;
-  while (running_) done_.Wait(mutex_);
-}
-
-void BackgroundRunner::RequestFlush() {
-  MutexLock lock(mutex_);
-  flush_requested_ = true;
-}
-
-bool BackgroundRunner::TakeFlushRequest() {
-  MutexLock lock(mutex_);
-  if (!flush_requested_ || stopping_) return false;
-  flush_requested_ = false;
-  return true;
+  is_stopping_ = true;
+  while (is_submitted_) done_.Wait(mutex_);
 }
 
 }  // namespace vectron::shard

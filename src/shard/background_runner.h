@@ -7,33 +7,30 @@
 
 namespace vectron::shard {
 
-// Runs one shard's background tasks on shared thread pools. The tasks flush the shard, build
-// payload indexes, or resume RocksDB after a write error.
-//
-// Invariants: at most one task is queued or running, and none is submitted after Stop. The owner
-// must call Stop before it destroys this object or anything that a task uses.
-//
-// Thread-safe. The internal mutex is not held while a task runs.
+// Runs one kind of background task of one shard on a shared thread pool, one at a time. The owner
+// must call Stop before it destroys anything that the task uses. Thread-safe.
 class BackgroundRunner {
  public:
-  // Submits `task` to `pool`. The task is dropped if this runner already has a queued or running
-  // task, if the pool rejects the submission, or if Stop has been called.
-  void Start(std::function<void()> task, ThreadPool* pool);
-  // Waits for the current task and rejects further ones. Idempotent. Must not be called by a task.
+  // `task` returns true if it should run again, which it then does after the pool's other tasks.
+  BackgroundRunner(ThreadPool* pool, std::function<bool()> task)
+      : pool_(*pool), task_(std::move(task)) {}
+
+  // Makes the task run once more, unless the pool is full or Stop has been called.
+  void Start();
+  // Waits for the task and rejects further starts. Idempotent. The task must not call it.
   void Stop();
 
-  // Records a flush request, so that a flush task that is already running flushes once more.
-  void RequestFlush();
-  // Consumes the flush request. Returns false if there is none or Stop has been called.
-  bool TakeFlushRequest();
-
  private:
+  void Submit() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Run();
+
+  ThreadPool& pool_;
+  const std::function<bool()> task_;
   Mutex mutex_;
   CondVar done_;
-  bool running_ ABSL_GUARDED_BY(mutex_) = false;
-  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  // A flush was requested and has not started yet.
-  bool flush_requested_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_submitted_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_wanted_ ABSL_GUARDED_BY(mutex_) = false;  // Started since the task last began.
+  bool is_stopping_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace vectron::shard

@@ -12,7 +12,8 @@
 #include "base/memory_limit.h"
 #include "base/runtime.h"
 #include "base/thread_pool.h"
-#include "shard/shard_descriptor.h"
+#include "index/postings/page_cache.h"
+#include "shard/store/shard_descriptor.h"
 #include "storage/shared_resources.h"
 
 namespace vectron::shard {
@@ -41,13 +42,14 @@ struct ShardOptions {
   //   index costs more than replaying a few changes after a restart.)
   // A backlog of unindexed vectors postpones the checkpoint by up to `checkpoint_wait_max`, or by
   // up to five times that if the backlog is shrinking. CheckpointPolicy has the other triggers.
+  // Postings go to a file once those of `checkpoint_changed_min` points are only in memory.
   std::chrono::milliseconds checkpoint_interval{120'000};
   double checkpoint_changed_fraction = 0.25;
   uint64_t checkpoint_changed_min = 20'000;
   std::chrono::milliseconds checkpoint_wait_max{120'000};
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
   // When applying log entries, the shard yields the thread after this many scan bytes (see
-  // shard/scan_bytes.h). Otherwise, a backlog of expensive writes would block other shards, a
+  // shard/apply/scan_bytes.h). Otherwise, a backlog of expensive writes would block other shards, a
   // checkpoint, the shard's removal or a shutdown.
   uint64_t scan_bytes_before_yield = 32 << 20;
   // RocksDB memtable size of the column family that holds vectors. Other column families use less.
@@ -70,8 +72,9 @@ struct ReadLimits {
   // If not empty, the read sees only this tenant's points and id sets. The ids of a Get and the
   // cursors must be qualified anyway.
   std::string_view tenant = {};
-  bool is_background = false;  // No client has asked for it, so ShardStats does not count it.
 };
+
+using index::PageCache;
 
 // Dependencies of a shard. The objects behind the raw pointers must outlive the shard.
 struct ShardEnvironment {
@@ -79,10 +82,11 @@ struct ShardEnvironment {
   std::shared_ptr<storage::SharedResources> resources;
   // Runs flushes and checkpoints at background priority.
   ThreadPool* background = nullptr;
-  // Runs tasks that can block reads and writes, such as payload index builds. This pool has normal
-  // priority, because background threads starve on a busy machine. If null, `background` is used.
+  // Builds and merges postings, which reads and writes can wait for. This pool has normal priority,
+  // because background threads starve on a busy machine. If null, `background` is used.
   ThreadPool* foreground = nullptr;
-  MemoryLimit* memory = nullptr;  // Null means unlimited.
+  MemoryLimit* memory = nullptr;               // Null means unlimited.
+  std::shared_ptr<PageCache> pages = nullptr;  // Required.
 };
 
 }  // namespace vectron::shard

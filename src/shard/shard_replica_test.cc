@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 #include "shard/testing/shard_fixture.h"
 
 // Tests that the replicas of a shard reach the same state regardless of when they join its Raft

@@ -4,88 +4,213 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
-#include "base/retry_window.h"
+#include "shard/apply/write_stage.h"
+#include "shard/recovery/upgrade.h"
+#include "shard/store/tenant_table.h"
+#include "storage/file_scrub.h"
 #include "storage/files.h"
 
 namespace vectron::shard {
 namespace {
 
-// Number of recent state hashes kept for consistency checks (Shard::Verify). A check appends a
-// marker entry to the Raft log, and each replica records the hash of its state at that entry. The
-// check fetches the hash soon afterward, but several checks may run concurrently.
+// A consistency check fetches its hash soon after the marker, but several may run concurrently.
 constexpr size_t kRecordedHashesMax = 16;
+
+// Updates the totals and the garbage for the vector fields that `next` no longer has, and adds the
+// tenants' new sizes to `batch`.
+Status CountRemovedFields(const Schema& schema, const Store& next, StoreState* state,
+                          storage::WriteBatch* batch) {
+  bool has_removed = false;
+  bool has_unknown_size = false;
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    if (schema.HasSameFieldAt(next.schema(), field_number)) continue;
+    const VectorConfig& config = schema.vector(field_number);
+    const uint64_t count = std::exchange(state->totals.vector_counts[field_number], 0);
+    state->garbage.vector_count += count;
+    state->totals.vector_bytes -= count * config.dimension * BytesPerValue(config);
+    has_removed |= count > 0;
+    has_unknown_size |= count > 0 && config.kind != VectorKind::kDense;
+  }
+  if (has_unknown_size) {
+    VECTRON_ASSIGN_OR_RETURN(const PointTotals totals, MeasurePoints(next, nullptr));
+    state->totals.vector_bytes = totals.vector_bytes;
+  }
+  if (!has_removed) return OkStatus();
+  return TenantTable(&next).Recount([] { return OkStatus(); }, batch).status();
+}
 
 }  // namespace
 
 StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, Mode mode,
-                                                       const InitialState& initial,
                                                        const ShardOptions& options,
-                                                       const ShardEnvironment& environment,
-                                                       index::EpochManager* epochs) {
+                                                       const ShardEnvironment& environment) {
   if (mode == Mode::kCreate) VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
-  Store::Options store_options;
-  store_options.create_if_missing = mode == Mode::kCreate;
-  store_options.dir = path + "/store";
-  store_options.descriptor = initial.descriptor;
-  store_options.applied = initial.applied;
-  store_options.is_filling = initial.is_filling;
-  store_options.write_buffer_bytes = options.write_buffer_bytes;
-  OpenTimes times;
-  times.start = environment.runtime->Now();
-  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
-                           Store::Open(store_options, environment.resources));
-  auto state = std::make_shared<ShardState>(path, std::move(store), options, environment.memory,
-                                            times.start);
-  VECTRON_RETURN_IF_ERROR(state->VerifyStore(mode));
-  VECTRON_ASSIGN_OR_RETURN(const StoreState stored, state->store->ReadState());
-  VECTRON_ASSIGN_OR_RETURN(state->sessions, state->store->ReadSessions());
-  state->serveable_from = stored.applied();
-  state->Publish(stored);
-  const TimePoint store_opened = environment.runtime->Now();
-  const Status index_opened = state->OpenIndex(
-      epochs, {environment.runtime, &state->store->database(), environment.memory}, store_opened);
-  // RocksDB's error for a corrupt vector does not name the file, but the verification's does.
-  if (ReasonOf(index_opened) == Reason::kCorruption) {
-    VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(state->store->database()));
+  Store::Options store_options{.dir = path + "/store",
+                               .write_buffer_bytes = options.write_buffer_bytes,
+                               .create_if_missing = mode == Mode::kCreate,
+                               .cache = environment.pages};
+  if (!options.is_joining) {
+    store_options.descriptor = std::make_shared<const ShardDescriptor>(options.descriptor);
+    store_options.applied = options.start_index;
+    store_options.is_filling = options.start_index != LogIndex();
   }
-  VECTRON_RETURN_IF_ERROR(index_opened);
-  state->recovery_memory_reservation.SetIndexBytes(state->index->MemoryBytes());
-  times.store = store_opened - times.start;
-  times.end = environment.runtime->Now();
-  times.index = times.end - store_opened;
-  state->open_times = times;
-  state->replay_from = LogIndex(state->index_applied.load());
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<const Store> store,
+                           Store::Open(store_options, environment.resources));
+  const auto state = std::make_shared<ShardState>(path, store, options, environment);
+  VECTRON_RETURN_IF_ERROR(state->VerifyStore(mode));
+  VECTRON_RETURN_IF_ERROR(UpgradeFromVersion1(*store, path));
+  VECTRON_ASSIGN_OR_RETURN(const StoreState stored, store->ReadState());
+  VECTRON_ASSIGN_OR_RETURN(LiveNumbers live, NumberReader(store.get()).ReadLive(stored));
+  VECTRON_RETURN_IF_ERROR(state->indexes.Open(store->schema(), live.end()));
+  MutexLock lock(state->apply_mutex);
+  VECTRON_ASSIGN_OR_RETURN(state->sessions, store->ReadSessions());
+  state->StartEmptyIndexes(store, stored, live);
+  state->Publish(store, stored, std::make_shared<const LiveNumbers>(std::move(live)));
   return state;
 }
 
-bool ShardState::DoIndexWork(size_t count_max) const {
-  const bool made_progress = index->DoBackgroundWork(count_max);
-  // The index's memory usage can change even if the call reports no progress, because the call may
-  // have freed deleted vectors or replaced quantized codes.
-  recovery_memory_reservation.SetIndexBytes(index->MemoryBytes());
-  return made_progress;
-}
+ShardState::ShardState(std::string path, std::shared_ptr<const Store> store,
+                       const ShardOptions& options, const ShardEnvironment& environment)
+    : directory_{std::move(path)},
+      first_store_(std::move(store)),
+      indexes(std::make_shared<IndexContext>(options, environment, IndexDirOf(directory_.path))) {}
 
-ShardState::~ShardState() {
-  payload_indexes.Clear();  // holds snapshots of the store
-  index.reset();
-  store.reset();
-  if (!replaced) return;
+ShardState::Directory::~Directory() {
+  if (!is_replaced) return;
   const Status removed = storage::RemoveTree(path);
   if (!removed.ok()) VECTRON_LOG_WARN("{}", removed.ToString());
 }
 
-Status ShardState::VerifyStore(Mode mode) {
+void ShardState::MarkReplaced() {
+  directory_.is_replaced = true;
+  indexes.context().is_closing = true;
+  database().DisableManualCompactions();
+}
+
+ReadViewPtr ShardState::view() const {
+  MutexLock lock(mutex_);
+  return view_;
+}
+
+LiveNumbersPtr ShardState::newest_numbers() const {
+  MutexLock lock(mutex_);
+  return newest_numbers_;
+}
+
+void ShardState::SetNewestNumbers(LiveNumbersPtr live) {
+  MutexLock lock(mutex_);
+  newest_numbers_.swap(live);
+}
+
+Status ShardState::Commit(WriteStage* stage) {
+  const ReadViewPtr before = view();
+  StatusOr<PointChanges> changes = stage->Finish();
+  VECTRON_RETURN_IF_ERROR(RecordIfCorrupt(changes.status()));
+  const StoreState& state = stage->state();
+  const bool has_changes = !changes->points.empty() || !changes->dead.empty();
+  const LiveNumbersPtr live = has_changes ? std::make_shared<const LiveNumbers>(before->live->After(
+                                                state.totals.next_number, changes->dead))
+                                          : before->live;
+  SetNewestNumbers(live);
+  if (const Status written = database().Write(stage->batch()); !written.ok()) {
+    SetNewestNumbers(before->live);
+    return storage::IsDiskFault(written) ? RecordIfCorrupt(written) : written;
+  }
+
+  // An index that fails falls behind, which is no reason to fail the write.
+  std::vector<IndexPtr> current;
+  const IndexSet::Members members = indexes.members();
+  for (const IndexSet::Member& member : *members) {
+    if (has_changes && member.index->is_current) current.push_back(member.index);
+  }
+  PointReader reader(before->store.get(), nullptr);
+  Status indexed = indexes.Add(changes->points, &reader, &current);
+  indexed.Update(indexes.EndBatch(live->end(), &changes->dead, *live, &current));
+  RecordIfCorrupt(indexed).IgnoreError();
+
+  id_sets.Record(stage->id_set_changes(), state.applied());
+  if (before->state.resharding.is_filling() && !state.resharding.is_filling())
+    filled_at_ = state.applied().value();
+  {
+    MutexLock lock(mutex_);
+    for (const StateHash& hash : stage->recorded_hashes()) recorded_hashes_.push_back(hash);
+    while (recorded_hashes_.size() > kRecordedHashesMax) recorded_hashes_.pop_front();
+  }
+  Publish(before->store, state, live);
+  return OkStatus();
+}
+
+Status ShardState::ChangeDescriptor(ShardDescriptorPtr descriptor) {
+  const ReadViewPtr before = view();
+  if (before->schema().size() > 0) VECTRON_RETURN_IF_ERROR(database().CreateMissingFamilies());
+  storage::WriteBatch batch(database());
+  const std::shared_ptr<const Store> store =
+      before->store->WithDescriptor(std::move(descriptor), &batch);
+  StoreState state = before->state;
+  VECTRON_RETURN_IF_ERROR(
+      RecordIfCorrupt(CountRemovedFields(before->schema(), *store, &state, &batch)));
+  Store::PutState(state, &batch);
+  VECTRON_RETURN_IF_ERROR(database().Write(batch));
+  indexes.SetSchema(store->schema());
+  StartEmptyIndexes(store, state, *before->live);
+  Publish(store, state, before->live);
+  return OkStatus();
+}
+
+void ShardState::StartEmptyIndexes(const std::shared_ptr<const Store>& store,
+                                   const StoreState& state, const LiveNumbers& live) {
+  const IndexSet::Members members = indexes.members();
+  for (const IndexSet::Member& member : *members) {
+    Index& index = *member.index;
+    if (member.role != IndexSet::Role::kServing || index.is_current ||
+        state.totals.vector_counts[index.definition().field_number()] > 0 ||
+        index.is_claimed.exchange(true)) {
+      continue;
+    }
+    index.cursor = live.end();
+    if (index.Load(store, live).ok()) {
+      index.cursor = live.end();
+      index.DropDead(live);
+      index.is_current = true;
+    }
+    index.is_claimed = false;
+  }
+}
+
+void ShardState::PublishIndexes() {
+  const ReadViewPtr before = view();
+  Publish(before->store, before->state, before->live);
+}
+
+void ShardState::Publish(std::shared_ptr<const Store> store, const StoreState& state,
+                         LiveNumbersPtr live) {
+  const auto next = std::make_shared<ReadView>(
+      ReadView{std::move(store), database().NewSnapshot(), state, live, indexes.members()});
+  next->indexes.reserve(next->members->size());
+  for (const IndexSet::Member& member : *next->members) {
+    if (!member.index->is_current) continue;
+    next->indexes.push_back({member.index, member.index->postings()});
+    if (member.role == IndexSet::Role::kServing)
+      next->fields[member.index->definition().field_number()] = &next->indexes.back();
+  }
+  ReadViewPtr previous = next;  // Destroyed after the lock is released.
+  MutexLock lock(mutex_);
+  view_.swap(previous);
+  newest_numbers_.swap(live);
+}
+
+Status ShardState::VerifyStore(Mode mode) const {
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> marker,
-                           ReadWholeFile(CorruptionMarkerPath()));
+                           ReadWholeFile(path() + kCorruptionMarkerFile));
   if (!marker.has_value() && mode != Mode::kFromSnapshot) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(store->database()));
+  VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(database()));
   if (!marker.has_value()) return OkStatus();
-  VECTRON_LOG_WARN("{}: had a fault, but all of its files are intact now", path);
-  return storage::RemoveTree(CorruptionMarkerPath());
+  VECTRON_LOG_WARN("{}: had a fault, but all of its files are intact now", path());
+  return storage::RemoveTree(path() + kCorruptionMarkerFile);
 }
 
 Status ShardState::CorruptionStatus() const {
@@ -103,21 +228,8 @@ void ShardState::MarkCorrupt(const Status& corruption) const {
   VECTRON_LOG_ERROR("{}; the shard has stopped serving", message);
   // ShardState::Open normally verifies only the data that it reads. This marker file makes the next
   // Open verify all of the store's files.
-  const Status marker_status = WriteFileAtomically(CorruptionMarkerPath(), message + "\n");
+  const Status marker_status = WriteFileAtomically(path() + kCorruptionMarkerFile, message + "\n");
   if (!marker_status.ok()) VECTRON_LOG_WARN("{}", marker_status.ToString());
-}
-
-Status ShardState::CheckServeable() const {
-  VECTRON_RETURN_IF_ERROR(CorruptionStatus());
-  if (serveable()) return OkStatus();
-  if (is_uninitialized()) {
-    return MakeError(
-        Reason::kUnavailable,
-        fmt::format("this replica of shard {} has not yet received the shard from its leader",
-                    shard_id.value()));
-  }
-  return RecoveringError(fmt::format("shard {} is replaying its log (at {} of {})",
-                                     shard_id.value(), applied().value(), serveable_from.value()));
 }
 
 Status ShardState::RecordIfCorrupt(Status status) const {
@@ -128,82 +240,26 @@ Status ShardState::RecordIfCorrupt(Status status) const {
   } else if (ReasonOf(status) != Reason::kCorruption) {
     return status;
   }
-  status = Annotate(status, fmt::format("shard {}", shard_id.value()));
+  status = Annotate(status, fmt::format("shard {}", shard_id().value()));
   MarkCorrupt(status);
   return CorruptionStatus();
 }
 
-void ShardState::Publish(const StoreState& state, std::span<const StateHash> new_hashes) {
-  store_state = state;
-  fence_by_name = state.fence.min_version_by_name;
-  fence_by_alias = state.fence.min_version_by_alias;
-  if (state.resharding.is_filling()) {
-    filled_at = kStillFilling;
-  } else if (filled_at == kStillFilling) {
-    filled_at = state.applied().value();
-  }
-  is_sealed = state.resharding.handover().is_sealed();
-  point_count.store(state.hash.point_count, std::memory_order_relaxed);
-  store_visible_max.store(state.applied().value(), std::memory_order_release);
-  store_applied.store(state.applied().value(), std::memory_order_release);
-  MutexLock lock(hash_mutex);
-  published_hash = state.hash;
-  published_garbage = state.garbage;
-  published_resharding = state.resharding;
-  recorded_hashes.insert(recorded_hashes.end(), new_hashes.begin(), new_hashes.end());
-  while (recorded_hashes.size() > kRecordedHashesMax) recorded_hashes.pop_front();
+Status ShardState::CheckServeable(const ReadView& view) const {
+  VECTRON_RETURN_IF_ERROR(CorruptionStatus());
+  if (view.store->descriptor() != nullptr) return OkStatus();
+  return MakeError(
+      Reason::kUnavailable,
+      fmt::format("this replica of shard {} has not yet received the shard from its leader",
+                  shard_id().value()));
 }
 
 std::optional<StateHash> ShardState::HashAt(LogIndex marker_index) const {
-  MutexLock lock(hash_mutex);
-  const auto it =
-      std::find_if(recorded_hashes.begin(), recorded_hashes.end(),
-                   [marker_index](const StateHash& hash) { return hash.index == marker_index; });
-  return it == recorded_hashes.end() ? std::nullopt : std::optional(*it);
-}
-
-Status ShardState::OpenIndex(index::EpochManager* epochs, const IndexResources& resources,
-                             TimePoint now) {
-  VECTRON_ASSIGN_OR_RETURN(
-      auto loaded, checkpoints.Load(store->schema(), epochs, resources, store_state.applied()));
-  // A checkpoint may hold only a small fraction of the points, for example if it was taken early in
-  // a bulk load. Rebuilding the index from the store is then faster than replaying the Raft log.
-  constexpr uint64_t kRebuildGrowthFactor = 8;
-  // Load removes the vectors that the store no longer has, and log replay must restore their
-  // points. If there is nothing to replay, the checkpoint does not belong to this store.
-  if (loaded.has_value() && loaded->applied == store_state.applied() &&
-      loaded->index->Counts().change_count > 0)
-    loaded.reset();
-  if (!loaded.has_value() ||
-      loaded->index->Counts().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
-    loaded.reset();
-    return BuildIndex(epochs, resources);
+  MutexLock lock(mutex_);
+  for (const StateHash& hash : recorded_hashes_) {
+    if (hash.index == marker_index) return hash;
   }
-  index = std::move(loaded->index);
-  index_applied.store(loaded->applied.value());
-  checkpoint_applied.store(loaded->applied.value());
-  // The vectors that Load removed are changes since the checkpoint.
-  CheckpointPolicy::IndexCounts counts = index->Counts();
-  counts.change_count = 0;
-  checkpoint_policy.SetCheckpoint(counts, now);
-  return OkStatus();
-}
-
-Status ShardState::BuildIndex(index::EpochManager* epochs, const IndexResources& resources) {
-  if (store_state.hash.point_count > 0) {
-    VECTRON_LOG_WARN("{}: no usable index checkpoint; rebuilding the index from {} points", path,
-                     store_state.hash.point_count);
-  }
-  VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, resources));
-  for (size_t field_number = 0; field_number < store->schema().size(); ++field_number) {
-    VECTRON_RETURN_IF_ERROR(ScanStoredVectors(resources.runtime, store->database(), field_number,
-                                              store->schema().vector(field_number), {},
-                                              [&](const PointId& id, const NamedVector& vector) {
-                                                return index->Put(field_number, id, vector);
-                                              }));
-  }
-  index_applied.store(store_state.applied().value());
-  return OkStatus();
+  return std::nullopt;
 }
 
 }  // namespace vectron::shard

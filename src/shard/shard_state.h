@@ -1,191 +1,125 @@
 #pragma once
 
-#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
-#include <utility>
 
-#include "base/clock.h"
 #include "base/error.h"
-#include "base/ids.h"
 #include "base/mutex.h"
 #include "consensus/session_table.h"
-#include "index/memory/epoch.h"
-#include "model/payload/filter_ref.h"
-#include "shard/checkpoint_policy.h"
-#include "shard/fields/payload_index_cache.h"
-#include "shard/garbage_stats.h"
-#include "shard/index_checkpoints.h"
-#include "shard/point_index.h"
-#include "shard/recovery_memory_reservation.h"
-#include "shard/shard_descriptor.h"
+#include "shard/index/index_set.h"
+#include "shard/read/id_set_cache.h"
+#include "shard/read/read_view.h"
+#include "shard/recovery/integrity.h"
 #include "shard/shard_options.h"
-#include "shard/state_hash.h"
-#include "shard/store.h"
-#include "storage/file_scrub.h"
 
 namespace vectron::shard {
 
-// A file in a shard snapshot. It holds the vector index's memory use in bytes, as a decimal number.
-inline constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
+class WriteStage;
 
 // Marker file that is written when corruption is detected. It makes the next Open verify all files.
 inline constexpr char kCorruptionMarkerFile[] = "/CORRUPT";
 
-// The part of a shard that a snapshot restore replaces: the store (the points in RocksDB), the
-// vector index, the payload indexes, and the applied log positions. Used only within src/shard.
+// The open files of a shard, which a snapshot restore replaces: the store, the indexes, and the
+// current view of both. Used only within src/shard.
 //
-// Thread safety: stated for each group of members.
-struct ShardState {
+// Thread-safe. Lock order: save_mutex or scrub_mutex, apply_mutex, then any other.
+class ShardState {
+ public:
   enum class Mode {
     kCreate,
     kOpen,
     kFromSnapshot,  // A snapshot from another replica. Fully verified before use.
   };
-  // Initial contents of a newly created state.
-  struct InitialState {
-    ShardDescriptorPtr descriptor;
-    LogIndex applied;
-    bool is_filling = false;
-  };
+  // All indexes start behind, except those that have nothing to index.
   static StatusOr<std::shared_ptr<ShardState>> Open(const std::string& path, Mode mode,
-                                                    const InitialState& initial,
                                                     const ShardOptions& options,
-                                                    const ShardEnvironment& environment,
-                                                    index::EpochManager* epochs);
-  ShardState(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
-             MemoryLimit* memory, TimePoint now)
-      : shard_id(options.shard),
-        path(std::move(state_path)),
-        store(std::move(opened)),
-        checkpoints(path + "/index"),
-        checkpoint_policy({options.checkpoint_interval, options.checkpoint_changed_fraction,
-                           options.checkpoint_changed_min, options.checkpoint_wait_max},
-                          now),
-        recovery_memory_reservation(memory) {}
-  // Removes the directory `path` if `replaced` is set.
-  ~ShardState();
+                                                    const ShardEnvironment& environment);
+  ShardState(std::string path, std::shared_ptr<const Store> store, const ShardOptions& options,
+             const ShardEnvironment& environment);
 
-  LogIndex applied() const {
-    return LogIndex(std::min(store_applied.load(std::memory_order_acquire),
-                             index_applied.load(std::memory_order_acquire)));
-  }
-  LogIndex stored() const { return LogIndex(store_applied.load(std::memory_order_acquire)); }
-  bool serveable() const { return applied() >= serveable_from && !is_uninitialized(); }
-  // An uninitialized state has no descriptor (the shard's vector fields and hash range) yet and
-  // cannot hold points.
-  bool is_uninitialized() const { return store->descriptor() == nullptr; }
-  // Does background work on the vector index (see Shard::DoIndexWork), and reports the new size of
-  // the index to `recovery_memory_reservation`.
-  bool DoIndexWork(size_t count_max) const;
+  ShardId shard_id() const { return indexes.context().options.shard; }
+  const std::string& path() const { return directory_.path; }
+  storage::Database& database() const { return first_store_->database(); }
+  LogIndex DurableIndex() const { return first_store_->DurableAppliedIndex(); }
+  // Deletes the directory once this object is destroyed.
+  void MarkReplaced();
+
+  ReadViewPtr view() const;
+  // Like view()->live, but includes the batch that is being written. So a reader who misses a point
+  // in the store or in a dense index will find that it has died.
+  LiveNumbersPtr newest_numbers() const;
+
+  // --- Changes. Each publishes a new view, or fails and changes nothing. ---
+
+  // Writes a batch to the store, and passes its points to the current indexes.
+  Status Commit(WriteStage* stage) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
+  // Stores a descriptor, and deletes the vectors of the fields that it lacks.
+  Status ChangeDescriptor(ShardDescriptorPtr descriptor) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
+  // Call after indexes were added, dropped, merged or made current.
+  void PublishIndexes() ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
+
+  // --- Corruption of the store ---
+
   // Returns the first corruption detected, or OK. The OK case is cheap.
   Status CorruptionStatus() const;
-  // Records the first corruption in memory and on disk, and logs it. Thread-safe.
+  // Records the first corruption in memory and on disk, and logs it.
   void MarkCorrupt(const Status& corruption) const;
   // Returns `status`, the result of an operation on this state. If it is CORRUPTION or a disk
   // fault, also marks the state as corrupt so that the shard stops serving. A disk fault becomes
   // UNAVAILABLE.
   Status RecordIfCorrupt(Status status) const;
-  // Returns CORRUPTION once corruption has been detected, and UNAVAILABLE unless serveable().
-  Status CheckServeable() const;
-  // Copies the values in `state` to the members that other threads read, such as `store_applied`
-  // and `point_count`. Also appends `new_hashes` to `recorded_hashes`.
-  void Publish(const StoreState& state, std::span<const StateHash> new_hashes = {});
-  StateHash hash() const {
-    MutexLock lock(hash_mutex);
-    return published_hash;
-  }
+  // Returns CorruptionStatus(), or UNAVAILABLE if the view has no descriptor yet.
+  Status CheckServeable(const ReadView& view) const;
+
   // Returns the hash that was recorded at log index `marker_index` for a consistency check (see
   // Shard::Verify). Only the most recent hashes since Open are kept.
   std::optional<StateHash> HashAt(LogIndex marker_index) const;
+  // The log index at which the target of a resharding got its last feed, or 0 if that was before
+  // Open or is yet to come.
+  LogIndex filled_at() const { return LogIndex(filled_at_.load()); }
 
-  // Timings of Open, for logging.
-  struct OpenTimes {
-    Duration store{};  // Time to open the store.
-    Duration index{};  // Time to load or rebuild the vector index.
-    TimePoint start;
-    TimePoint end;
-  };
+ private:
+  // Declared first, so that it is destroyed after the files are closed.
+  struct Directory {
+    ~Directory();
 
-  // Constant after Open.
-  OpenTimes open_times;
-  const ShardId shard_id;
-  const std::string path;
-  std::shared_ptr<Store> store;
-  std::unique_ptr<PointIndex> index;
-  LogIndex replay_from;     // The last log index that the vector index had applied at Open.
-  LogIndex serveable_from;  // The last log index that the store had applied at Open.
+    const std::string path;
+    std::atomic<bool> is_replaced{false};
+  } directory_;
+  const std::shared_ptr<const Store> first_store_;  // Its descriptor may be outdated.
 
-  // Guarded by StateHolder::apply_mutex().
-  consensus::SessionTable sessions;
-  StoreState store_state;
-  // Set by an error that left the store and the index inconsistent. No more entries are applied
-  // until the shard is reopened, which repairs it.
-  Status failure;
-
-  // The next key that IndexRebuilder copies, or nullopt if it has copied all keys. Guarded by
-  // StateHolder::apply_mutex().
-  std::optional<std::string> rebuild_cursor;
-
-  // Written under StateHolder::apply_mutex(). May be read without it.
-  std::atomic<uint64_t> store_applied{0};
-  // Like store_applied, but advanced before the store is written, so it is an upper bound on the
-  // entries that a reader can observe.
-  std::atomic<uint64_t> store_visible_max{0};
-  std::atomic<uint64_t> index_applied{0};
-  std::atomic<uint64_t> point_count{0};
-  // The oldest metadata versions that the shard accepts from requests that address the collection
-  // by name and by alias (see model/fence.h). They are written in this order and read in the
-  // opposite order, so a reader never pairs `fence_by_alias` with an older `fence_by_name`.
-  std::atomic<uint64_t> fence_by_name{0};
-  std::atomic<uint64_t> fence_by_alias{0};
-  std::atomic<bool> replaced{false};
-  // From StoreState::resharding. A target serves once both its store and its indexes have the entry
-  // at `filled_at`, which is kStillFilling until the store has it.
-  static constexpr uint64_t kStillFilling = UINT64_MAX;
-  std::atomic<uint64_t> filled_at{0};
-  std::atomic<bool> is_sealed{false};
-  // Compaction moves vectors to other slots of the vector index in batches, without advancing the
-  // log index. These two members count the batches that have begun and ended.
-  // To detect a concurrent move, a search reads `relocations_ended` before it starts and
-  // `relocations_begun` after it ends. It overlapped a move if the second value is larger.
-  std::atomic<uint64_t> relocations_begun{0};
-  std::atomic<uint64_t> relocations_ended{0};
+ public:
+  Mutex save_mutex;   // Held while indexes are saved.
+  Mutex apply_mutex;  // Held by whoever changes the store or a current index.
+  consensus::SessionTable sessions ABSL_GUARDED_BY(apply_mutex);
+  IndexSet indexes;
+  IdSetCache id_sets;
+  Mutex scrub_mutex;  // Held while the scrub has a file open.
+  ShardScrub scrub ABSL_GUARDED_BY(scrub_mutex);
   // True if an entry applied since Open carried the descriptor.
   std::atomic<bool> is_descriptor_in_log{false};
-  Mutex scrub_mutex;  // Held while Shard::Scrub has a file open.
-  std::unique_ptr<storage::FileScrub> scrub ABSL_GUARDED_BY(scrub_mutex);
-  mutable Mutex hash_mutex;
-  StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
-  GarbageStats published_garbage ABSL_GUARDED_BY(hash_mutex);
-  internal::ReshardingState published_resharding ABSL_GUARDED_BY(hash_mutex);
-  std::deque<StateHash> recorded_hashes ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
-
-  // See cluster::ReplicaReport::hash_quantiles.
-  std::vector<uint64_t> hash_quantiles ABSL_GUARDED_BY(hash_mutex);
-  std::atomic<uint64_t> point_count_of_quantiles{0};
-
-  PayloadIndexCache payload_indexes;
-
-  // Guarded by Checkpointer's mutex.
-  IndexCheckpoints checkpoints;
-  // Written under Checkpointer's mutex. May be read without it.
-  std::atomic<uint64_t> checkpoint_applied{0};
-  CheckpointPolicy checkpoint_policy;
-  // Reserves the memory that the vector index would need to recover from a crash. Thread-safe.
-  mutable RecoveryMemoryReservation recovery_memory_reservation;
+  // While this is set, no index catches up.
+  std::atomic<bool> is_suspended{false};
 
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.
-  Status VerifyStore(Mode mode);
-  Status OpenIndex(index::EpochManager* epochs, const IndexResources& resources, TimePoint now);
-  Status BuildIndex(index::EpochManager* epochs, const IndexResources& resources);
-  std::string CorruptionMarkerPath() const { return path + kCorruptionMarkerFile; }
+  Status VerifyStore(Mode mode) const;
+  // Makes the indexes of empty vector fields current without reading the store.
+  void StartEmptyIndexes(const std::shared_ptr<const Store>& store, const StoreState& state,
+                         const LiveNumbers& live) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
+  void Publish(std::shared_ptr<const Store> store, const StoreState& state, LiveNumbersPtr live)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
+  void SetNewestNumbers(LiveNumbersPtr live);
+
+  mutable Mutex mutex_;
+  ReadViewPtr view_ ABSL_GUARDED_BY(mutex_);
+  LiveNumbersPtr newest_numbers_ ABSL_GUARDED_BY(mutex_);
+  std::deque<StateHash> recorded_hashes_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<uint64_t> filled_at_{0};
 
   // Mutable because const reads may detect corruption.
   mutable std::atomic<bool> is_corrupt_{false};

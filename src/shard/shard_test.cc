@@ -9,8 +9,8 @@
 #include <limits>
 
 #include "model/testing/json_filter.h"
-#include "shard/command.h"
-#include "shard/store.h"
+#include "shard/apply/command.h"
+#include "shard/store/store.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

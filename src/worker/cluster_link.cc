@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/logging.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 
 namespace vectron::worker {
 namespace {
@@ -240,7 +240,7 @@ ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
           .conf_version = ReachedConfVersion(hosted.info, status),
           .is_stalled = status.is_stalled,
           .fence_version = shard.fence().version(),
-          .is_warm = shard.Serveable() && shard.HasPayloadIndexes(hosted.index_filter),
+          .is_warm = shard.Serveable() && shard.IsWarm(),
           .is_filled = resharding.is_filled() && shard.IsFillDurable(),
           .is_sealed = resharding.handover().is_sealed(),
           .has_caught_up = environment_.resharder->ReportOf(hosted.info.id).has_caught_up};

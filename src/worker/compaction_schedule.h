@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "base/clock.h"
-#include "shard/garbage_stats.h"
+#include "shard/store/garbage_stats.h"
 
 namespace vectron::worker {
 

@@ -10,7 +10,7 @@
 #include "base/logging.h"
 #include "base/responder.h"
 #include "base/thread.h"
-#include "shard/compaction.h"
+#include "shard/recovery/compaction.h"
 
 namespace vectron::worker {
 namespace {

@@ -48,7 +48,7 @@ shard::ExpiryCutoff Expirer::CutoffOf(const HostedShard& hosted, LogAges* ages) 
   shard::ExpiryCutoff cutoff;
   cutoff.time_s = environment_.time->CutoffSeconds(hosted.expiry).value_or(cutoff.time_s);
   if (hosted.expiry.field().empty()) {
-    const LogIndex applied = hosted.shard->StoreAppliedIndex();
+    const LogIndex applied = hosted.shard->AppliedIndex();
     cutoff.index = ages->Update(applied, environment_.runtime->Now(),
                                 std::chrono::seconds(hosted.expiry.ttl_seconds()));
   }
@@ -62,7 +62,7 @@ bool Expirer::IsDue(const HostedShard& hosted, const std::optional<Finding>& las
     if (environment_.runtime->Now() < last->pause_end) return false;
     // With a field, a new point can expire at any time.
     const bool may_have_new =
-        !hosted.expiry.field().empty() && hosted.shard->StoreAppliedIndex() != last->read_index;
+        !hosted.expiry.field().empty() && hosted.shard->AppliedIndex() != last->read_index;
     const shard::ExpiryCutoff& next = last->next_cutoff;
     if (cutoff.time_s < next.time_s && cutoff.index < next.index && !may_have_new) return false;
   }
@@ -75,7 +75,7 @@ StatusOr<Expirer::Finding> Expirer::Expire(const HostedShard& hosted,
   const Clock& clock = *environment_.runtime;
   Finding finding;
   finding.rule = hosted.expiry;
-  finding.read_index = hosted.shard->StoreAppliedIndex();
+  finding.read_index = hosted.shard->AppliedIndex();
   // For the points that are written from now on.
   shard::ExpiryCutoff& next = finding.next_cutoff;
   next = {INT64_MAX, LogIndex(finding.read_index.value() + 1)};

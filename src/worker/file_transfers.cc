@@ -12,7 +12,7 @@
 #include "base/logging.h"
 #include "base/responder.h"
 #include "base/sha256.h"
-#include "shard/snapshot_store.h"
+#include "shard/recovery/snapshot_store.h"
 #include "storage/file.h"
 #include "storage/files.h"
 #include "worker/request_handler.h"

@@ -5,7 +5,7 @@
 
 #include "base/logging.h"
 #include "consensus/membership_plan.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 
 namespace vectron::worker {
 std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info) {

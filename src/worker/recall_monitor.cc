@@ -132,9 +132,8 @@ StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard
   const uint32_t k = sample.query.k;
   sample.query.params.set_exact(true);
   sample.query.params.clear_skip_rescoring();
-  VECTRON_ASSIGN_OR_RETURN(
-      const std::vector<ScoredRecord> nearest,
-      shard.Search(sample.query, {}, {.tenant = sample.tenant, .is_background = true}));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<ScoredRecord> nearest,
+                           shard.Search(sample.query, {}, {.tenant = sample.tenant}));
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact,
                            UnchangedSince(shard, ToHits(nearest), sample.read_index));
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found,

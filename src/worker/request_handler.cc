@@ -18,8 +18,9 @@
 #include "model/validation.h"
 #include "model/vector_values.h"
 #include "model/write_op.h"
-#include "shard/change_feed.h"
-#include "shard/command.h"
+#include "shard/apply/change_feed.h"
+#include "shard/apply/command.h"
+#include "shard/read/shard_reader.h"
 #include "worker/expirer.h"
 
 namespace vectron::worker {
@@ -147,23 +148,6 @@ bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
 }
 bool IsSmall(const cluster::AggregationRequest&, const CollectionConfig&) { return false; }
 
-// Returns the index of the last log entry that is fully visible to this type of read. An entry is
-// written to the shard's point store first (StoreAppliedIndex) and to the vector index afterwards
-// (AppliedIndex). Reads by id use only the point store, so they see an entry earlier.
-LogIndex VisibleLogIndex(const shard::Shard& shard, const cluster::GetRequest&) {
-  return shard.StoreAppliedIndex();
-}
-LogIndex VisibleLogIndex(const shard::Shard& shard, const cluster::ScrollRequest& request) {
-  const ScrollQuery& query = request.query;
-  const bool is_by_id =
-      query.filter.empty() && !query.order_by.has_value() && !query.sample_seed.has_value();
-  return is_by_id ? shard.StoreAppliedIndex() : shard.AppliedIndex();
-}
-template <typename Request>
-LogIndex VisibleLogIndex(const shard::Shard& shard, const Request&) {
-  return shard.AppliedIndex();
-}
-
 DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   if (const auto* batch = std::get_if<AtomicBatch>(&op)) {
     const bool adds = std::any_of(
@@ -192,25 +176,13 @@ SchedulingKey KeyOf(const HostedShard& hosted, std::string_view tenant, Queue qu
   return SchedulingKeyOf(hosted.collection->name, tenant) + static_cast<SchedulingKey>(queue);
 }
 
-// Estimates the extra memory needed to apply a write's points, assuming that each distinct sparse
-// dimension adds a new term to the inverted index. This can be many times the size of the log
-// entry, which is all that the Raft layer's own memory accounting covers.
+// Estimates the extra memory needed to apply a write's points. This can be many times the size of
+// the log entry, which is all that the Raft layer's own memory accounting covers.
 uint64_t EstimateApplyMemoryBytes(const WriteOp& op) {
   // The memory limit leaves enough headroom for this many points, so most writes reserve nothing.
   constexpr size_t kUncountedPoints = 1'024;
   const size_t point_count = CountPointsWithVectors(op);
-  uint64_t bytes = point_count > kUncountedPoints ? point_count * kMemoryBytesPerWrittenPoint : 0;
-  std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector field name
-  ForEachOp(op, [&](const WriteOp& step) {
-    for (const Point& point : WrittenPoints(step)) {
-      for (const NamedVector& vector : point.vectors) {
-        if (vector.indices.empty()) continue;
-        terms[vector.name].insert(vector.indices.begin(), vector.indices.end());
-      }
-    }
-  });
-  for (const auto& [name, distinct] : terms) bytes += distinct.size() * kMemoryBytesPerSparseTerm;
-  return bytes;
+  return point_count > kUncountedPoints ? point_count * kMemoryBytesPerWrittenPoint : 0;
 }
 
 // Returns the approximate memory that a write holds while admission control delays it.
@@ -550,7 +522,7 @@ std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hoste
   if (request.read.consistency == Consistency::kLinearizable) {
     return environment_.host->TryReadIndex(hosted.group());
   }
-  const LogIndex visible_index = VisibleLogIndex(*hosted.shard, request);
+  const LogIndex visible_index = hosted.shard->AppliedIndex();
   if (request.read.consistency == Consistency::kSession && visible_index < request.read.min_index) {
     return std::nullopt;
   }
@@ -663,12 +635,11 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   };
   bool is_small = IsSmall(request, *hosted->collection);
   const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
-  // A Count request may block: it also collects shard statistics, which requires the payload
-  // index's lock, and a slow filter may be holding that lock.
+  // A search may have to wait for an index, and a count also collects the shard's statistics.
   const auto may_block = [&] {
-    if (std::is_same_v<Request, cluster::SearchRequest> && !request.read.tenant.empty())
-      return !hosted->shard->IsTenantWarm(request.read.tenant);
-    return std::is_same_v<Request, cluster::CountRequest>;
+    return std::is_same_v<Request, cluster::SearchRequest>
+               ? !hosted->shard->IsWarm()
+               : std::is_same_v<Request, cluster::CountRequest>;
   };
   // A network thread serves connections in turn. Only the executor is fair to collections and
   // tenants.
@@ -727,7 +698,8 @@ void RequestHandler::Search(cluster::SearchRequest request,
                     [](const SearchQuery& query) { return query.params.explain(); });
     const double share = TenantShareOf(r.read.tenant, hosted.info.range);
     if (share == 0) return MakeError(Reason::kStaleEpoch, "the tenant is not in this shard");
-    const auto search = [&](const shard::PinnedState* pinned) -> Status {
+    const auto search = [&](shard::ShardReader& reader) -> Status {
+      response.seen_index = reader.view().applied();
       response.results.clear();
       response.results.reserve(r.queries.size());
       response.explanations.clear();
@@ -740,8 +712,7 @@ void RequestHandler::Search(cluster::SearchRequest request,
         SearchExplanation* const explanation =
             has_explain ? &response.explanations.emplace_back() : nullptr;
         limits.ef = EfOf(*hosted.collection, r, query);
-        VECTRON_ASSIGN_OR_RETURN(auto hits,
-                                 shard.Search(query, r.select, limits, explanation, pinned));
+        VECTRON_ASSIGN_OR_RETURN(auto hits, reader.Search(query, r.select, limits, explanation));
         for (const ScoredRecord& hit : hits) {
           limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
           limits.allow_one_oversized_record = false;
@@ -753,9 +724,8 @@ void RequestHandler::Search(cluster::SearchRequest request,
       }
       return OkStatus();
     };
-    VECTRON_RETURN_IF_ERROR(shard.SearchAtomically(r.read.tenant, search));
-    response.seen_index = r.select.includes_payload_or_vectors() ? shard.MaxVisibleIndex()
-                                                                 : shard.StoreAppliedIndex();
+    shard.CountSearches(r.queries.size());
+    VECTRON_RETURN_IF_ERROR(shard.Read(search));
     return response;
   };
   Read<cluster::SearchRequest, cluster::SearchResponse>(Operation::kSearch, std::move(request),
@@ -779,10 +749,10 @@ void RequestHandler::Get(cluster::GetRequest request, Callback<cluster::GetRespo
       if (page.next.has_value())
         return MakeError(Reason::kResponseTooLarge,
                          "too many tenants have these ids; name the tenant");
-      return cluster::GetResponse{index, shard.MaxVisibleIndex(), std::move(page.records)};
+      return cluster::GetResponse{index, shard.AppliedIndex(), std::move(page.records)};
     }
     VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, {.bytes_max = bytes_max}));
-    return cluster::GetResponse{index, shard.MaxVisibleIndex(), std::move(records)};
+    return cluster::GetResponse{index, shard.AppliedIndex(), std::move(records)};
   };
   Read<cluster::GetRequest, cluster::GetResponse>(Operation::kGet, std::move(request),
                                                   std::move(done), validate, execute);
@@ -801,7 +771,7 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
     shard::ReadLimits limits = {.bytes_max = bytes_max, .tenant = r.read.tenant};
     limits.page_memory_bytes_max = r.page_memory_bytes_max.value_or(SIZE_MAX);
     VECTRON_ASSIGN_OR_RETURN(auto page, shard.Scroll(r.query, r.select, limits));
-    return cluster::ScrollResponse{index, shard.MaxVisibleIndex(), std::move(page)};
+    return cluster::ScrollResponse{index, shard.AppliedIndex(), std::move(page)};
   };
   Read<cluster::ScrollRequest, cluster::ScrollResponse>(Operation::kScroll, std::move(request),
                                                         std::move(done), validate, execute);
@@ -815,20 +785,14 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
                            const HostedShard& hosted, const cluster::CountRequest& r,
                            LogIndex index) -> StatusOr<cluster::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
-    if (!shard.Serveable()) {
-      return RecoveringError("the shard is replaying its log");
-    }
+    if (!shard.Serveable()) return RecoveringError("the shard has not been received yet");
     ShardStats stats = shard.Stats();
-    stats.unindexed_payload_count = shard.CountUnindexedPayloads(hosted.index_filter);
-    const uint64_t rebuilding = shard.CountVectorsToRebuild(hosted.collection->vectors);
-    stats.unindexed_vector_count += rebuilding;
-    stats.indexed_vector_count -= std::min(stats.indexed_vector_count, rebuilding);
     if (r.expired_by.has_value()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, CountExpired(shard, *r.expired_by, *time));
     } else if (!r.filter.empty() || !r.read.tenant.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter, r.read.tenant));
     }
-    return cluster::CountResponse{index, shard.MaxVisibleIndex(), stats};
+    return cluster::CountResponse{index, shard.AppliedIndex(), stats};
   };
   Read<cluster::CountRequest, cluster::CountResponse>(Operation::kCount, std::move(request),
                                                       std::move(done), validate, execute);
@@ -846,7 +810,7 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
     VECTRON_ASSIGN_OR_RETURN(
         AggregationResult aggregation,
         shard.Aggregate(r.query, {.bytes_max = bytes_max, .tenant = r.read.tenant}));
-    return cluster::AggregationResponse{index, shard.MaxVisibleIndex(), std::move(aggregation)};
+    return cluster::AggregationResponse{index, shard.AppliedIndex(), std::move(aggregation)};
   };
   Read<cluster::AggregationRequest, cluster::AggregationResponse>(
       Operation::kAggregate, std::move(request), std::move(done), validate, execute);
@@ -903,7 +867,8 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(hosted->group());
   if (!group.ok() || !group->leader.has_value()) return done(NotLeader(hosted->group(), {}));
   if (!group->is_leader) return done(NotLeader(hosted->group(), group->leader->node));
-  if (!hosted->shard->Serveable()) return done(RecoveringError("the shard is replaying its log"));
+  if (!hosted->shard->Serveable())
+    return done(RecoveringError("the shard has not been received yet"));
   internal::FeedBatch batch;
   if (!batch.ParseFromString(request.batch)) return done(InvalidArgument("malformed feed batch"));
 

@@ -12,7 +12,7 @@
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
 #include "model/limits.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 #include "worker/admission_control.h"
 #include "worker/cluster_time.h"
 #include "worker/compactor.h"

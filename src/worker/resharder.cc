@@ -8,7 +8,7 @@
 #include "base/logging.h"
 #include "model/resharding.h"
 #include "model/write_codec.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 
 namespace vectron::worker {
 namespace {

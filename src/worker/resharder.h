@@ -14,7 +14,7 @@
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
-#include "shard/change_feed.h"
+#include "shard/apply/change_feed.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {

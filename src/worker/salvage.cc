@@ -8,7 +8,7 @@
 
 #include "base/atomic_file.h"
 #include "consensus/salvage.h"
-#include "shard/salvage.h"
+#include "shard/recovery/salvage.h"
 #include "storage/files.h"
 #include "storage/quarantine.h"
 #include "worker/membership_reconciler.h"
@@ -147,9 +147,7 @@ StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
   }
   if (options.target_log == nullptr) return text;
 
-  if (new_dir.empty()) {
-    VECTRON_RETURN_IF_ERROR(shard::RemoveIndexCheckpoints(dir));
-  } else {
+  if (!new_dir.empty()) {
     VECTRON_RETURN_IF_ERROR(
         storage::Quarantine(options.quarantine_dir)
             .Keep(dir, damage.ok() ? Corruption("its log is damaged") : damage));

@@ -9,7 +9,6 @@
 #include "base/logging.h"
 #include "base/retry_window.h"
 #include "base/test_config.h"
-#include "model/payload/filter_index_options.h"
 #include "storage/files.h"
 #include "storage/quarantine.h"
 #include "worker/membership_reconciler.h"
@@ -136,7 +135,8 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
   cluster_version_ = map.cluster_version;
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
-    const FilterRef index_filter = FilterOnAllIndexedFields(collection.payload_schema);
+    const auto indexes = std::make_shared<const shard::DeclaredIndexes>(
+        shard::DeclaredIndexes{config->vectors, collection.payload_schema, config->is_multitenant});
     for (const cluster::ShardInfo* shard : collection.AllShards()) {
       const cluster::ShardInfo& info = *shard;
       const bool is_resharding = collection.IsSource(info.id) || collection.IsTarget(info.id);
@@ -156,7 +156,7 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
                          replica.state,
                          config,
                          replica.recovered_from,
-                         index_filter,
+                         indexes,
                          is_resharding,
                          collection.attributes.policies.expiry()};
         if (replica.recovered_from == ReplicaId()) continue;
@@ -245,9 +245,9 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     const HostedShardPtr hosted = environment_.table->Find(key.shard);
     VECTRON_CHECK(hosted != nullptr);
     const DesiredState& desired = *entry->desired;
+    hosted->shard->Declare(*desired.indexes);
     if (hosted->info != desired.info || *hosted->collection != *desired.collection ||
-        hosted->index_filter != desired.index_filter || hosted->expiry != desired.expiry ||
-        hosted->is_resharding != desired.is_resharding) {
+        hosted->expiry != desired.expiry || hosted->is_resharding != desired.is_resharding) {
       environment_.table->Put(desired.Host(hosted->replica, hosted->shard));
     }
     return;
@@ -393,9 +393,6 @@ Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
 Status ShardLifecycle::RestartFromSnapshot(const HostedShard& hosted, const std::string& dir) {
   VECTRON_RETURN_IF_ERROR(environment_.host->DestroyGroup(hosted.group()));
   VECTRON_RETURN_IF_ERROR(hosted.shard->RestoreSnapshot(dir));
-  if (!hosted.shard->Serveable()) {
-    return Corruption("the snapshot's vector index is older than its stored points");
-  }
   consensus::GroupOptions group;
   group.group = hosted.group();
   group.self = hosted.replica;

@@ -141,13 +141,14 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     cluster::ReplicaState state = cluster::ReplicaState::kMember;
     std::shared_ptr<const CollectionConfig> collection;
     ReplicaId recovered_from = {};
-    FilterRef index_filter;  // See HostedShard.
+    std::shared_ptr<const shard::DeclaredIndexes> indexes = nullptr;
     bool is_resharding = false;
     model::Expiry expiry = {};
 
     HostedShardPtr Host(ReplicaId replica, std::shared_ptr<shard::Shard> shard) const {
-      return std::make_shared<const HostedShard>(HostedShard{
-          info, replica, collection, std::move(shard), index_filter, is_resharding, expiry});
+      shard->Declare(*indexes);
+      return std::make_shared<const HostedShard>(
+          HostedShard{info, replica, collection, std::move(shard), is_resharding, expiry});
     }
   };
   struct Entry {

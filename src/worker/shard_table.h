@@ -25,9 +25,6 @@ struct HostedShard {
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  // Tells the shard which payload indexes the collection requires. The list of indexed payload
-  // fields is expressed as a filter that references each of them. Empty if no field has an index.
-  FilterRef index_filter;
   bool is_resharding = false;  // The cluster map lists it as a source or a target.
   model::Expiry expiry = {};
 

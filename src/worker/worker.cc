@@ -118,12 +118,14 @@ class WorkerImpl final : public Worker {
 
   // Members are declared in dependency order.
   const std::shared_ptr<storage::SharedResources> resources_;
+  const std::shared_ptr<shard::PageCache> pages_ =
+      std::make_shared<shard::PageCache>(options_.page_cache_bytes);
   ShardTable table_;
   ClusterTime time_{environment_.runtime, options_.saved_time};
   Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
-  ThreadPool foreground_;  // Builds payload indexes, at normal priority.
+  ThreadPool foreground_;  // Builds and merges postings, at normal priority.
   WorkerMetrics metrics_;
   RecallMonitor recall_{environment_.runtime, &table_, environment_.metrics,
                         options_.recall_cpu_percent};
@@ -176,7 +178,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                         .queue_length_max = 1 << 16,
                                         .priority = ThreadPriority::kBackground}),
       foreground_(environment.runtime,
-                  {.name = "payload-idx", .thread_count = 1, .queue_length_max = 1 << 16}),
+                  {.name = "postings", .thread_count = 1, .queue_length_max = 1 << 16}),
       metrics_(environment.metrics),
       executor_(environment.runtime, {"search", ThreadCountOrDefault(options.search_concurrency),
                                       options.search_queue_max}),
@@ -204,7 +206,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           environment.host,
           &timers_,
           &table_,
-          {environment.runtime, resources_, &background_, &foreground_, environment.memory},
+          {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
@@ -298,7 +300,7 @@ Status WorkerImpl::CheckServing(const HostedShard& hosted) const {
     return MakeError(Reason::kUnavailable, fmt::format("{} has no leader yet", name));
   }
   if (hosted.shard->Serveable()) return OkStatus();
-  return MakeError(Reason::kUnavailable, fmt::format("{} is replaying its log", name));
+  return MakeError(Reason::kUnavailable, fmt::format("{} has not been received yet", name));
 }
 
 bool WorkerImpl::IsFull() const {
@@ -343,9 +345,6 @@ void WorkerImpl::MaintainShards() {
                             static_cast<int>(shards.size()) * kMaintenancePeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {
     hosted->shard->Tick();
-    hosted->shard->SyncPayloadIndexes(hosted->index_filter);
-    hosted->shard->SyncVectorIndexes(hosted->collection->vectors);
-    if (hosted->collection->is_multitenant) hosted->shard->UpdateHashQuantiles();
     Status error = hosted->shard->CorruptionStatus();
     if (error.ok()) {
       const auto group = environment_.host->GetStatus(hosted->group());

@@ -78,6 +78,7 @@ struct WorkerOptions {
   std::chrono::milliseconds scrub_interval = std::chrono::hours(24);
 
   size_t block_cache_bytes = 128 << 20;   // Shared by all shards.
+  size_t page_cache_bytes = 512 << 20;    // For the postings and ids of all shards.
   size_t write_buffer_bytes = 128 << 20;  // Shared by all shards.
   int store_open_files_max = 4096;        // Total for all shards.
 

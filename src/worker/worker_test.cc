@@ -7,7 +7,7 @@
 
 #include "base/runtime.h"
 #include "base/testing/eventually.h"
-#include "shard/shard_descriptor.h"
+#include "shard/store/shard_descriptor.h"
 #include "worker/contention_detector.h"
 #include "worker/testing/worker_fixture.h"
 

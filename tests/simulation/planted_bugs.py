@@ -108,19 +108,19 @@ BUGS = {
     ],
     "apply_depends_on_clock": [
         Edit(
-            "shard/write_stage.cc",
+            "shard/apply/write_stage.cc",
             "    Remove(index, points_[position]);",
             "if (!BUG || std::chrono::steady_clock::now().time_since_epoch().count() % 23 != 0) OLD",
         ),
     ],
     "read_sealed_shard": [unless_bug("shard/shard.cc", "state.is_sealed) return SealedError(")],
     "serve_after_first_source": [
-        Edit("shard/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
+        Edit("shard/apply/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
     ],
-    "drop_sessions_of_source": [unless_bug("shard/change_feed.cc", "!within.empty()")],
-    "omit_deletes_from_feed": [unless_bug("shard/change_feed.cc", "!delete_.ids.empty()")],
+    "drop_sessions_of_source": [unless_bug("shard/apply/change_feed.cc", "!within.empty()")],
+    "omit_deletes_from_feed": [unless_bug("shard/apply/change_feed.cc", "!delete_.ids.empty()")],
     "omit_id_sets_from_feed": [
-        Edit("shard/change_feed.cc", "    RecordIdSet(index, {name,", "if (!BUG) OLD"),
+        Edit("shard/apply/change_feed.cc", "    RecordIdSet(index, {name,", "if (!BUG) OLD"),
     ],
     "trust_read_replica": [
         Edit(
@@ -132,7 +132,7 @@ BUGS = {
             OLD""",
         ),
     ],
-    "apply_overtaken_batch": [unless_bug("shard/write_stage.cc", "last_write > read_index")],
+    "apply_overtaken_batch": [unless_bug("shard/apply/write_stage.cc", "last_write > read_index")],
     "compare_before_turn": [
         Edit(
             "worker/request_handler.cc",

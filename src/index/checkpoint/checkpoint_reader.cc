@@ -224,7 +224,9 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     if (flags[i] == 0) continue;
     const auto slot = static_cast<Slot>(block.header.first_slot + i);
     flags_[slot].store(flags[i], std::memory_order_relaxed);
-    std::memcpy(&core_.labels[slot], label_at, sizeof(uint64_t));
+    uint64_t label = 0;
+    std::memcpy(&label, label_at, sizeof(label));
+    core_.labels.Restore(slot, label);
     label_at += sizeof(uint64_t);
     if (!RestoreRow(slot, row)) return file.CorruptionError(block, "invalid code");
     row += row_bytes;

@@ -23,6 +23,7 @@ class VectorRestorer {
   // `fingerprints` has one element per slot of `core`, which must outlive this object.
   VectorRestorer(IndexCore* core, std::vector<uint64_t> fingerprints);
 
+  uint64_t fingerprint(Slot slot) const { return fingerprints_[slot]; }
   // See VectorIndex::RestoreVector.
   void Restore(Slot slot, std::span<const float> vector);
   // Fills all other occupied slots with substitutes, and returns those that are live.

@@ -45,7 +45,8 @@ class SlotFilterTest : public ::testing::Test {
   }
 
   void ExpectPasses(const SearchOptions& options) {
-    SlotFilter filter(options, live_);
+    const LabelStore labels;
+    SlotFilter filter(options, live_, labels);
     std::vector<Slot> expected;
     for (Slot slot = 0; slot < kSlots; ++slot) {
       const bool is_in_bitmap =
@@ -100,7 +101,8 @@ TEST_F(SlotFilterTest, UsesPredicateWithoutBitmap) {
 
 TEST_F(SlotFilterTest, EstimatesMatchCount) {
   const auto estimate = [&](const SearchOptions& options) {
-    SlotFilter filter(options, live_);
+    const LabelStore labels;
+    SlotFilter filter(options, live_, labels);
     std::vector<Slot> sampled;
     filter.Sample(kSlots, 100, &sampled);
     EXPECT_LE(sampled.size(), 100u);

@@ -12,8 +12,11 @@ constexpr size_t kSelectivitySampleSize = 32;
 
 }  // namespace
 
-SlotFilter::SlotFilter(const SearchOptions& options, const SlotBitmap& live)
+SlotFilter::SlotFilter(const SearchOptions& options, const SlotBitmap& live,
+                       const LabelStore& labels)
     : live_(live),
+      labels_(labels),
+      label_max_(options.label_max),
       bitmap_(options.filter_slots),
       predicate_(options.filter ? &options.filter : nullptr),
       match_count_(options.filter_count) {

@@ -10,6 +10,7 @@
 
 #include "base/random.h"
 #include "index/graph/graph_search.h"
+#include "index/label_store.h"
 #include "index/memory/slot_bitmap.h"
 #include "index/vector_index.h"
 
@@ -27,7 +28,7 @@ namespace vectron::index {
 class SlotFilter {
  public:
   // `options` must outlive the filter.
-  SlotFilter(const SearchOptions& options, const SlotBitmap& live);
+  SlotFilter(const SearchOptions& options, const SlotBitmap& live, const LabelStore& labels);
 
   // Whether every live slot passes.
   bool passes_all() const { return bitmap_ == nullptr && predicate_ == nullptr; }
@@ -41,8 +42,12 @@ class SlotFilter {
   bool IsLiveInBitmap(Slot slot) {
     return (bitmap_ == nullptr || BitmapContains(slot)) && live_.Test(slot);
   }
-  // Whether the slot satisfies the predicate, if there is one.
-  bool PassesPredicate(Slot slot) const { return predicate_ == nullptr || (*predicate_)(slot); }
+  // Whether the slot is visible, and satisfies the predicate if there is one.
+  bool PassesPredicate(Slot slot) const {
+    return IsVisible(slot) && (predicate_ == nullptr || (*predicate_)(slot));
+  }
+  // See SearchOptions::label_max, which passes_all() disregards.
+  bool IsVisible(Slot slot) const { return labels_.IsAtMost(slot, label_max_); }
 
   // Iterates in ascending order, in batches, over the slots that satisfy IsLiveInBitmap.
   class Iterator {
@@ -105,6 +110,8 @@ class SlotFilter {
   size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, std::vector<Slot>* slots);
 
   const SlotBitmap& live_;
+  const LabelStore& labels_;
+  const uint64_t label_max_;
   const roaring_bitmap_t* const bitmap_;
   const std::function<bool(Slot)>* const predicate_;
   std::optional<uint64_t> match_count_;

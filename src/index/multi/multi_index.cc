@@ -133,16 +133,14 @@ void MultiIndex::Encode(std::span<const float> vectors, Document* document) cons
   EncodeComponents(document->type, vectors, document->components.data());
 }
 
-Status MultiIndex::Read(const Document& document, std::span<float> vectors) const {
+StatusOr<bool> MultiIndex::Read(const Document& document, std::span<float> vectors) const {
   if (options_.vector_source == nullptr) {
     DecodeComponents(document.type, document.components.data(), vectors);
-    return OkStatus();
+    return true;
   }
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
   SearchTrace::AddVectorRead();
-  VECTRON_ASSIGN_OR_RETURN(const bool found, options_.vector_source->Read(
-                                                 document.label, document.fingerprint, vectors));
-  return found ? OkStatus() : Internal("an indexed multivector is not stored");
+  return options_.vector_source->Read(document.label, document.fingerprint, vectors);
 }
 
 uint64_t MultiIndex::FingerprintOf(Slot slot) const {
@@ -155,6 +153,14 @@ uint64_t MultiIndex::Label(Slot slot) const {
   const DocumentPtr document = At(slot);
   VECTRON_CHECK(document != nullptr);
   return document->label;
+}
+
+void MultiIndex::Relabel(Slot slot, uint64_t label) {
+  const DocumentPtr document = At(slot);
+  VECTRON_CHECK(document != nullptr);
+  auto relabeled = std::make_shared<Document>(*document);
+  relabeled->label = label;
+  SetDocument(slot, std::move(relabeled));
 }
 
 void MultiIndex::Delete(Slot slot) {
@@ -222,7 +228,7 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
   std::vector<float> buffer;
   MemoryCharge buffer_memory;
   VECTRON_RETURN_IF_ERROR(ForEach(CopyChunks(), [&](Slot slot, const Document& document) -> Status {
-    if (!passes(slot)) return OkStatus();
+    if (document.label > options.label_max || !passes(slot)) return OkStatus();
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
     if (document.value_count > buffer.size()) {
       VECTRON_RETURN_IF_ERROR(
@@ -230,7 +236,8 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
       buffer.resize(document.value_count);
     }
     const std::span vectors(buffer.data(), document.value_count);
-    VECTRON_RETURN_IF_ERROR(Read(document, vectors));
+    VECTRON_ASSIGN_OR_RETURN(const bool found, Read(document, vectors));
+    if (!found) return OkStatus();
     const Hit hit{slot, Distance(query, vectors), document.label};
     if (order.IsAfterCursor(hit)) hits.push_back(hit);
     return OkStatus();

@@ -62,6 +62,7 @@ class MultiIndex {
   StatusOr<Slot> Put(std::span<const float> vectors, uint64_t label);
   // Returns the label of `slot`, which must be live. Apply thread only.
   uint64_t Label(Slot slot) const;
+  void Relabel(Slot slot, uint64_t label);
   // Like Label, but returns the Fingerprint of the document.
   uint64_t FingerprintOf(Slot slot) const;
   // Deletes `slot`, which must be live. Searches that start afterwards do not return it.
@@ -102,8 +103,8 @@ class MultiIndex {
   class SnapshotImpl;
 
   void Encode(std::span<const float> vectors, Document* document) const;
-  // `vectors` must have document.value_count elements.
-  Status Read(const Document& document, std::span<float> vectors) const;
+  // `vectors` must have document.value_count elements. See VectorSource::Read for the result.
+  StatusOr<bool> Read(const Document& document, std::span<float> vectors) const;
   Chunks CopyChunks() const;
   DocumentPtr At(Slot slot) const;
   void SetDocument(Slot slot, DocumentPtr document);

@@ -407,11 +407,11 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
 namespace {
 
 // Runs one exact search per example, and scores every vector that any of the searches found.
-// find(i, options) must return the hits for example i.
-template <typename Find>
+
 StatusOr<std::vector<ScoredCandidate>> ScoreAllHits(uint64_t live_count, Metric metric,
                                                     const ExampleQuery& query,
-                                                    const SearchOptions& options, Find find) {
+                                                    const SearchOptions& options,
+                                                    ExampleFinder find) {
   SearchOptions all = options;
   all.k = static_cast<uint32_t>(std::clamp<uint64_t>(live_count, 1, kSlotsMax));
   all.after.reset();
@@ -443,7 +443,7 @@ StatusOr<std::vector<ScoredCandidate>> ScoreAllHits(uint64_t live_count, Metric 
 
 // Adds up to k vectors that share no term with any example. They all have the same score, which can
 // be higher than the score of vectors near a negative example.
-void AddNonOverlappingVectors(const SparseIndex& index, const ExampleQuery& query,
+void AddNonOverlappingVectors(NumberSet candidates, const ExampleQuery& query,
                               const SearchOptions& options, std::vector<ScoredCandidate>* scored) {
   const ScoredOrder order(options);
   const float score = query.Score(Metric::kDot, std::vector<float>(query.vectors().size()));
@@ -451,38 +451,29 @@ void AddNonOverlappingVectors(const SparseIndex& index, const ExampleQuery& quer
     return hit.score > score && order.IsAfterCursor(hit);
   };
   if (std::count_if(scored->begin(), scored->end(), is_better) >= options.k) return;
-  Roaring overlapping;
-  for (const ScoredCandidate& hit : *scored) overlapping.add(hit.slot);
+  std::vector<Number> overlapping;
+  for (const ScoredCandidate& hit : *scored) overlapping.push_back(hit.label);
+  candidates -= NumberSet::Of(overlapping);
   // The worst hit is on top.
   std::priority_queue<ScoredCandidate, std::vector<ScoredCandidate>, ScoredOrder> best(order);
-  index.ForEachLive([&](Slot slot, uint64_t label) {
-    const ScoredCandidate hit{slot, label, score};
-    if (!ChargeWork(work::kLookup) || overlapping.contains(slot) || !order.IsAfterCursor(hit))
-      return;
-    if (options.filter_slots != nullptr && !roaring_bitmap_contains(options.filter_slots, slot))
-      return;
-    if (best.size() == options.k && !order(hit, best.top())) return;
-    if (options.filter && !options.filter(slot)) return;
+  for (NumberSet::Cursor it(&candidates); it.valid() && ChargeWork(work::kLookup); it.Next()) {
+    const ScoredCandidate hit{kNoSlot, it.number(), score};
+    if (!order.IsAfterCursor(hit) || (best.size() == options.k && !order(hit, best.top())))
+      continue;
     best.push(hit);
     if (best.size() > options.k) best.pop();
-  });
+  }
   for (; !best.empty(); best.pop()) scored->push_back(best.top());
 }
 
 }  // namespace
 
-StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
-                                                  std::span<const std::vector<TermWeight>> examples,
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const NumberSet& candidates, ExampleFinder find,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options) {
-  const auto find = [&](size_t i, const SearchOptions& all) -> StatusOr<std::vector<Hit>> {
-    if (examples[i].empty()) return std::vector<Hit>();
-    return index.Search(examples[i], all);
-  };
-  VECTRON_ASSIGN_OR_RETURN(
-      std::vector<ScoredCandidate> scored,
-      ScoreAllHits(index.Stats().live_count, Metric::kDot, query, options, find));
-  AddNonOverlappingVectors(index, query, options, &scored);
+  VECTRON_ASSIGN_OR_RETURN(std::vector<ScoredCandidate> scored,
+                           ScoreAllHits(candidates.size(), Metric::kDot, query, options, find));
+  AddNonOverlappingVectors(candidates, query, options, &scored);
   return ScoredOrder(options).Best(std::move(scored));
 }
 

@@ -1,10 +1,12 @@
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <span>
 #include <vector>
 
 #include "index/multi/multi_index.h"
-#include "index/sparse/sparse_index.h"
+#include "index/postings/number_set.h"
 #include "index/vector_index.h"
 #include "model/data_ops.h"
 
@@ -55,13 +57,12 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);
 
-// Overload for sparse vectors. `examples` holds the sparse form of query.vectors(). All vectors are
-// scored, including those that share no term with any example.
-StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
-                                                  std::span<const std::vector<TermWeight>> examples,
+// Overload for sparse vectors, whose labels are the `candidates`. All are scored, including those
+// that share no term with any example. find(i, options) must search them for example i.
+using ExampleFinder = absl::FunctionRef<StatusOr<std::vector<Hit>>(size_t, const SearchOptions&)>;
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const NumberSet& candidates, ExampleFinder find,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);
-
 // Overload for multi-vector documents. All documents are scored.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const MultiIndex& index,
                                                   const ExampleQuery& query,

@@ -13,7 +13,7 @@
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/testing/json_filter.h"
-#include "shard/command.h"
+#include "shard/apply/command.h"
 
 namespace vectron::shard {
 namespace {
@@ -229,7 +229,10 @@ ShardFixture::~ShardFixture() {
 }
 
 ShardEnvironment ShardFixture::Environment() {
-  return {.runtime = &SystemRuntime(), .resources = resources_, .background = &background_};
+  return {.runtime = &SystemRuntime(),
+          .resources = resources_,
+          .background = &background_,
+          .pages = pages_};
 }
 
 Status ShardFixture::TryStart() {

@@ -87,6 +87,7 @@ class ShardFixture : public ::testing::Test {
   testing::FaultyDisk disk_;
   ThreadPool background_;
   std::shared_ptr<storage::SharedResources> resources_;
+  const std::shared_ptr<PageCache> pages_ = std::make_shared<PageCache>(8 << 20);
   ShardOptions options_;
   std::vector<LoggedEntry> log_;  // log_[0] has log index 1.
   Model model_;

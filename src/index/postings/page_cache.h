@@ -1,0 +1,59 @@
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "base/mutex.h"
+
+namespace vectron::index {
+
+using PagePtr = std::shared_ptr<const std::string>;
+
+// Keeps the immutable pages of all indexes of a process within one budget, and evicts the least
+// recently used. An evicted page stays valid for those who hold it. Thread-safe.
+class PageCache {
+ public:
+  explicit PageCache(size_t bytes_max) : partition_bytes_max_(bytes_max / kPartitionCount) {}
+
+  // A page is identified by its owner, and by a number that the owner chooses.
+  using Key = std::pair<uint64_t, uint64_t>;
+  static uint64_t NewOwner();
+
+  // Returns null if the page is not cached.
+  PagePtr Find(const Key& key);
+  void Insert(const Key& key, PagePtr page);
+  void Erase(const Key& key);
+  void Clear();
+
+  size_t memory_bytes() const;
+
+ private:
+  // Few, because one posting list of several megabytes must fit.
+  static constexpr size_t kPartitionCount = 8;
+
+  using Pages = std::list<std::pair<Key, PagePtr>>;
+  struct alignas(64) Partition {
+    void Erase(const Key& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
+
+    mutable Mutex mutex;
+    Pages pages ABSL_GUARDED_BY(mutex);  // Most recently used first.
+    absl::flat_hash_map<Key, Pages::iterator> positions ABSL_GUARDED_BY(mutex);
+    size_t bytes ABSL_GUARDED_BY(mutex) = 0;
+  };
+
+  Partition& PartitionOf(const Key& key) {
+    return partitions_[(key.first + key.second) % kPartitionCount];
+  }
+
+  const size_t partition_bytes_max_;
+  std::array<Partition, kPartitionCount> partitions_;
+};
+
+}  // namespace vectron::index

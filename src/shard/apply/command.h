@@ -1,0 +1,94 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "model/fence.h"
+#include "model/limits.h"
+#include "shard/store/shard_descriptor.h"
+#include "vectron/internal/shard.pb.h"
+
+// Encoding of a shard's Raft log entries and their results (vectron/internal/shard.proto).
+
+namespace vectron::shard {
+
+// How a tenant's size is counted. A write with kExact converts the entries of its tenants for good.
+enum class UsageRule : uint8_t {
+  // Cluster version 1: an id in a set has 32 bytes and a vector's component 4, and the vectors of a
+  // removed field count until their point is written again.
+  kEstimate,
+  kExact,
+};
+
+// Parameters stored in a log entry alongside the write, so that all replicas apply it identically.
+struct CommandHeader {
+  // Maximum size to which SetPayload or OverwritePayload may grow a payload.
+  uint64_t payload_bytes_max = Limits{}.payload_bytes_max;
+  // Maximum total size of the payloads written by one payload or vector update. Not enforced if the
+  // update writes only one point. Vector updates count because they rewrite their points' payloads.
+  uint64_t change_bytes_max = Limits{}.request_bytes_max;
+  // Maximum number of bytes that the write may scan (shard/apply/scan_bytes.h). A write that would
+  // exceed it fails with LIMIT_EXCEEDED and changes nothing.
+  uint64_t scan_bytes_max = Limits{}.write_scan_bytes_max;
+  // Version of the shard's hash range that was used to route the write. On a mismatch the write
+  // fails with STALE_EPOCH. 0 disables the check.
+  uint64_t range_version = 0;
+  // If nonzero, the write skips points that do not exist and points that were modified after this
+  // log index. Does not apply to upserts.
+  uint64_t max_mod_index = 0;
+  // The shard's descriptor if the log may not contain it yet, otherwise null.
+  ShardDescriptorPtr descriptor;
+  // Version of the cluster map that was used to route the write. When the entry is applied, this is
+  // checked against the shard's fence: the minimum version that the shard accepts (model/fence.h).
+  CatalogLookup catalog = {};
+  HashRange range = {};                  // See cluster::WriteRequest::range.
+  std::vector<TenantUsage> quotas = {};  // See cluster::WriteRequest::quotas.
+  uint32_t time_s = 0;                   // See RecordHeader::written_at_s.
+  UsageRule usage_rule = UsageRule::kEstimate;
+};
+
+struct Command {
+  std::optional<WriteOp> op;  // Unset unless the entry is a client's write.
+  CommandHeader header;
+  std::optional<Fence> fence = {};  // Mutually exclusive with `op`.
+  // The collection's vector fields as of the cluster map version in `fence`.
+  std::optional<std::vector<VectorConfig>> desired_vectors = {};
+  // The steps of a resharding (model/resharding.h). `feed_writes` replaces the batch's `writes`.
+  std::optional<internal::Handover> handover = {};
+  std::optional<internal::FeedBatch> feed = {};
+  std::vector<WriteOp> feed_writes = {};
+};
+
+// Encodes a validated write as a log entry.
+std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
+// Encodes an entry that carries only the descriptor. Every replica records its state hash when it
+// applies such an entry, so that Shard::Verify can compare replicas at the same log index.
+std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
+// Encodes an entry that raises the shard's fence, so that requests routed with an older cluster map
+// are rejected. The entry may be the first command in the log, so it carries the descriptor. If
+// `desired_vectors` is not null, the shard also adds and removes vector fields to match that list.
+std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
+                               const std::vector<VectorConfig>* desired_vectors = nullptr);
+
+// These entries carry the descriptor too.
+std::string EncodeHandoverCommand(internal::Handover handover, const ShardDescriptor& descriptor);
+std::string EncodeFeedCommand(internal::FeedBatch batch, const ShardDescriptor& descriptor,
+                              UsageRule usage_rule = UsageRule::kEstimate);
+
+// Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
+// version.
+StatusOr<Command> DecodeCommand(std::string_view command);
+
+// Encodes the result of a write: the number of points changed. The result of an AtomicBatch is
+// that of each step, concatenated.
+std::string EncodeWriteResult(uint64_t changed_count);
+// Returns the sum. If `step_counts` is not null, it receives each number.
+StatusOr<uint64_t> DecodeWriteResult(std::string_view result,
+                                     std::vector<uint64_t>* step_counts = nullptr);
+
+}  // namespace vectron::shard

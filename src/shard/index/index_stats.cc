@@ -1,0 +1,95 @@
+#include "shard/index/index_stats.h"
+
+#include <algorithm>
+#include <array>
+
+namespace vectron::shard {
+namespace {
+
+bool IsRebuild(const IndexSet::Member& member) {
+  return member.role == IndexSet::Role::kDeclared &&
+         member.index->definition().kind() == IndexDefinition::DENSE;
+}
+
+// Returns how many of `count` points or vectors the index lacks, or does not have in its graph.
+// That is at least one until reads use it.
+uint64_t CountRemaining(const IndexSet::Member& member, const ReadView& view, uint64_t count) {
+  const ReadView::Entry* const entry = view.Find(member.index->key());
+  uint64_t remaining = view.live->end() - std::min(view.live->end(), member.index->cursor.load());
+  if (member.index->definition().kind() == IndexDefinition::DENSE) {
+    remaining = entry == nullptr ? count
+                                 : static_cast<const DenseIndex&>(*entry->index)
+                                       .vectors()
+                                       .Stats()
+                                       .unindexed_vector_count;
+  } else if (entry != nullptr) {
+    return 0;
+  }
+  return std::min(count,
+                  std::max<uint64_t>(remaining, entry == nullptr || IsRebuild(member) ? 1 : 0));
+}
+
+}  // namespace
+
+void ForEachDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit) {
+  for (const ReadView::Entry& entry : view.indexes) {
+    if (entry.postings == nullptr) visit(static_cast<DenseIndex&>(*entry.index));
+  }
+}
+
+void ForEachServingDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit) {
+  for (const ReadView::Entry* entry : view.fields) {
+    if (entry != nullptr && entry->postings == nullptr)
+      visit(static_cast<DenseIndex&>(*entry->index));
+  }
+}
+
+ShardStats StatsOf(const ShardState& state) {
+  const IndexSet::Members members = state.indexes.members();
+  const ReadViewPtr view = state.view();
+  const PointTotals& totals = view->state.totals;
+  ShardStats stats;
+  stats.applied = view->applied();
+  stats.point_count = view->state.hash.point_count;
+  stats.vector_bytes = totals.vector_bytes;
+  stats.index_bytes =
+      state.indexes.memory_bytes() + view->live->memory_bytes() + state.id_sets.memory_bytes();
+  stats.store_bytes = state.database().Stats().disk_bytes;
+  std::array<uint64_t, kVectorFieldsMax> unindexed{};
+  for (const IndexSet::Member& member : *members) {
+    stats.store_bytes += member.index->disk_bytes();
+    const IndexDefinition& definition = member.index->definition();
+    if (definition.kind() == IndexDefinition::DENSE ||
+        definition.kind() == IndexDefinition::SPARSE) {
+      uint64_t& count = unindexed[definition.field_number()];
+      count = std::max(
+          count, CountRemaining(member, *view, totals.vector_counts[definition.field_number()]));
+    } else if (member.role == IndexSet::Role::kDeclared) {
+      stats.unindexed_payload_count =
+          std::max(stats.unindexed_payload_count, CountRemaining(member, *view, stats.point_count));
+    }
+  }
+  for (size_t field_number = 0; field_number < kVectorFieldsMax; ++field_number) {
+    stats.unindexed_vector_count += unindexed[field_number];
+    stats.indexed_vector_count += totals.vector_counts[field_number] - unindexed[field_number];
+  }
+  return stats;
+}
+
+bool HasAllDeclaredIndexes(const ShardState& state) {
+  const IndexSet::Members members = state.indexes.members();
+  return std::all_of(members->begin(), members->end(), [](const IndexSet::Member& member) {
+    return member.index->is_current || member.role == IndexSet::Role::kAutomatic ||
+           IsRebuild(member);
+  });
+}
+
+bool HasWorkForIndexer(const ShardState& state) {
+  const IndexSet::Members members = state.indexes.members();
+  return state.view()->members != members ||
+         std::any_of(members->begin(), members->end(), [](const IndexSet::Member& member) {
+           return !member.index->is_current || IsRebuild(member);
+         });
+}
+
+}  // namespace vectron::shard

@@ -1,0 +1,295 @@
+#include "shard/index/indexer.h"
+
+#include <absl/cleanup/cleanup.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/budget.h"
+#include "base/logging.h"
+#include "shard/index/dense_index.h"
+#include "shard/index/postings_index.h"
+
+namespace vectron::shard {
+namespace {
+
+using Member = IndexSet::Member;
+using Role = IndexSet::Role;
+
+// One step of catching up reads at most this much, which takes some tens of milliseconds.
+constexpr size_t kStepPointsMax = 2'048;
+constexpr size_t kStepBytesMax = 2 << 20;
+// Writes wait while an index catches up with at most this many last numbers.
+constexpr uint64_t kLastNumbersMax = 4'096;
+constexpr uint64_t kProgressLogNumbers = 1 << 18;
+// DoIndexerWork gives other shards a turn after this long.
+constexpr std::chrono::milliseconds kIndexerSlice{200};
+constexpr std::chrono::milliseconds kClaimPollPeriod{1};
+// Searches switch to a rebuilt index once it has at most this many unindexed vectors. Under
+// constant writes, the number never reaches 0.
+constexpr uint64_t kSwitchBacklogMax = 1'000;
+
+bool IsDense(const Index& index) { return index.definition().kind() == IndexDefinition::DENSE; }
+
+// Passes the next points of `view` to `indexes`, which the caller has claimed.
+Status ReadStep(ShardState& state, const ReadView& view, std::vector<IndexPtr>* indexes) {
+  // A vector field may have been added or removed since the view was made.
+  std::erase_if(*indexes, [&](const IndexPtr& index) {
+    return !IsValidDefinition(index->definition(), view.schema());
+  });
+  VECTRON_RETURN_IF_ERROR(state.indexes.ForEach(
+      indexes, [&](Index& index) { return index.Load(view.store, *view.live); }));
+  Number begin = view.live->end();
+  for (const IndexPtr& index : *indexes) begin = std::min(begin, index->cursor.load());
+
+  std::vector<Number> numbers;
+  std::vector<std::string> keys;
+  const auto list = [&](Number number, std::string_view key) {
+    numbers.push_back(number);
+    keys.emplace_back(key);
+    return numbers.size() <= kStepPointsMax;
+  };
+  VECTRON_RETURN_IF_ERROR(view.Numbers().ForEachByNumber(begin, view.live->end(), list));
+
+  PointReader reader(view.store.get(), view.snapshot.get());
+  const size_t count_max = std::min(numbers.size(), kStepPointsMax);
+  size_t count = 0;
+  Status status;
+  for (size_t bytes = 0; count < count_max && bytes < kStepBytesMax && status.ok();) {
+    const auto batch = std::span(keys).subspan(count, std::min(kRecordsPerRead, count_max - count));
+    const auto add = [&](size_t i, const PointId& id, const RecordView& record) {
+      const NumberedPoint point{numbers[count + i], &id, batch[i], record};
+      bytes += record.payload.size();
+      return state.indexes.Add({&point, 1}, &reader, indexes);
+    };
+    status = view.ForEachRecord(batch, add);
+    count += batch.size();
+  }
+  // The indexes may have part of a batch.
+  if (!status.ok()) {
+    for (const IndexPtr& index : std::exchange(*indexes, {})) state.indexes.Replace(index, status);
+    return status;
+  }
+  const Number end = count < numbers.size() ? numbers[count] : view.live->end();
+  if (begin / kProgressLogNumbers != end / kProgressLogNumbers && !indexes->empty()) {
+    VECTRON_LOG_INFO("shard {}: {} has caught up to {}%", state.shard_id().value(),
+                     Describe(indexes->front()->definition()), 100 * end / view.live->end());
+  }
+  return state.indexes.EndBatch(end, nullptr, *view.live, indexes);
+}
+
+// Makes claimed indexes current, unless they are far behind.
+Status JoinIfNear(ShardState& state, std::vector<IndexPtr>* indexes) {
+  const auto lag = [&] {
+    const Number end = state.view()->live->end();
+    uint64_t count = 0;
+    for (const IndexPtr& index : *indexes) count = std::max(count, end - index->cursor);
+    return count;
+  };
+  if (indexes->empty() || lag() > kLastNumbersMax) return OkStatus();
+  MutexLock lock(state.apply_mutex);
+  if (lag() > 2 * kLastNumbersMax) return OkStatus();
+  const ReadViewPtr view = state.view();
+  while (lag() > 0) VECTRON_RETURN_IF_ERROR(ReadStep(state, *view, indexes));
+  for (const IndexPtr& index : *indexes) {
+    index->DropDead(*view->live);
+    index->is_current = true;
+  }
+  state.PublishIndexes();
+  return OkStatus();
+}
+
+// A second dense index of a field is built only while both fit in memory.
+Status CheckMemoryFor(const ShardState& state, const Member& member) {
+  const MemoryLimit* const memory = state.indexes.context().environment.memory;
+  if (memory == nullptr || member.role != Role::kDeclared || !IsDense(*member.index))
+    return OkStatus();
+  const auto& index = static_cast<const DenseIndex&>(*member.index);
+  const uint64_t bytes = index.EstimateMemoryBytes(
+      state.view()->state.totals.vector_counts[index.definition().field_number()]);
+  return memory->CheckGrowth(bytes - std::min(bytes, index.memory_bytes()));
+}
+
+// Advances those of `behind` that are the least behind. Returns false if others are doing so.
+StatusOr<bool> CatchUpStep(ShardState& state, std::vector<Member> behind) {
+  // What is built here outlives any request.
+  const BudgetScope unlimited(nullptr);
+  std::vector<IndexPtr> claimed;
+  const absl::Cleanup release = [&claimed] {
+    for (const IndexPtr& index : claimed) index->is_claimed = false;
+  };
+  std::vector<std::pair<Number, const Member*>> by_cursor;
+  for (const Member& member : behind) by_cursor.emplace_back(member.index->cursor, &member);
+  std::sort(by_cursor.rbegin(), by_cursor.rend());
+  std::vector<IndexPtr> indexes;
+  for (const auto& [cursor, member] : by_cursor) {
+    if (!indexes.empty() && cursor != indexes.front()->cursor) break;
+    if (member->index->is_claimed.exchange(true)) continue;
+    claimed.push_back(member->index);
+    // It may have become current, or failed and been replaced, since it was listed.
+    if (member->index->is_current || member->index->is_replaced) continue;
+    const Status fits = CheckMemoryFor(state, *member);
+    fits.ok() ? indexes.push_back(member->index) : state.indexes.Replace(member->index, fits);
+  }
+  if (indexes.empty()) return false;
+  Status status = ReadStep(state, *state.view(), &indexes);
+  if (status.ok()) status = JoinIfNear(state, &indexes);
+  VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(status));
+  return !indexes.empty();
+}
+
+Status CheckMayCatchUp(const ShardState& state) {
+  VECTRON_RETURN_IF_ERROR(state.CorruptionStatus());
+  if (!state.is_suspended && !state.indexes.context().is_closing) return OkStatus();
+  return MakeError(Reason::kUnavailable, "the replica is being replaced");
+}
+
+// Lets a declared dense index serve its field, once it is built.
+Status SwitchIfBuilt(ShardState& state, const Member& member) {
+  if (member.role != Role::kDeclared || !IsDense(*member.index) || !member.index->is_current)
+    return OkStatus();
+  const auto& index = static_cast<const DenseIndex&>(*member.index);
+  if (index.vectors().Stats().unindexed_vector_count > kSwitchBacklogMax) return OkStatus();
+  MutexLock lock(state.apply_mutex);
+  const ReadViewPtr view = state.view();
+  const IndexSet::Members members = state.indexes.members();
+  const auto is_same = [&](const Member& other) {
+    return other.index == member.index && other.role == Role::kDeclared;
+  };
+  if (std::none_of(members->begin(), members->end(), is_same)) return OkStatus();
+  ShardDescriptor descriptor = *view->store->descriptor();
+  VectorConfig& config = descriptor.vectors[index.definition().field_number()];
+  config = WithIndexSettings(config, index.config());
+  VECTRON_RETURN_IF_ERROR(state.ChangeDescriptor(std::make_shared<ShardDescriptor>(descriptor)));
+  VECTRON_LOG_INFO("shard {}: rebuilt the index of vector field \"{}\"", state.shard_id().value(),
+                   config.name);
+  return OkStatus();
+}
+
+// Does one piece of work, and returns whether there was any.
+StatusOr<bool> IndexerStep(ShardState& state) {
+  VECTRON_RETURN_IF_ERROR(CheckMayCatchUp(state));
+  const TimePoint now = state.indexes.context().environment.runtime->Now();
+  const LiveNumbersPtr live = state.view()->live;
+  const IndexSet::Members members = state.indexes.members();
+  std::vector<Member> behind;
+  bool has_merged = false;
+  for (const Member& member : *members) {
+    if (!member.index->is_current && now >= member.retry_at) behind.push_back(member);
+    VECTRON_RETURN_IF_ERROR(SwitchIfBuilt(state, member));
+    if (IsDense(*member.index)) continue;
+    const StatusOr<bool> merged = static_cast<PostingsIndex&>(*member.index).MergeOnce(*live);
+    if (!member.index->damage().ok()) state.indexes.Replace(member.index, OkStatus());
+    // After another error, such as a full disk, the segments stay as they are until the next try.
+    has_merged |= merged.value_or(false);
+  }
+  if (state.view()->members != state.indexes.members() || has_merged) {
+    MutexLock lock(state.apply_mutex);
+    state.PublishIndexes();
+  }
+  if (behind.empty()) return has_merged;
+  VECTRON_ASSIGN_OR_RETURN(const bool has_advanced, CatchUpStep(state, std::move(behind)));
+  // A read is working on them, but may give up.
+  if (!has_advanced) state.indexes.context().environment.runtime->SleepFor(kClaimPollPeriod);
+  return true;
+}
+
+// See the invariant of IndexDirectory.
+Status SaveManifest(ShardState& state) {
+  IndexDirectory& directory = state.indexes.context().directory;
+  std::vector<SavedIndex> indexes = state.indexes.Saved();
+  if (directory.IsSaved(indexes)) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(state.database().Flush());
+  return directory.Save(std::move(indexes));
+}
+
+// An erasure frees disk space, so it must work on a disk that is nearly full. After a crash before
+// the next checkpoint is written, the index is built from the store.
+Status MakeSpaceForCheckpoint(ShardState& state, DenseIndex& index) {
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, state.database().FreeBytes());
+  if (!index.NeedsSpaceOfCheckpoint(free_bytes)) return OkStatus();
+  VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to free space for the next one",
+                   state.shard_id().value());
+  index.ForgetCheckpoint();
+  return SaveManifest(state);
+}
+
+}  // namespace
+
+Status CatchUp(ShardState& state, std::span<const std::string> keys) {
+  Runtime& runtime = *state.indexes.context().environment.runtime;
+  for (;;) {
+    std::vector<Member> behind;
+    {
+      const IndexSet::Members members = state.indexes.members();
+      const ReadViewPtr view = state.view();
+      for (const Member& member : *members) {
+        const ReadView::Entry* const entry = view->Find(member.index->key());
+        if (std::find(keys.begin(), keys.end(), member.index->key()) == keys.end() ||
+            (entry != nullptr && entry->index == member.index)) {
+          continue;
+        }
+        if (runtime.Now() < member.retry_at) return member.failure;
+        behind.push_back(member);
+      }
+    }
+    if (behind.empty()) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(CheckBudget());
+    VECTRON_RETURN_IF_ERROR(CheckMayCatchUp(state));
+    VECTRON_ASSIGN_OR_RETURN(const bool has_advanced, CatchUpStep(state, behind));
+    if (!has_advanced) runtime.SleepFor(kClaimPollPeriod);
+    // Without this, a long catch-up on a thread of its own would leave thousands of segments.
+    for (const Member& member : behind) {
+      if (!has_advanced || IsDense(*member.index)) continue;
+      const BudgetScope unlimited(nullptr);
+      auto& index = static_cast<PostingsIndex&>(*member.index);
+      if (!index.is_current) index.MergeOnce(*state.view()->live).IgnoreError();
+    }
+  }
+}
+
+bool DoIndexerWork(ShardState& state) {
+  const Runtime& runtime = *state.indexes.context().environment.runtime;
+  for (const TimePoint end = runtime.Now() + kIndexerSlice; runtime.Now() < end;) {
+    // An index that fails has been logged and replaced. Anything else is tried again later.
+    if (!IndexerStep(state).value_or(false)) return false;
+  }
+  return true;
+}
+
+bool ReplaceDamagedIndexes(ShardState& state, const ReadView& view) {
+  bool has_damage = false;
+  for (const ReadView::Entry& entry : view.indexes) {
+    if (entry.postings == nullptr || entry.postings->damage().ok()) continue;
+    has_damage = true;
+    if (!entry.index->damage().ok()) state.indexes.Replace(entry.index, OkStatus());
+  }
+  if (!has_damage) return false;
+  MutexLock lock(state.apply_mutex);
+  state.PublishIndexes();
+  return true;
+}
+
+Status SaveIndexes(ShardState& state, SaveRule rule) {
+  MutexLock save_lock(state.save_mutex);
+  const LiveNumbersPtr live = state.view()->live;
+  const IndexSet::Members members = state.indexes.members();
+  Status status;
+  for (const Member& member : *members) {
+    Index& index = *member.index;
+    if (!index.IsSaveDue(rule)) continue;
+    if (rule == SaveRule::kErase && IsDense(index))
+      status.Update(MakeSpaceForCheckpoint(state, static_cast<DenseIndex&>(index)));
+    const Status saved = index.Save(rule, *live, state.apply_mutex);
+    index.damage().ok() ? status.Update(saved) : state.indexes.Replace(member.index, OkStatus());
+  }
+  {
+    MutexLock lock(state.apply_mutex);
+    state.PublishIndexes();
+  }
+  status.Update(SaveManifest(state));
+  return status;
+}
+
+}  // namespace vectron::shard

@@ -1,0 +1,45 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "index/postings/number_set.h"
+#include "index/vector_index.h"
+#include "shard/index/fair_shared_mutex.h"
+
+namespace vectron::shard {
+
+// Maps numbers to the slots of their vectors in a dense index, in about 6 bytes each. Thread-safe
+// with one writer, who never waits long.
+class SlotMap {
+ public:
+  // `number` must be larger than all earlier ones.
+  void Add(index::Number number, index::Slot slot);
+  // Removes the number and returns its slot, or returns kNoSlot.
+  index::Slot Take(index::Number number);
+
+  // Returns the slots of those numbers that have one.
+  Roaring SlotsOf(const index::NumberSet& numbers) const;
+  size_t memory_bytes() const;
+
+ private:
+  static constexpr uint64_t kChunkNumbers = 4'096;
+
+  struct Chunk {
+    // Returns the position of `offset`, or `offsets.size()`.
+    size_t Find(uint64_t offset) const;
+
+    std::vector<uint16_t> offsets;   // Of the numbers from the chunk's first, in ascending order.
+    std::vector<index::Slot> slots;  // kNoSlot for a number that was taken.
+    size_t taken_count = 0;
+  };
+
+  mutable FairSharedMutex mutex_;
+  std::map<uint64_t, Chunk> chunks_;  // By number / kChunkNumbers.
+  std::atomic<size_t> entry_count_{0};
+};
+
+}  // namespace vectron::shard

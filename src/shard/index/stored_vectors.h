@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <span>
+#include <utility>
+
+#include "base/error.h"
+#include "index/vector_source.h"
+#include "shard/store/store.h"
+
+namespace vectron::shard {
+
+// Calls `visit` with the values of each stored vector of a dense or multivector field.
+Status ScanStoredVectors(const Store& store, size_t field_number,
+                         const std::function<void(std::span<const float>)>& visit);
+
+// Lets an index read the vectors of a field from the shard's store, which has the only copy of them
+// (ADR 70). A label is a number. A vector disappears when its point is deleted or gets another one.
+class StoredVectors final : public index::VectorSource {
+ public:
+  StoredVectors(std::shared_ptr<const Store> store, size_t field_number)
+      : store_(std::move(store)), field_number_(field_number) {}
+
+  StatusOr<bool> Read(uint64_t label, uint64_t fingerprint, std::span<float> vector) const override;
+
+ private:
+  const std::shared_ptr<const Store> store_;
+  const size_t field_number_;
+};
+
+}  // namespace vectron::shard

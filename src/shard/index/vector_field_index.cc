@@ -1,0 +1,144 @@
+#include "shard/index/vector_field_index.h"
+
+#include <cstring>
+#include <utility>
+
+#include "base/check.h"
+
+namespace vectron::shard {
+namespace {
+
+using index::MultiIndex;
+using index::Slot;
+
+using index::VectorIndex;
+
+index::IndexOptions IndexOptionsOf(const VectorConfig& config,
+                                   const VectorFieldIndex::Resources& resources) {
+  index::IndexOptions options;
+  options.runtime = resources.runtime;
+  options.vector_source = resources.vector_source;
+  options.memory = resources.memory;
+  options.dimension = config.dimension;
+  options.metric = config.metric;
+  options.datatype = config.datatype;
+  options.quantization = config.quantization;
+  // On-disk vectors are always quantized. Without quantized codes in memory, every step of a graph
+  // search would read vectors from RocksDB.
+  if (config.on_disk && config.quantization == Quantization::kNone) {
+    options.quantization = Quantization::kSq8;
+  }
+  options.m = static_cast<uint32_t>(config.index.m());
+  options.ef_construction = static_cast<uint32_t>(config.index.ef_construct());
+  return options;
+}
+
+// Forwards the methods that the dense and the multivector index have in common.
+template <typename Index>
+class VectorFieldIndexAdapter : public VectorFieldIndex {
+ public:
+  explicit VectorFieldIndexAdapter(std::unique_ptr<Index> index) : index_(std::move(index)) {}
+
+  uint64_t Label(Slot slot) const override { return index_->Label(slot); }
+  void Delete(Slot slot) override { index_->Delete(slot); }
+  std::unique_ptr<Snapshot> TakeSnapshot() override { return index_->TakeSnapshot(); }
+  void RestoreVector(Slot slot, std::span<const float> values) override {
+    index_->RestoreVector(slot, values);
+  }
+  std::vector<Slot> FinishLoad() override { return index_->FinishLoad(); }
+  uint64_t FingerprintOf(Slot slot) const override { return index_->FingerprintOf(slot); }
+  StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) override {
+    return index_->Put(vector, label);
+  }
+  void Relabel(Slot slot, uint64_t label) override { index_->Relabel(slot, label); }
+
+  StatusOr<std::vector<index::Hit>> Search(std::span<const float> query,
+                                           const index::SearchOptions& options) const override {
+    return index_->Search(query, options);
+  }
+  StatusOr<std::vector<index::ScoredHit>> SearchByExamples(
+      const SearchQuery& query, const index::SearchOptions& options) const override {
+    return index::SearchByExamples(*index_, index::ExampleQuery(query.vector, *query.examples),
+                                   options);
+  }
+  StatusOr<float> Score(const SearchQuery& query, std::span<const float> vector) const override {
+    const Metric metric = index_->options().metric;
+    const auto distance_to = [&](std::span<const float> other) -> StatusOr<float> {
+      return index_->Distance(other, vector);
+    };
+    if (!query.examples.has_value()) {
+      VECTRON_ASSIGN_OR_RETURN(const float distance, distance_to(query.vector));
+      return index::ScoreOf(metric, distance);
+    }
+    const index::ExampleQuery examples(query.vector, *query.examples);
+    std::vector<float> distances;
+    for (const std::span<const float> example : examples.vectors()) {
+      VECTRON_ASSIGN_OR_RETURN(distances.emplace_back(), distance_to(example));
+    }
+    return examples.Score(metric, distances);
+  }
+  Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
+                         uint64_t bytes_per_second_max) const override {
+    return index_->WriteCheckpoint(snapshot, path, bytes_per_second_max);
+  }
+  index::IndexStats Stats() const override { return index_->Stats(); }
+  void ForEachLive(const std::function<void(Slot, uint64_t)>& visit) const override {
+    index_->ForEachLive(visit);
+  }
+
+ protected:
+  const std::unique_ptr<Index> index_;
+};
+
+class DenseFieldIndex final : public VectorFieldIndexAdapter<VectorIndex> {
+ public:
+  using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
+
+  bool DoBackgroundWork(size_t count_max) override {
+    const bool indexed_any = index_->IndexPending(count_max) > 0;
+    return index_->Consolidate() || indexed_any;
+  }
+  bool PurgeDeleted(const Snapshot& snapshot) override { return index_->PurgeDeleted(snapshot); }
+  std::vector<uint64_t> LabelsToRelocate() override { return index_->LabelsToRelocate(); }
+};
+
+class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultiIndex> {
+ public:
+  using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
+
+  bool DoBackgroundWork(size_t) override { return false; }
+};
+
+index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config,
+                                        const VectorFieldIndex::Resources& resources) {
+  return {.runtime = resources.runtime,
+          .dimension = config.dimension,
+          .metric = config.metric,
+          .datatype = config.datatype,
+          .vector_source = resources.vector_source};
+}
+
+}  // namespace
+
+StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Create(const VectorConfig& config,
+                                                                     const Resources& resources) {
+  if (config.is_multi()) {
+    return std::make_unique<MultiVectorFieldIndex>(
+        std::make_unique<MultiIndex>(MultiOptionsOf(config, resources)));
+  }
+  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Create(IndexOptionsOf(config, resources)));
+  return std::make_unique<DenseFieldIndex>(std::move(index));
+}
+
+StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Load(const VectorConfig& config,
+                                                                   const Resources& resources,
+                                                                   const std::string& path) {
+  if (config.is_multi()) {
+    VECTRON_ASSIGN_OR_RETURN(auto index, MultiIndex::Load(MultiOptionsOf(config, resources), path));
+    return std::make_unique<MultiVectorFieldIndex>(std::move(index));
+  }
+  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(IndexOptionsOf(config, resources), path));
+  return std::make_unique<DenseFieldIndex>(std::move(index));
+}
+
+}  // namespace vectron::shard

@@ -1,0 +1,262 @@
+#include "shard/read/vector_search.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "base/budget.h"
+#include "base/interruptible_sort.h"
+#include "index/postings/max_score.h"
+#include "index/postings/sparse_vector.h"
+#include "index/search/offset_pagination.h"
+#include "shard/index/terms.h"
+#include "shard/read/filter_evaluator.h"
+
+namespace vectron::shard {
+namespace {
+
+// Upper bound on k. A search multiplies k by small factors, and the products must fit in 32 bits.
+// The bound does not matter in practice, because this many hits need tens of gigabytes of memory.
+constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
+
+// Memory per search hit, summed over the representations of a hit that are alive at the same time.
+constexpr size_t kHitBytes = 3 * sizeof(index::Hit) + sizeof(ScoredRecord);
+
+// A tenant's search is exact if at most this many points match per unit of ef. A collection of that
+// size is scanned too (index/search/search_plan.cc).
+constexpr uint64_t kExactMatchesPerEf = 32;
+
+// Returns the ef of a search on this shard.
+uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config) {
+  // A collection's ef applies to the merged result. A shard has only its share of the nearest
+  // points, and a smaller graph. The exponent keeps recall level on real data (docs/adr/0028).
+  constexpr double kShardExponent = -0.5;
+  uint32_t ef = query.params.ef();
+  if (ef == 0) {
+    const double share = std::pow(limits.shard_count, kShardExponent);
+    ef = static_cast<uint32_t>(
+        std::ceil(share * (limits.ef != 0 ? limits.ef : config.index.ef_search())));
+  }
+  return query.after.has_value() ? std::max(ef, index::kLaterPageEfMin) : ef;
+}
+
+StatusOr<std::vector<index::ScoredHit>> WithScores(Metric metric,
+                                                   const StatusOr<std::vector<index::Hit>>& hits) {
+  VECTRON_RETURN_IF_ERROR(hits.status());
+  std::vector<index::ScoredHit> scored;
+  scored.reserve(hits->size());
+  for (const index::Hit& hit : *hits)
+    scored.push_back({hit.label, index::ScoreOf(metric, hit.distance)});
+  return scored;
+}
+
+}  // namespace
+
+StatusOr<std::vector<ScoredRecord>> VectorSearch::Run() {
+  const Schema& schema = context_.view().schema();
+  VECTRON_ASSIGN_OR_RETURN(field_number_, schema.Require(query_.vector_name));
+  const VectorConfig& config = schema.vector(field_number_);
+  // A query by examples always ranks higher scores first, as kDot does.
+  sort_metric_ = query_.examples.has_value() ? Metric::kDot : config.metric;
+  if (query_.k == 0) return InvalidArgument("k is 0, but must be at least 1");
+  VECTRON_ASSIGN_OR_RETURN(const ReadView::Entry* const entry,
+                           context_.IndexOfField(field_number_));
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(config.is_sparse()));
+  if (selected_.has_value() && selected_->empty()) return std::vector<ScoredRecord>();
+
+  index::SearchOptions options = MakeOptions(config);
+  const auto* const dense =
+      config.is_sparse() ? nullptr : static_cast<const DenseIndex*>(entry->index.get());
+  if (dense != nullptr && selected_.has_value()) RestrictToSelected(*dense, &options);
+  const bool is_later_page =
+      dense != nullptr && !options.exact && query_.offset > 0 && query_.offset < options.k;
+  MemoryCharge memory;
+  const uint64_t found_max = uint64_t{options.k} * (is_later_page ? index::kPageSearchGrowth : 1);
+  VECTRON_RETURN_IF_ERROR(memory.Add(std::min(found_max, matching_count) * kHitBytes));
+
+  const index::SearchTrace trace;
+  const auto find = [&](const index::SearchOptions& step) {
+    return dense != nullptr ? FindDense(*dense, step) : FindSparse(*entry->postings, step);
+  };
+  const auto is_before = [this](const auto& a, const auto& b) { return IsBefore(a, b); };
+  VECTRON_ASSIGN_OR_RETURN(
+      const Hits hits, is_later_page
+                           ? index::SearchPages(options.k - query_.offset, options, find, is_before)
+                           : find(options));
+  VECTRON_RETURN_IF_ERROR(status_);
+  explainer_.EndSearch(trace);
+
+  std::vector<ScoredRecord> results;
+  results.reserve(hits.size());
+  for (const index::ScoredHit& hit : hits) {
+    if (query_.params.has_score_threshold() &&
+        IsBetterScore(sort_metric_, query_.params.score_threshold(), hit.score)) {
+      break;
+    }
+    results.emplace_back().score = hit.score;
+    VECTRON_ASSIGN_OR_RETURN(results.back().record.id, context_.numbers().IdOf(hit.label));
+  }
+  return results;
+}
+
+StatusOr<uint64_t> VectorSearch::Select(bool is_sparse) {
+  // A tenant's terms are its own anyway.
+  const bool needs_set = !query_.filter.empty() || (!limits_.tenant.empty() && !is_sparse);
+  if (needs_set) {
+    VECTRON_ASSIGN_OR_RETURN(selected_,
+                             FilterEvaluator(&context_, limits_.tenant).Select(query_.filter));
+    explainer_.EndPhase("filter");
+  }
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t count,
+                           needs_set ? selected_->size() : context_.CountAll(limits_.tenant));
+  explainer_.SetMatchingCount(count);
+  return count;
+}
+
+index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config) {
+  index::SearchOptions options;
+  options.k = std::min(query_.k, kHitCountMax);
+  options.ef = EfOf(query_, limits_, config);
+  options.exact = query_.params.exact();
+  options.shard_count = limits_.shard_count;
+  options.ignore_codes = query_.params.ignore_quantization();
+  options.rescore = !query_.params.skip_rescoring();
+  options.oversampling = std::max(query_.params.oversampling(), 1.0f);
+  options.label_max = context_.view().live->end() - 1;
+  options.label_less = [this](uint64_t a, uint64_t b) { return HasLowerId(a, b); };
+  if (query_.after.has_value()) {
+    after_key_ = query_.after->id.Key();
+    options.after = {query_.after->score,
+                     [this](uint64_t label) { return after_key_ < KeyOf(label); }};
+  }
+  return options;
+}
+
+void VectorSearch::RestrictToSelected(const DenseIndex& index, index::SearchOptions* options) {
+  const uint64_t count = selected_->size();
+  const bool is_tenant = !limits_.tenant.empty();
+  options->filter_count = count;
+  options->exact |= is_tenant && count <= kExactMatchesPerEf * options->ef;
+  // Listing the slots takes time in proportion to the matches. If there are many, it is faster for
+  // the graph search to test each node that it visits. A tenant's scan must not visit all nodes.
+  constexpr uint64_t kListedFractionDivisor = 4;
+  if (count * kListedFractionDivisor > context_.view().state.hash.point_count &&
+      !index.config().is_multi() && !(is_tenant && options->exact)) {
+    options->filter = [this, vectors = &index.vectors()](index::Slot slot) {
+      return selected_->Contains(vectors->Label(slot));
+    };
+  } else {
+    options->filter_slots = &selected_slots_.emplace(index.slots().SlotsOf(*selected_)).roaring;
+  }
+}
+
+StatusOr<VectorSearch::Hits> VectorSearch::FindDense(const DenseIndex& index,
+                                                     const index::SearchOptions& options) {
+  VECTRON_ASSIGN_OR_RETURN(
+      Hits hits,
+      query_.examples.has_value()
+          ? index.vectors().SearchByExamples(query_, options)
+          : WithScores(index.config().metric, index.vectors().Search(query_.vector, options)));
+  VECTRON_RETURN_IF_ERROR(AddDeadPoints(index, options.k, &hits));
+  return hits;
+}
+
+Status VectorSearch::AddDeadPoints(const DenseIndex& index, size_t k, Hits* hits) {
+  const ReadView& view = context_.view();
+  const LiveNumbersPtr newest = context_.state().newest_numbers();
+  if (newest == view.live) return OkStatus();
+  NumberSet dead = view.live->Without(*newest);
+  if (selected_.has_value()) dead &= *selected_;
+  std::erase_if(*hits, [&](const index::ScoredHit& hit) {
+    return hit.label >= view.live->end() || dead.Contains(hit.label);
+  });
+  const size_t example_count =
+      query_.examples ? query_.examples->positives.size() + query_.examples->negatives.size() : 0;
+  const auto trim = [&] {
+    if (!InterruptibleSort(
+            hits, [this](const auto& a, const auto& b) { return IsBefore(a, b); }, k))
+      return CheckBudget();
+    hits->resize(std::min(hits->size(), k));
+    return OkStatus();
+  };
+  for (NumberSet::Cursor it(&dead); it.valid(); it.Next()) {
+    VECTRON_ASSIGN_OR_RETURN(const std::string_view key, context_.numbers().KeyOf(it.number()));
+    VECTRON_ASSIGN_OR_RETURN(const auto vector,
+                             view.store->ReadVector(field_number_, key, view.snapshot.get()));
+    if (!vector.has_value()) continue;
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(
+        work::kRecord + (1 + example_count) * work::DistanceCost(vector->values.size())));
+    VECTRON_ASSIGN_OR_RETURN(const float score, index.vectors().Score(query_, vector->values));
+    const bool is_after =
+        !query_.after.has_value() ||
+        (score == query_.after->score ? after_key_ < key
+                                      : IsBetterScore(sort_metric_, query_.after->score, score));
+    if (is_after) hits->push_back({it.number(), score});
+    if (hits->size() / 2 > k) VECTRON_RETURN_IF_ERROR(trim());
+  }
+  return dead.empty() ? OkStatus() : trim();
+}
+
+StatusOr<VectorSearch::Hits> VectorSearch::FindSparse(const index::Postings& postings,
+                                                      const index::SearchOptions& options) {
+  if (!query_.examples.has_value())
+    return WithScores(Metric::kDot, MatchTerms(postings, query_.indices, query_.vector, options));
+  // In the order of ExampleQuery::vectors.
+  std::vector<QueryVector> examples;
+  if (!query_.vector.empty()) examples.push_back({query_.vector, query_.indices});
+  for (const auto* list : {&query_.examples->positives, &query_.examples->negatives})
+    examples.insert(examples.end(), list->begin(), list->end());
+  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, limits_.tenant));
+  NumberSet with_vector;
+  VECTRON_RETURN_IF_ERROR(postings.CollectTerms(scopes, &with_vector));
+  const auto find = [&](size_t i, const index::SearchOptions& all) {
+    return MatchTerms(postings, examples[i].indices, examples[i].values, all);
+  };
+  return index::SearchByExamples(
+      selected_.has_value() ? with_vector & *selected_ : context_.view().live->LiveOf(with_vector),
+      find, index::ExampleQuery(query_.vector, *query_.examples), options);
+}
+
+StatusOr<std::vector<index::Hit>> VectorSearch::MatchTerms(
+    const index::Postings& postings, std::span<const uint32_t> dimensions,
+    std::span<const float> weights, const index::SearchOptions& options) const {
+  VECTRON_RETURN_IF_ERROR(index::ValidateSparse(dimensions, weights, "query"));
+  index::MaxScoreSearch search(context_.view().live.get(),
+                               selected_.has_value() ? &*selected_ : nullptr, &options);
+  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, limits_.tenant));
+  for (const std::string& scope : scopes) {
+    std::vector<index::QueryTerm> terms;
+    MemoryCharge memory;
+    for (size_t i = 0; i < dimensions.size(); ++i) {
+      VECTRON_ASSIGN_OR_RETURN(auto lists, postings.Find(scope + SparseTerm(dimensions[i])));
+      if (lists.empty()) continue;
+      terms.push_back({index::PostingCursor(std::move(lists), std::nullopt), weights[i]});
+      VECTRON_RETURN_IF_ERROR(memory.Add(terms.back().cursor.memory_bytes()));
+    }
+    VECTRON_RETURN_IF_ERROR(search.Run(std::move(terms)));
+  }
+  return search.TakeHits();
+}
+
+bool VectorSearch::IsBefore(const index::ScoredHit& a, const index::ScoredHit& b) {
+  return a.score != b.score ? IsBetterScore(sort_metric_, a.score, b.score)
+                            : HasLowerId(a.label, b.label);
+}
+
+bool VectorSearch::HasLowerId(Number a, Number b) {
+  const std::string a_key = KeyOf(a);
+  const int order = a_key.compare(KeyOf(b));
+  return order != 0 ? order < 0 : a < b;
+}
+
+const std::string& VectorSearch::KeyOf(Number number) {
+  constexpr size_t kKeptKeysMax = 4'096;
+  if (const auto found = keys_.find(number); found != keys_.end()) return found->second;
+  if (keys_.size() == kKeptKeysMax) keys_.clear();
+  const StatusOr<std::string_view> key =
+      number < context_.view().live->end() ? context_.numbers().KeyOf(number) : std::string_view();
+  status_.Update(key.status());
+  return keys_[number] = key.value_or("");
+}
+
+}  // namespace vectron::shard

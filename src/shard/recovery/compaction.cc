@@ -1,0 +1,177 @@
+#include "shard/recovery/compaction.h"
+
+#include <algorithm>
+#include <chrono>
+#include <set>
+#include <vector>
+
+#include "shard/apply/write_stage.h"
+#include "shard/index/dense_index.h"
+#include "shard/index/indexer.h"
+#include "shard/shard_state.h"
+#include "storage/files.h"
+
+namespace vectron::shard {
+namespace {
+
+// Defragmentation moves vectors to other slots of the index in batches of this size. Writes are
+// blocked during a batch.
+constexpr size_t kRelocationBatchSize = 32;
+constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
+
+}  // namespace
+
+Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
+    : state_(shard->state()),
+      runtime_(*state_->indexes.context().environment.runtime),
+      cancelled_(cancelled) {}
+
+Status Compaction::Run() {
+  VECTRON_RETURN_IF_ERROR(Begin());
+  Status status = garbage_.empty() ? OkStatus() : PurgeIndexes();
+  // Purge the store even if that failed, because it may free enough disk space for the next try.
+  VECTRON_RETURN_IF_ERROR(CheckActive());
+  status.Update(state_->database().Flush());
+  if (!garbage_.empty()) status.Update(PurgeStore());
+  VECTRON_RETURN_IF_ERROR(CheckActive());
+  return state_->RecordIfCorrupt(status);
+}
+
+Status Compaction::Begin() {
+  MutexLock lock(state_->apply_mutex);
+  const ReadViewPtr view = state_->view();
+  VECTRON_RETURN_IF_ERROR(CheckActive());
+  VECTRON_RETURN_IF_ERROR(state_->CheckServeable(*view));
+  log_index_ = view->applied();
+  garbage_ = view->state.garbage;
+  store_sequence_ = state_->database().LatestSequence();
+  return OkStatus();
+}
+
+Status Compaction::PurgeIndexes() {
+  // The files of an index that is behind have garbage too.
+  std::vector<std::string> keys;
+  for (const IndexSet::Members members = state_->indexes.members(); const auto& member : *members)
+    keys.push_back(member.index->key());
+  VECTRON_RETURN_IF_ERROR(CatchUp(*state_, keys));
+  const IndexSet::Members members = state_->indexes.members();
+  for (const IndexSet::Member& member : *members) {
+    if (garbage_.vector_count == 0 || member.index->postings() != nullptr) continue;
+    if (!member.index->is_current) return MakeError(Reason::kUnavailable, "an index has changed");
+    auto& index = static_cast<DenseIndex&>(*member.index);
+    VECTRON_RETURN_IF_ERROR(RemoveDeletedVectors(index));
+    VECTRON_RETURN_IF_ERROR(Defragment(index));
+    VECTRON_RETURN_IF_ERROR(RemoveDeletedVectors(index));
+  }
+
+  const IndexDirectory& directory = state_->indexes.context().directory;
+  VECTRON_ASSIGN_OR_RETURN(old_index_files_, storage::ListDirectory(directory.path()));
+  std::erase(old_index_files_, "MANIFEST");
+  return SaveIndexes(*state_,
+                     garbage_.vector_count > 0 ? SaveRule::kErase : SaveRule::kErasePayloads);
+}
+
+Status Compaction::RemoveDeletedVectors(DenseIndex& index) {
+  std::unique_ptr<VectorFieldIndex::Snapshot> snapshot;
+  {
+    MutexLock lock(state_->apply_mutex);
+    snapshot = index.vectors().TakeSnapshot();
+  }
+  while (!index.vectors().PurgeDeleted(*snapshot)) {
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    if (!index.DoBackgroundWork(kRelocationBatchSize)) runtime_.SleepFor(kCompactionPollPeriod);
+  }
+  return OkStatus();
+}
+
+Status Compaction::Defragment(DenseIndex& index) {
+  const std::vector<Number> numbers = index.vectors().LabelsToRelocate();
+  for (size_t first = 0; first < numbers.size(); first += kRelocationBatchSize) {
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    const size_t count = std::min(kRelocationBatchSize, numbers.size() - first);
+    VECTRON_RETURN_IF_ERROR(
+        Relocate(index.definition().field_number(), std::span(numbers).subspan(first, count)));
+    // Relocated vectors must be inserted into the graph again. Index as many as were just moved,
+    // because a backlog of unindexed vectors slows down searches and writes.
+    index.DoBackgroundWork(count);
+  }
+  return OkStatus();
+}
+
+Status Compaction::Relocate(size_t field_number, std::span<const Number> numbers) {
+  MutexLock lock(state_->apply_mutex);
+  const ReadViewPtr view = state_->view();
+  NumberReader reader = view->Numbers();
+  std::vector<PointId> ids;
+  for (const Number number : numbers) {
+    if (!view->live->Contains(number)) continue;
+    VECTRON_ASSIGN_OR_RETURN(ids.emplace_back(), reader.IdOf(number));
+  }
+  WriteStage stage(*view->store, view->state);
+  VECTRON_RETURN_IF_ERROR(stage.Relocate(ids, field_number));
+  return state_->Commit(&stage);
+}
+
+Status Compaction::PurgeStore() {
+  storage::Database& database = state_->database();
+  VECTRON_RETURN_IF_ERROR(
+      WaitUntil([&]() -> StatusOr<bool> { return !database.HasSnapshotBefore(store_sequence_); }));
+  for (const storage::Family family :
+       {Store::kVectors, Store::kPoints, Store::kIdSets, Store::kNumbers}) {
+    if (family == Store::kVectors && garbage_.vector_count == 0) continue;
+    VECTRON_RETURN_IF_ERROR(database.PurgeDeletedValues(family, cancelled_));
+  }
+  // The old files stay on disk while reads are using them, so wait until they are deleted.
+  VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListNonLiveFiles());
+  return WaitUntil([&]() -> StatusOr<bool> {
+    MutexLock lock(state_->scrub_mutex);  // A deleted file stays on disk while a scrub reads it.
+    VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListNonLiveFiles());
+    std::erase_if(remaining, [&](const std::string& path) { return !unused.contains(path); });
+    VECTRON_RETURN_IF_ERROR(ForgetDeletedIndexFiles());
+    return remaining.empty() && old_index_files_.empty();
+  });
+}
+
+Status Compaction::ForgetDeletedIndexFiles() {
+  const IndexDirectory& directory = state_->indexes.context().directory;
+  VECTRON_ASSIGN_OR_RETURN(const auto names, storage::ListDirectory(directory.path()));
+  std::set<std::string> unused(names.begin(), names.end());
+  for (const std::vector<SavedIndex>& indexes : {directory.saved(), state_->indexes.Saved()}) {
+    for (const SavedIndex& index : indexes) {
+      for (const IndexFilePtr& file : index.files) unused.erase(file->name());
+    }
+  }
+  std::erase_if(old_index_files_, [&](const std::string& name) { return !unused.contains(name); });
+  return OkStatus();
+}
+
+Status Compaction::Commit() {
+  {
+    MutexLock lock(state_->apply_mutex);
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    const ReadViewPtr view = state_->view();
+    StoreState next = view->state;
+    next.garbage.record_bytes -= garbage_.record_bytes;
+    next.garbage.vector_count -= garbage_.vector_count;
+    WriteStage stage(*view->store, next);
+    VECTRON_RETURN_IF_ERROR(state_->Commit(&stage));
+  }
+  return state_->database().Flush();
+}
+
+Status Compaction::CheckActive() const {
+  if (state_->indexes.context().is_closing)
+    return MakeError(Reason::kUnavailable, "the replica restored a snapshot during the compaction");
+  return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();
+}
+
+Status Compaction::WaitUntil(const std::function<StatusOr<bool>()>& condition) {
+  while (true) {
+    VECTRON_ASSIGN_OR_RETURN(const bool is_satisfied, condition());
+    if (is_satisfied) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    runtime_.SleepFor(kCompactionPollPeriod);
+  }
+}
+
+}  // namespace vectron::shard

@@ -1,0 +1,80 @@
+#include "shard/recovery/snapshot.h"
+
+#include <absl/strings/numbers.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/atomic_file.h"
+#include "base/logging.h"
+#include "shard/index/indexer.h"
+#include "storage/file_scrub.h"
+#include "storage/files.h"
+
+namespace vectron::shard {
+namespace {
+
+// Holds the memory that the indexes took, in bytes, as a decimal number.
+constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
+
+// Returns true if a snapshot file may be modified after it is installed.
+bool IsMutableFile(const std::string& name) {
+  constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".vectors", ".postings"};
+  return std::none_of(std::begin(kImmutableSuffixes), std::end(kImmutableSuffixes),
+                      [&](std::string_view suffix) { return name.ends_with(suffix); });
+}
+
+}  // namespace
+
+StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, SnapshotUse use) {
+  VECTRON_RETURN_IF_ERROR(state.CheckServeable(*state.view()));
+  VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
+  // If this fails, older index files will do.
+  const Status indexes_saved = SaveIndexes(state, SaveRule::kIfWorthwhile);
+  if (!indexes_saved.ok()) VECTRON_LOG_WARN("{}: {}", state.path(), indexes_saved.ToString());
+  // Listed before the store is copied, so that they are not ahead of it.
+  std::vector<SavedIndex> indexes = state.indexes.context().directory.saved();
+  std::erase_if(indexes, [use](const SavedIndex& index) {
+    return use == SnapshotUse::kBackup && index.definition.kind() != IndexDefinition::DENSE;
+  });
+  // Flush without the lock first, so that writes wait only while the newest ones are flushed.
+  VECTRON_RETURN_IF_ERROR(state.database().Flush());
+  StateHash hash;
+  {
+    MutexLock lock(state.apply_mutex);
+    hash = state.view()->state.hash;
+    VECTRON_RETURN_IF_ERROR(state.database().Checkpoint(dir + "/store"));
+  }
+  VECTRON_RETURN_IF_ERROR(CopyIndexes(std::move(indexes), IndexDirOf(dir)));
+  VECTRON_RETURN_IF_ERROR(
+      WriteFileAtomically(dir + kIndexBytesFile, std::to_string(state.indexes.memory_bytes())));
+  return hash;
+}
+
+Status VerifySnapshot(const std::string& dir, std::shared_ptr<storage::SharedResources> resources) {
+  // Opening modifies a store, so this works on a copy.
+  const std::string scratch = dir + "/verified";
+  Status status = storage::CloneTree(dir + "/store", scratch, IsMutableFile);
+  if (status.ok()) {
+    Store::Options options;
+    options.dir = scratch;
+    options.write_buffer_bytes = ShardOptions().write_buffer_bytes;
+    const auto store = Store::Open(options, std::move(resources));
+    status = store.ok() ? storage::VerifyFiles((*store)->database()) : store.status();
+  }
+  status.Update(storage::RemoveTree(scratch));
+  return status;
+}
+
+StatusOr<uint64_t> MemoryBytesOfSnapshot(const std::string& dir) {
+  VECTRON_ASSIGN_OR_RETURN(const auto text, ReadWholeFile(dir + kIndexBytesFile));
+  uint64_t bytes = 0;
+  return absl::SimpleAtoi(text.value_or(""), &bytes) ? bytes : 0;
+}
+
+Status CloneSnapshot(const std::string& dir, const std::string& state_dir) {
+  return storage::CloneTree(dir, state_dir, IsMutableFile);
+}
+
+}  // namespace vectron::shard

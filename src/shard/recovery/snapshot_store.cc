@@ -1,0 +1,136 @@
+#include "shard/recovery/snapshot_store.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <utility>
+
+#include "base/json_object.h"
+#include "model/limits.h"
+#include "shard/index/index_directory.h"
+#include "shard/store/point_numbers.h"
+#include "shard/store/record.h"
+#include "shard/store/store.h"
+#include "shard/store/tenant_table.h"
+
+namespace vectron::shard {
+namespace {
+
+// Highest Raft log index accepted in an imported snapshot. It is low enough that the index cannot
+// overflow as more entries are appended.
+constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
+// Imported payloads are checked against the highest limits that a server can be configured with.
+constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
+
+bool MatchesCollection(const ShardDescriptor& stored, const ShardDescriptor& expected) {
+  return MatchesVectorFields(stored, expected.vectors) && stored.range == expected.range &&
+         stored.version == expected.version;
+}
+
+// The read path assumes that stored vectors are valid, because the write path validates them.
+// Imported vectors bypass the write path, so they are validated here.
+Status CheckStoredVectors(const Store& store) {
+  storage::IterateOptions options;
+  options.read.fill_cache = false;
+  options.readahead_bytes = 1 << 20;
+  const auto it = store.database().NewIterator(Store::kVectors, std::move(options));
+  for (it->SeekToFirst(); it->Valid(); it->Next()) {
+    const size_t field_number =
+        it->key().empty() ? store.schema().size() : static_cast<unsigned char>(it->key().front());
+    if (field_number >= store.schema().size() ||
+        store.schema().field_state(field_number).is_vacant) {
+      return Corruption("a stored vector belongs to no vector field of the shard");
+    }
+    VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
+                             DecodeVector(store.schema().vector(field_number), it->value()));
+    if (!std::all_of(vector.values.begin(), vector.values.end(),
+                     [](float value) { return std::isfinite(value); })) {
+      return Corruption("a vector has a value that is not finite");
+    }
+  }
+  return it->status();
+}
+
+}  // namespace
+
+SnapshotStore::SnapshotStore(std::string dir, std::unique_ptr<Store> store)
+    : dir_(std::move(dir)), store_(std::move(store)) {}
+
+SnapshotStore::~SnapshotStore() = default;
+
+StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
+    const std::string& dir, const ShardDescriptor& expected,
+    std::shared_ptr<storage::SharedResources> resources) {
+  Store::Options options;
+  options.dir = dir + "/store";
+  options.descriptor = std::make_shared<const ShardDescriptor>(expected);
+  options.write_buffer_bytes = 1 << 20;
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
+                           Store::Open(options, std::move(resources)));
+  if (store->descriptor() == nullptr || !MatchesCollection(*store->descriptor(), expected)) {
+    return Corruption("the shard's vector fields or hash range differ from its collection's");
+  }
+  return std::unique_ptr<SnapshotStore>(new SnapshotStore(dir, std::move(store)));
+}
+
+Status SnapshotStore::PrepareForImport() {
+  VECTRON_ASSIGN_OR_RETURN(StoreState state, store_->ReadState());
+  if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax ||
+      state.totals.next_number > kImportedIndexMax.value()) {
+    return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
+  }
+  for (const FieldNumberState& field_state : store_->descriptor()->field_states) {
+    // The shard stores the addition or removal of a vector field just before it applies the log
+    // entry that makes the change, so `changed_at_index` may be the applied index + 1.
+    if (field_state.changed_at_index > state.applied().value() + 1) {
+      return Corruption("a vector field was added or removed at an invalid log index");
+    }
+  }
+  VECTRON_RETURN_IF_ERROR(
+      ForEachRecord([&](const PointId& id, std::string_view, const RecordView& record) {
+        const bool is_valid = record.header.version <= state.applied().value() &&
+                              (record.payload.empty() ||
+                               ValidateJsonObject(record.payload, kImportedPayloadLimits).ok());
+        if (is_valid) return OkStatus();
+        return Corruption(fmt::format("point {} has an invalid version or payload", id.ToString()));
+      }));
+  VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_));
+  state.fence = {};
+  state.resharding = {};
+  state.last_write = {};
+  storage::WriteBatch batch(store_->database());
+  Store::PutState(state, &batch);
+  Store::DeleteSessions(&batch);
+  Store::DeleteChanges(&batch);
+  VECTRON_RETURN_IF_ERROR(
+      TenantTable(store_.get()).Recount([] { return OkStatus(); }, &batch).status());
+  VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
+  // Neither the numbers nor the postings are validated, so they are made again.
+  VECTRON_RETURN_IF_ERROR(NumberPointsAfresh(*store_));
+  return KeepOnlyDenseIndexes(IndexDirOf(dir_));
+}
+
+Status SnapshotStore::ForEachRecord(
+    const std::function<Status(PointId, std::string_view key, const RecordView&)>& visit) const {
+  VECTRON_ASSIGN_OR_RETURN(const StoreState state, store_->ReadState());
+  storage::IterateOptions options;
+  options.read.fill_cache = false;
+  const auto it = store_->database().NewIterator(Store::kPoints, std::move(options));
+  uint64_t count = 0;
+  for (it->SeekToFirst(); it->Valid(); it->Next(), ++count) {
+    VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
+    if (!store_->descriptor()->range.Contains(id.ShardingHash())) {
+      return Corruption("a point is outside the shard's hash range");
+    }
+    VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));
+    VECTRON_RETURN_IF_ERROR(visit(std::move(id), it->key(), record));
+  }
+  VECTRON_RETURN_IF_ERROR(it->status());
+  if (count == state.hash.point_count) return OkStatus();
+  return Corruption(
+      fmt::format("the shard has {} points, but should have {}", count, state.hash.point_count));
+}
+
+}  // namespace vectron::shard
