@@ -3,10 +3,7 @@
 The vectors are synthetic, so the results do not measure recall.
 """
 
-import contextlib
 import json
-import os
-import pathlib
 import time
 
 import numpy as np
@@ -28,30 +25,6 @@ def write_vectors(path, count, dimension, seed):
     rows = random.standard_normal((count, dimension), np.float32)
     rows += random.standard_normal((count, LATENT_DIMENSION), np.float32) @ basis
     dataset.write_vectors(path, rows, "ab")
-
-
-@contextlib.contextmanager
-def memory_cgroup(mib):
-    """Yields a command prefix that limits a program's memory, including its page cache."""
-    if not mib:
-        yield []
-        return
-    root = pathlib.Path("/sys/fs/cgroup")
-    is_v2 = (root / "cgroup.controllers").exists()
-    group = (root if is_v2 else root / "memory") / f"vectron-bench-{os.getpid()}"
-    group.mkdir()
-    try:
-        (group / ("memory.max" if is_v2 else "memory.limit_in_bytes")).write_text(str(mib << 20))
-        yield ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(group / "cgroup.procs")]
-    finally:
-        group.rmdir()
-
-
-def evict_from_page_cache(directory):
-    for path in filter(pathlib.Path.is_file, directory.rglob("*")):
-        with open(path, "rb") as file:
-            os.fdatasync(file.fileno())
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def load(server, args, directory):
@@ -90,7 +63,7 @@ def search(server, args, directory, seed):
 def measure(args, directory):
     data = directory / "data"
     result = {"count": args.count, "dimension": args.dimension, "cgroup_mib": args.cgroup_mib}
-    with memory_cgroup(args.cgroup_mib) as launcher:
+    with measures.memory_cgroup(args.cgroup_mib) as launcher:
         server = vectron_process.Server(
             args.binary, data, directory / "server.log", launcher=launcher
         )
@@ -102,7 +75,7 @@ def measure(args, directory):
             server.client("admin", "compact", "--collection", "bench", timeout_s=TIMEOUT_S)
             server.stop(TIMEOUT_S)
             result["disk_bytes"] = measures.disk_bytes(data)
-            evict_from_page_cache(data)
+            measures.evict_from_page_cache(data)
 
             begin = time.monotonic()
             server.start(TIMEOUT_S)

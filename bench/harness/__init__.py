@@ -7,7 +7,7 @@ These modules need only the standard library:
 - `reporting` runs a benchmark and presents its results.
 - `replay` sends prepared gRPC requests, and `texts` reads a text data set.
 
-`dataset` needs NumPy, and `usage` needs psutil.
+`dataset` needs NumPy, `usage` needs psutil, and `native_api` needs grpcio-tools.
 """
 
 K = 10  # neighbors per search
@@ -18,7 +18,7 @@ class BenchError(Exception):
 
 
 class MissingDependency(BenchError):
-    """A program, a Python package or a Helm chart is not available."""
+    """A program, a Python package, a Helm chart or a feature of the system is not available."""
 
 
 class RequestError(BenchError):

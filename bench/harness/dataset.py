@@ -60,6 +60,11 @@ def exact_neighbors(base, queries, k=K):
     return np.concatenate(blocks)
 
 
+def normalized(vectors):
+    """Returns the vectors along the last axis, scaled to length 1."""
+    return vectors / np.linalg.norm(vectors, axis=-1, keepdims=True)
+
+
 def read_vectors(path):
     """Memory-maps an .fvecs, .bvecs or .ivecs file (the TEXMEX formats) as an (n, d) array.
 

@@ -2,9 +2,10 @@
 
 import contextlib
 import os
+import pathlib
 import time
 
-from bench.harness import K
+from bench.harness import K, MissingDependency
 from vectron_tools import texmex
 from vectron_tools.polling import wait_until
 
@@ -33,6 +34,37 @@ def disk_bytes(directory):
             with contextlib.suppress(FileNotFoundError):
                 total += 512 * os.lstat(os.path.join(parent, name)).st_blocks
     return total
+
+
+def evict_from_page_cache(directory):
+    for path in filter(pathlib.Path.is_file, directory.rglob("*")):
+        with open(path, "rb") as file:
+            os.fdatasync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+@contextlib.contextmanager
+def memory_cgroup(mib):
+    """Yields a command prefix that limits a program's memory, including its page cache.
+
+    There is no limit if `mib` is None. Raises MissingDependency if no cgroup can be created.
+    """
+    if not mib:
+        yield []
+        return
+    root = pathlib.Path("/sys/fs/cgroup")
+    is_v2 = (root / "cgroup.controllers").exists()
+    group = (root if is_v2 else root / "memory") / f"vectron-bench-{os.getpid()}"
+    with contextlib.ExitStack() as stack:
+        try:
+            group.mkdir()
+            stack.callback(group.rmdir)
+            (group / ("memory.max" if is_v2 else "memory.limit_in_bytes")).write_text(f"{mib}M")
+        except OSError as error:
+            raise MissingDependency(
+                f"a memory limit needs root and a writable memory cgroup: {error}"
+            ) from None
+        yield ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(group / "cgroup.procs")]
 
 
 def restart_s(server, stop, collection, queries, timeout_s=600):

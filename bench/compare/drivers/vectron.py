@@ -1,62 +1,20 @@
 """Vectron driver. Uses the native gRPC API."""
 
 import collections
-import functools
 import json
-import sys
-import tempfile
-
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from bench.harness import K
-from vectron_tools import ROOT
+from bench.harness.native_api import decode, encode, enum_value
 
-from ..util import run
 from . import ADMIN_TIMEOUT_S, Driver, gauge_is_set
-
-
-@functools.cache
-def _service():
-    """Compiles vectron.proto and returns the service descriptor.
-
-    Uses its own descriptor pool, so that the types cannot clash with those of generated stubs.
-    """
-    pool = descriptor_pool.DescriptorPool()
-    with tempfile.NamedTemporaryFile() as output:
-        run(
-            sys.executable,
-            "-m",
-            "grpc_tools.protoc",
-            f"-I{ROOT / 'proto'}",
-            "--include_imports",
-            f"-o{output.name}",
-            "vectron/v1/vectron.proto",
-        )
-        for file in descriptor_pb2.FileDescriptorSet.FromString(output.read()).file:
-            pool.Add(file)
-    return pool.FindServiceByName("vectron.v1.Vectron")
-
-
-def _encode(method, **fields):
-    descriptor = _service().methods_by_name[method].input_type
-    return message_factory.GetMessageClass(descriptor)(**fields).SerializeToString()
-
-
-def _decode(method, response):
-    descriptor = _service().methods_by_name[method].output_type
-    return message_factory.GetMessageClass(descriptor).FromString(response)
-
-
-def _enum_value(enum, name):
-    return _service().file.enum_types_by_name[enum].values_by_name[name].number
 
 
 class VectronDriver(Driver):
     search_method = "/vectron.v1.Vectron/Search"
 
     def _call(self, method, timeout_s=ADMIN_TIMEOUT_S, **fields):
-        return _decode(
-            method, self.rpc(f"/vectron.v1.Vectron/{method}", _encode(method, **fields), timeout_s)
+        return decode(
+            method, self.rpc(f"/vectron.v1.Vectron/{method}", encode(method, **fields), timeout_s)
         )
 
     def configuration(self):
@@ -70,7 +28,7 @@ class VectronDriver(Driver):
         }
 
     def is_cluster_formed(self):
-        worker = _enum_value("Role", "ROLE_WORKER")
+        worker = enum_value("Role", "ROLE_WORKER")
         nodes = self._call("ClusterStatus").workers
         return sum(node.alive and worker in node.roles for node in nodes) >= self.options.replicas
 
@@ -91,7 +49,7 @@ class VectronDriver(Driver):
             {"id": {"number": number}, "vector": vector}
             for number, vector in enumerate(vectors.tolist(), first_id)
         ]
-        return _encode("StoreVector", collection=self.collection, points=points)
+        return encode("StoreVector", collection=self.collection, points=points)
 
     def write(self, request, timeout_s):
         self.rpc("/vectron.v1.Vectron/StoreVector", request, timeout_s)
@@ -115,10 +73,10 @@ class VectronDriver(Driver):
 
     def encode_search(self, vector):
         query = {"vector": vector.tolist(), "k": K, "ef": self.ef}
-        return _encode("Search", collection=self.collection, queries=[query])
+        return encode("Search", collection=self.collection, queries=[query])
 
     def result_ids(self, response):
-        return [point.id.number for point in _decode("Search", response).results[0].points]
+        return [point.id.number for point in decode("Search", response).results[0].points]
 
     def existing_ids(self, ids, timeout_s):
         ids = [{"number": number} for number in ids]
@@ -155,7 +113,7 @@ class VectronDriver(Driver):
         return [group for group in status.groups if group.collection == self.collection]
 
     def placement(self):
-        member = _enum_value("MemberState", "MEMBER_STATE_MEMBER")
+        member = enum_value("MemberState", "MEMBER_STATE_MEMBER")
         placement = collections.defaultdict(dict)
         for group in self._groups(self._call("ClusterStatus")):
             for replica in group.replicas:
