@@ -1,0 +1,335 @@
+"""The phases of the benchmark."""
+
+import collections
+import contextlib
+import json
+import shutil
+import statistics
+import subprocess
+import time
+import zlib
+
+from bench.harness import BenchError, MissingDependency, RequestError, load, measures
+from bench.harness.reporting import EXPECTED_ERRORS, print_status
+from vectron_tools.polling import wait_until
+
+from .data import KINDS, Point, Search
+from .engine import TIMEOUT_S
+from .vectron_engine import VectronEngine
+
+# In the order in which they run. Those that change the data come last.
+PHASES = ("load", "search", "restart", "limit", "trickle", "backup", "split", "idle")
+_START_TIMEOUT_S = 1800
+_SLOWDOWN_MAX = 3
+_SPLIT_SEARCHES_PER_S = 5
+_IDLE_POINTS = 1000
+_IDLE_DIMENSION = 64
+_IDLE_SETTLE_S = 30
+
+
+class Day:
+    """Runs phases on all engines. `results[engine name][step][figure]` has their measurements."""
+
+    def __init__(self, arguments, workload, engines):
+        self.arguments = arguments
+        self.workload = workload
+        self.engines = engines
+        self.results = {engine.name: {} for engine in engines}
+        self.skipped = {}  # the reason, by phase
+
+    def run(self):
+        phases = self.arguments.phases
+        steps = {
+            "search": self._search,
+            "restart": self._restart,
+            "limit": self._limit,
+            "trickle": self._trickle,  # It includes the backups.
+            "split": self._split,
+        }
+        if "load" in phases or steps.keys() & phases:
+            for engine in self.engines:
+                self._load(engine)
+        for name in filter(phases.__contains__, steps):
+            # Every phase begins on a restarted database, whether its data was loaded or reused.
+            for engine in self.engines:
+                if not engine.is_running():
+                    self._serve(engine)
+                    engine.wait_idle()
+            print_status(f"phase: {name}")
+            steps[name]()
+        if "idle" in phases:
+            for engine in self.engines:
+                engine.kill()
+            for engine in self._vectron_engines():
+                self._idle(engine)
+
+    def _vectron_engines(self):
+        return [engine for engine in self.engines if isinstance(engine, VectronEngine)]
+
+    def _record(self, engine, step, figures):
+        self.results[engine.name].setdefault(step, {}).update(figures)
+        rounded = {k: round(v, 3) if isinstance(v, float) else v for k, v in figures.items()}
+        print_status(f"{engine.name}: {step}: {json.dumps(rounded)}")
+
+    def _fill(self, engine, kept_name, fill):
+        """Fills the data directory by calling `fill()`, or from the copy that --keep has.
+
+        The copy is never opened, because phases change the data.
+        """
+        # Another data set or other settings must not reuse the copy.
+        settings = json.dumps(self.arguments.dense_config, sort_keys=True).encode()
+        variant = f"{kept_name}-{zlib.crc32(settings + self.workload.passages.vectors[0].data):08x}"
+        kept = self.arguments.keep and self.arguments.keep / engine.name / variant
+        if kept and kept.exists() and "load" not in self.arguments.phases:
+            print_status(f"{engine.name}: reusing {kept}")
+            shutil.copytree(kept, engine.data_dir)
+            return
+        print_status(f"{engine.name}: loading {kept_name}")
+        fill()
+        if kept:
+            partial = kept.with_suffix(".partial")
+            for stale in (kept, partial):
+                shutil.rmtree(stale, ignore_errors=True)
+            shutil.copytree(engine.data_dir, partial).rename(kept)
+
+    def _load(self, engine):
+        def fill():
+            begin = engine.start()
+            with engine.measured() as cost:
+                engine.load()
+                cost["elapsed_s"] = time.monotonic() - begin
+            cost["memory_bytes"] = engine.memory_bytes()
+            engine.stop()
+            self._record(
+                engine, "load", cost | {"disk_bytes": measures.disk_bytes(engine.data_dir)}
+            )
+
+        self._fill(engine, f"{self.workload.passages.rows}-passages", fill)
+
+    def _serve(self, engine, launcher=()):
+        """Starts the engine, and measures what it takes to answer a filtered hybrid search."""
+        search = self.workload.searches["hybrid"][0]
+        request = engine.prepare(search)
+        begin = engine.start(launcher)
+        [ids] = wait_until(
+            lambda: [engine.search(request)],
+            f"the first answer of {engine.name}",
+            _START_TIMEOUT_S,
+            interval_s=0.005,
+            ignore=RequestError,
+        )
+        return {"first_answer_s": time.monotonic() - begin, "recall": search.recall(ids)}
+
+    def _search(self):
+        for kind in KINDS:
+            searches = self.workload.searches[kind][: self.arguments.queries]
+            rounds = collections.defaultdict(list)
+            # The first round only warms the caches.
+            for number in range(1 + self.arguments.rounds):
+                for engine in measures.alternating(self.engines, number):
+                    rounds[engine].append(_run_searches(engine, searches))
+            for engine, (_, *measured) in rounds.items():
+                medians = {key: statistics.median(r[key] for r in measured) for key in measured[0]}
+                self._record(engine, f"search, {kind}", medians)
+        for engine in self.engines:
+            self._record(engine, "serving", {"memory_bytes": engine.memory_bytes()})
+
+    def _restart(self):
+        for engine in self.engines:
+            engine.stop()
+            self._record(engine, "restart", self._serve(engine))
+            engine.stop()
+            measures.evict_from_page_cache(engine.data_dir)
+            self._record(engine, "restart, cold page cache", self._serve(engine))
+            engine.wait_idle()
+
+    def _limit(self):
+        limits = sorted(self.arguments.memory_limits_mib, reverse=True)
+        try:
+            with measures.memory_cgroup(limits[0]):
+                pass
+        except MissingDependency as error:
+            self.skipped["limit"] = str(error)
+            print_status(f"skipped: {error}")
+            return
+        for engine in self.engines:
+            engine.stop()
+        for engine in self.engines:
+            unlimited = self._search_within(engine, None)
+            self._record(engine, "no limit", unlimited)
+            smallest = None
+            for mib in limits:
+                try:
+                    figures = self._search_within(engine, mib)
+                except EXPECTED_ERRORS as error:
+                    self._record(engine, f"limit {mib} MiB", {"failed": str(error)})
+                    break
+                slowdown = max(figures[f"{k}_p50_ms"] / unlimited[f"{k}_p50_ms"] for k in KINDS)
+                self._record(engine, f"limit {mib} MiB", figures | {"worst_slowdown": slowdown})
+                if slowdown <= _SLOWDOWN_MAX:
+                    smallest = mib << 20
+            self._record(engine, f"within {_SLOWDOWN_MAX}x", {"smallest_limit_bytes": smallest})
+
+    def _search_within(self, engine, mib):
+        """Measures searches with `mib` of memory and page cache, or without a limit if it is None.
+
+        No query is sent twice, because the pages that a few repeated queries need fit in any cache.
+        """
+        read_files = ["find", engine.data_dir, "-type", "f", "-exec", "cat", "{}", "+"]
+        # Vectron splits shards to suit its memory limit, which must not affect later measurements.
+        with _changes_discarded(engine.data_dir), measures.memory_cgroup(mib) as launcher:
+            try:
+                # A page counts against the cgroup that read it first. Reading all files again from
+                # within leaves the page cache as full as the limit allows.
+                measures.evict_from_page_cache(engine.data_dir)
+                subprocess.run([*launcher, *read_files], stdout=subprocess.DEVNULL, check=True)
+                self._serve(engine, launcher)
+                engine.wait_idle(_START_TIMEOUT_S)
+                for half in range(2):  # The first half warms the caches.
+                    runs = {
+                        kind: _run_searches(engine, searches[2 * i + half :: 2 * len(KINDS)])
+                        for i, (kind, searches) in enumerate(self.workload.searches.items())
+                    }
+                figures = {f"{kind}_p50_ms": run["p50_ms"] for kind, run in runs.items()}
+                figures["recall"] = statistics.mean(run["recall"] for run in runs.values())
+                figures["memory_bytes"] = engine.memory_bytes()
+                if isinstance(engine, VectronEngine):
+                    figures["shards"] = engine.shard_count()
+                return figures
+            finally:
+                engine.kill()
+
+    def _trickle(self):
+        has_backups = "backup" in self.arguments.phases
+        for engine in self.engines if has_backups else ():
+            self._record(engine, "backup", {"full_bytes": engine.back_up()})
+            engine.wait_idle()
+
+        edits = self.workload.edits(self.arguments.trickle_seconds)
+        latencies = collections.defaultdict(list)
+        with contextlib.ExitStack() as stack:
+            costs = {engine: stack.enter_context(engine.measured()) for engine in self.engines}
+            begin = time.monotonic()
+            for number, point in enumerate(edits):
+                for engine in measures.alternating(self.engines, number):
+                    latencies[engine].append(_timed(engine.replace, point)[0])
+                time.sleep(max(0, begin + number + 1 - time.monotonic()))
+
+        for engine in self.engines:
+            self._record(engine, "trickle", costs[engine] | _percentiles(latencies[engine]))
+        for engine in self.engines:
+            if has_backups:
+                self._record(engine, "backup", {"incremental_bytes": engine.back_up()})
+            engine.kill()
+            self._record(engine, "restart after a crash", self._serve(engine))
+            engine.wait_idle()
+
+    def _split(self):
+        searches = self.workload.searches["hybrid"][: self.arguments.queries]
+        for engine in self._vectron_engines():
+            requests = [engine.prepare(search) for search in searches]
+
+            def send(index, engine=engine, requests=requests):
+                return engine.search(requests[index % len(requests)])
+
+            with (
+                engine.measured() as cost,
+                load.Load(send, 4, rate=_SPLIT_SEARCHES_PER_S) as during,
+            ):
+                cost["elapsed_s"] = _timed(engine.split)[0]
+                wait_until(during.completed, "a search", TIMEOUT_S)
+            summary = load.summarize(during.completed())
+            figures = {
+                "shards": engine.shard_count(),
+                "search_p50_ms": summary["p50_ms"],
+                "search_p99_ms": summary["p99_ms"],
+                "failed_searches": summary["failed"],
+                "recall_after": _run_searches(engine, searches)["recall"],
+            }
+            self._record(engine, "split", cost | figures)
+
+    def _idle(self, main):
+        """Measures a separate node of the same binary, with many small collections."""
+        engine = VectronEngine(
+            main.name, main.directory / "idle", self.workload, main.binary, main.dense_config
+        )
+        names = [f"idle-{number}" for number in range(self.arguments.collections)]
+        # Short vectors and texts keep the time to load millions of points bearable.
+        points = [
+            Point(row, vector[:_IDLE_DIMENSION], payload | {"text": payload["path"]})
+            for row, vector, payload in next(self.workload.passages.batches(_IDLE_POINTS))
+        ]
+
+        def start_and_settle():
+            begin = engine.start()
+            engine.server.wait_ready(_START_TIMEOUT_S)
+            ready_s = time.monotonic() - begin
+            with contextlib.suppress(TimeoutError):  # So many collections may keep a node busy.
+                engine.wait_idle(_IDLE_SETTLE_S)
+            return ready_s
+
+        def fill():
+            start_and_settle()
+            encoded = engine.encode_points(points)
+
+            def create(index):
+                engine.create(names[index], len(points[0].vector), {"area": "keyword"})
+                engine.store(names[index], encoded)
+                if index and index % 200 == 0:
+                    print_status(f"{engine.name}: created {index:,} collections")
+
+            load.Load(create, 8, len(names)).run()
+            for name in names:
+                engine.wait_indexed(name)
+            engine.stop()
+
+        try:
+            start_and_settle()
+            empty_bytes = engine.memory_bytes()
+            engine.stop()
+            shutil.rmtree(engine.data_dir)
+            self._fill(engine, f"{len(names)}-collections", fill)
+            figures = {"ready_s": start_and_settle(), "start_cpu_s": engine.cpu_s()}
+            figures["memory_each_bytes"] = (engine.memory_bytes() - empty_bytes) / len(names)
+            _, vector, payload = points[0]
+            request = engine.prepare(Search(vector, payload["text"], payload["area"], []))
+            samples = [_timed(engine.search, request, n) for n in names[:: len(names) // 20 + 1]]
+            if not all(ids for _, ids in samples):
+                raise BenchError(f"{engine.name}: an idle collection returned no points")
+            figures["first_search_p50_ms"] = load.percentile_ms([s for s, _ in samples], 50)
+            self._record(engine, f"{len(names)} idle collections", figures)
+        finally:
+            engine.kill()
+
+
+@contextlib.contextmanager
+def _changes_discarded(directory):
+    original = directory.rename(directory.with_suffix(".original"))
+    try:
+        shutil.copytree(original, directory)
+        yield
+    finally:
+        shutil.rmtree(directory, ignore_errors=True)
+        original.rename(directory)
+
+
+def _timed(function, *arguments):
+    """Returns the seconds that the call takes, and its result."""
+    begin = time.perf_counter()
+    result = function(*arguments)
+    return time.perf_counter() - begin, result
+
+
+def _percentiles(seconds):
+    return {"p50_ms": load.percentile_ms(seconds, 50), "p99_ms": load.percentile_ms(seconds, 99)}
+
+
+def _run_searches(engine, searches):
+    """Sends the searches one after another. Returns their latency, mean CPU time and recall."""
+    requests = [engine.prepare(search) for search in searches]
+    cpu_s = engine.cpu_s()
+    seconds, results = zip(*(_timed(engine.search, request) for request in requests))
+    return _percentiles(seconds) | {
+        "cpu_ms": 1000 * (engine.cpu_s() - cpu_s) / len(searches),
+        "recall": statistics.mean(map(Search.recall, searches, results)),
+    }

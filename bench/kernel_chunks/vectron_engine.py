@@ -1,0 +1,180 @@
+"""One Vectron node. Writes use gRPC, and searches use REST, which has hybrid queries."""
+
+import itertools
+import json
+import threading
+import time
+
+import grpc
+
+from bench.harness import BenchError, K, RequestError, load, measures, native_api, rest
+from bench.harness.reporting import print_status
+from vectron_tools import vectron_process
+
+from .data import PREFETCH, RRF_K
+from .engine import TIMEOUT_S, Engine
+
+_NAME = "passages"
+_PAYLOAD_INDEXES = {"path": "keyword", "area": "keyword", "line": "integer"}
+_BATCH = 250
+_WRITERS = 4
+_REQUEST_TIMEOUT_S = 600
+_RETRIED = (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.UNAVAILABLE)
+
+
+class VectronEngine(Engine):
+    """`dense_config` is merged into the settings of the dense vector field."""
+
+    def __init__(self, name, directory, workload, binary, dense_config):
+        super().__init__(name, directory)
+        self.workload = workload
+        self.binary = binary
+        self.dense_config = dense_config
+        self._backups = directory / "backups"
+        self._backup_numbers = itertools.count()
+        self._channel = None
+        self.server = vectron_process.Server(
+            binary,
+            self.data_dir,
+            directory / "server.log",
+            [f"--backup-target=default={self._backups}"],
+        )
+
+    @property
+    def process(self):
+        return self.server.process
+
+    def start(self, launcher=()):
+        self.server.launcher = list(launcher)
+        begin = time.monotonic()
+        self.server.spawn()
+        self.server.wait_ports(TIMEOUT_S)
+        if self._channel:
+            self._channel.close()
+        self._channel = grpc.insecure_channel(self.server.grpc_address)
+        return begin
+
+    def stop(self):
+        if self.is_running():
+            self.server.stop(TIMEOUT_S)
+            if self.process.returncode:
+                self.check_running()
+
+    def check_running(self):
+        if not self.is_running():
+            code, log = self.process.returncode, self.server.log_tail()
+            raise BenchError(f"{self.name} exited with {code}:\n{log}")
+
+    def load(self):
+        passages = self.workload.passages
+        self.server.wait_ready()
+        self.create(_NAME, passages.vectors.shape[1], _PAYLOAD_INDEXES)
+        batches, lock = passages.batches(_BATCH), threading.Lock()
+
+        def store(_index):
+            with lock:
+                batch = next(batches)
+            self.store(_NAME, self.encode_points(batch))
+            if batch[0].id and batch[0].id % 50_000 == 0:
+                print_status(f"{self.name}: stored {batch[0].id:,} passages")
+
+        load.Load(store, _WRITERS, passages.rows / _BATCH).run()
+        self.wait_indexed(_NAME)
+        self.check_count(_NAME, passages.rows)
+
+    def create(self, collection, dimension, payload_indexes):
+        path = f"/collections/{collection}"
+        dense = {"size": dimension, "distance": "Cosine"} | self.dense_config
+        config = {"vectors": {"dense": dense}, "sparse_vectors": {"words": {"modifier": "idf"}}}
+        self.server.call("PUT", path, config)
+        for field, schema in payload_indexes.items():
+            self.server.call("PUT", f"{path}/index", {"field_name": field, "field_schema": schema})
+
+    def wait_indexed(self, collection):
+        rest.wait_indexed(self.server, f"/collections/{collection}", interval_s=0.2)
+
+    def check_count(self, collection, expected):
+        count = self.server.call("POST", f"/collections/{collection}/points/count", {})["count"]
+        if count != expected:
+            raise BenchError(f"{self.name}: {collection} has {count} points instead of {expected}")
+
+    def encode_points(self, points):
+        # An analysis that is set replaces the default one, so it has no stop words.
+        bm25 = {"average_length": self.workload.average_length, "analysis": {"stemmer": "none"}}
+        encoded = [
+            {
+                "id": {"number": point.id},
+                "vectors": [
+                    {"name": "dense", "values": point.vector.tolist()},
+                    {"name": "words", "bm25": bm25 | {"text": point.payload["text"]}},
+                ],
+                "payload": json.dumps(point.payload),
+            }
+            for point in points
+        ]
+        return native_api.encode("StoreVector", points=encoded)
+
+    def store(self, collection, encoded_points):
+        # Concatenating two protobuf messages merges them.
+        request = native_api.encode("StoreVector", collection=collection) + encoded_points
+        self._call("StoreVector", request)
+
+    def _call(self, method, request):
+        """Retries while the server is overloaded, and raises BenchError for any other failure."""
+        call = self._channel.unary_unary(f"/vectron.v1.Vectron/{method}")
+        deadline = time.monotonic() + _REQUEST_TIMEOUT_S
+        while True:
+            try:
+                return call(request, timeout=_REQUEST_TIMEOUT_S)
+            except grpc.RpcError as error:
+                self.check_running()
+                if error.code() not in _RETRIED or time.monotonic() > deadline:
+                    raise BenchError(f"{self.name}: {method}: {error.details()}") from None
+                time.sleep(0.5)
+
+    def prepare(self, search):
+        halves = []
+        if search.vector is not None:
+            halves.append({"query": search.vector.tolist(), "using": "dense"})
+        if search.text is not None:
+            text = {"text": search.text, "model": "qdrant/bm25", "options": {"language": "none"}}
+            halves.append({"query": text, "using": "words"})
+        if len(halves) == 1:
+            body = halves[0]
+        else:
+            prefetch = [half | {"limit": PREFETCH} for half in halves]
+            body = {"prefetch": prefetch, "query": {"rrf": {"k": RRF_K + 1}}}  # Ranks start at 0.
+        if search.area is not None:
+            body["filter"] = {"must": [{"key": "area", "match": {"value": search.area}}]}
+        return rest.encode(body | {"limit": K, "with_payload": True})
+
+    def search(self, request, collection=_NAME):
+        path = f"/collections/{collection}/points/query"
+        try:
+            response = rest.http(
+                "POST", self.server.http_address, path, request, _REQUEST_TIMEOUT_S
+            )
+        except RequestError:
+            self.check_running()
+            raise
+        return [point["id"] for point in json.loads(response)["result"]["points"]]
+
+    def replace(self, point):
+        self.store(_NAME, self.encode_points([point]))
+
+    def back_up(self):
+        before = measures.disk_bytes(self._backups)
+        name = f"backup-{next(self._backup_numbers)}"
+        self.server.call("POST", "/backups", {"name": name}, TIMEOUT_S)
+        return measures.disk_bytes(self._backups) - before
+
+    def shard_count(self):
+        response = self._call("GetCollection", native_api.encode("GetCollection", name=_NAME))
+        return len(native_api.decode("GetCollection", response).collection.shards)
+
+    def split(self):
+        """Splits every shard in two, and waits until the new ones are indexed."""
+        shards = 2 * self.shard_count()
+        self.server.client("admin", "reshard", collection=_NAME, shards=shards, timeout_s=TIMEOUT_S)
+        self.wait_indexed(_NAME)
+        self.check_count(_NAME, self.workload.passages.rows)

@@ -1,0 +1,78 @@
+"""Runs the kernel-chunks benchmark on a tiny made-up source tree, without an embedding model."""
+
+import io
+import json
+import random
+import string
+import tarfile
+
+import numpy as np
+import pytest
+
+from bench.harness import MissingDependency, measures
+from bench.kernel_chunks import generate
+from bench.kernel_chunks.__main__ import main
+from bench.kernel_chunks.data import KINDS, Passages, Workload
+
+ROWS = 300
+
+
+@pytest.fixture(scope="module")
+def data(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("kernel-chunks")
+    rng = random.Random(1)
+    words = ["".join(rng.choices(string.ascii_lowercase, k=5)) for _ in range(500)]
+    with tarfile.open(directory / "source.tar", "w") as tar:
+        for area in ("fs/ext4", "fs/xfs", "net/ipv4", "mm"):
+            text = "".join("_".join(rng.choices(words, k=10)) + ";\n" for _ in range(1200)).encode()
+            member = tarfile.TarInfo(f"linux/{area}/main.c")
+            member.size = len(text)
+            tar.addfile(member, io.BytesIO(text))
+
+    def embed_words(words):
+        return np.random.default_rng(1).standard_normal((len(words), 16), np.float32)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(generate, "load_model", lambda: embed_words)
+        generate.generate(directory / "source.tar", directory, ROWS)
+    return directory
+
+
+@pytest.fixture
+def bench(binary, data, tmp_path):
+    def run(*flags):
+        out = tmp_path / "result.json"
+        quick = ["--rounds=1", "--trickle-seconds=1", "--collections=2"]
+        main([str(data), f"--binary={binary}", f"--out={out}", *quick, *flags])
+        return json.loads(out.read_text())
+
+    return run
+
+
+def test_a_day_and_the_reuse_of_its_loaded_data(bench, tmp_path, monkeypatch):
+    keep = f"--keep={tmp_path / 'kept'}"
+    day = bench(keep, "--phases=load,search,restart,trickle,backup,split,idle")["engines"][
+        "vectron"
+    ]
+    # So few points are searched exactly, so the server must agree with the brute force.
+    assert [day[f"search, {kind}"]["recall"] for kind in KINDS] == [1] * len(KINDS)
+    assert day["restart"]["recall"] == 1
+    assert day["backup"]["incremental_bytes"] > 0
+    assert day["split"]["shards"] == 2
+    assert "memory_each_bytes" in day["2 idle collections"]
+
+    def no_cgroups(_mib):
+        raise MissingDependency("no cgroups")
+
+    monkeypatch.setattr(measures, "memory_cgroup", no_cgroups)
+    again = bench(keep, "--phases=limit,split")
+    assert again["skipped"] == {"limit": "no cgroups"}
+    assert list(again["engines"]["vectron"]) == ["split"]
+    assert again["engines"]["vectron"]["split"]["shards"] == 2
+
+
+def test_recall_counts_only_the_exact_results(data):
+    for kind, (search, *_) in Workload(Passages(data)).searches.items():
+        others = sorted(set(range(ROWS)) - set(search.nearest))
+        assert search.recall(search.nearest[:7] + others[:3]) == 0.7, kind
+        assert search.recall(search.nearest[:1] * 10) == 0.1, kind
