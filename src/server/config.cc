@@ -510,9 +510,9 @@ std::vector<Setting> ResourceSettings() {
        .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
       IntegerSetting(
           "compaction-delay-seconds-max",
-          "maximum number of seconds until a replica with deleted or overwritten data is due for "
-          "compaction; a higher value reduces disk writes for large replicas",
-          &ServeConfig::compaction_delay_seconds_max, 1, 30 * 86'400),
+          "start to erase deleted and overwritten data from a replica's files within this time, "
+          "which may rewrite the replica; 0 waits until a fifth of it is garbage",
+          &ServeConfig::compaction_delay_seconds_max, 0, 30 * 86'400),
       {.name = "memory-limit-bytes",
        .value_name = "BYTES",
        .help = "memory limit of the process; writes that add data are rejected as usage approaches "

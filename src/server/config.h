@@ -96,8 +96,8 @@ struct ServeConfig {
   int index_threads = 0;               // 0: one per core
   bool realtime_priority = false;      // SCHED_FIFO for Raft and peer threads
   uint64_t disk_reserve_bytes = 512ull << 20;
-  int compaction_delay_seconds_max = 300;
-  uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
+  int compaction_delay_seconds_max = 0;  // 0: no deadline
+  uint64_t memory_limit_bytes = 0;       // 0: the cgroup limit or the physical memory
   int cluster_version_max = NewestClusterVersion();
   // How long the node trusts its cached API keys while it cannot refresh them. 0 means no limit.
   int key_staleness_seconds_max = 300;

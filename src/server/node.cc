@@ -119,10 +119,11 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.dir = dir.shards_path();
   options.quarantine_dir = dir.quarantine_path();
   options.disk_reserve_bytes = config.disk_reserve_bytes;
-  options.compaction_delay_max = std::chrono::seconds(config.compaction_delay_seconds_max);
+  if (config.compaction_delay_seconds_max > 0)
+    options.compaction_delay_max = std::chrono::seconds(config.compaction_delay_seconds_max);
   if (const TestConfig* const test = ActiveTestConfig()) {
     options.compaction_delay_max =
-        std::min(options.compaction_delay_max, test->compaction_delay_max);
+        std::min<Duration>(options.compaction_delay_max, test->compaction_delay_max);
   }
   options.limits = config.limits;
   options.store_open_files_max = files.store_open_files_max;

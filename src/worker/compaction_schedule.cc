@@ -6,23 +6,19 @@
 namespace vectron::worker {
 namespace {
 
-// Compaction removes a replica's garbage: deleted or overwritten vectors and records. It is urgent
+// Compaction removes a replica's garbage: deleted or overwritten vectors and records. It pays
 // in either of two cases:
 // - The node's memory is full.
-// - The replica's on-disk store has at least kUrgentStoreBytesMin bytes, and GarbageFraction is at
-//   least kUrgentGarbageFraction.
-constexpr uint64_t kUrgentStoreBytesMin = 4 << 20;
-constexpr double kUrgentGarbageFraction = 0.2;
-// An urgent compaction starts once the amount of garbage has been stable for this long, so that a
+// - The replica's on-disk store has at least kStoreBytesMin bytes, and GarbageFraction is at
+//   least kGarbageFractionMin.
+constexpr uint64_t kStoreBytesMin = 4 << 20;
+constexpr double kGarbageFractionMin = 0.2;
+// A compaction starts once the amount of garbage has been stable for this long, so that a
 // series of deletes can finish first.
 constexpr std::chrono::seconds kGarbageStableTime{10};
 constexpr std::chrono::seconds kGarbageStableTimeWhenMemoryFull{1};
-// The longest delay of an urgent compaction, and the shortest delay of a non-urgent one. Delays are
-// measured from when garbage first appears, and are capped by the `delay_max` argument of IsDue.
-constexpr std::chrono::seconds kBaseCompactionDelay{60};
-// A non-urgent compaction is also delayed for as long as rewriting the whole store at this rate
-// would take. This bounds the average disk write rate caused by occasional deletes.
-constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
+// It starts at the latest this long after garbage first appears.
+constexpr std::chrono::seconds kDelayMax{60};
 
 // Returns the fraction of the vectors that are garbage, or the fraction of the store's bytes that
 // are garbage, whichever is larger.
@@ -43,15 +39,12 @@ bool CompactionSchedule::IsDue(const ReplicaStats& replica, TimePoint now, Durat
   if (garbage_.empty()) return false;
   const Duration waited = now - first_seen_;
   if (waited >= delay_max) return true;
-  const bool has_high_garbage_ratio = replica.store_bytes >= kUrgentStoreBytesMin &&
-                                      GarbageFraction(replica) >= kUrgentGarbageFraction;
-  if (replica.is_memory_full || has_high_garbage_ratio) {
-    const Duration stable_time =
-        replica.is_memory_full ? kGarbageStableTimeWhenMemoryFull : kGarbageStableTime;
-    return now - last_grown_ >= stable_time || waited >= kBaseCompactionDelay;
-  }
-  const std::chrono::seconds rewrite_time(replica.store_bytes / kRewrittenBytesPerSecond);
-  return waited >= kBaseCompactionDelay && waited >= rewrite_time;
+  const bool has_high_garbage_ratio =
+      replica.store_bytes >= kStoreBytesMin && GarbageFraction(replica) >= kGarbageFractionMin;
+  if (!replica.is_memory_full && !has_high_garbage_ratio) return false;
+  const Duration stable_time =
+      replica.is_memory_full ? kGarbageStableTimeWhenMemoryFull : kGarbageStableTime;
+  return now - last_grown_ >= stable_time || waited >= kDelayMax;
 }
 
 }  // namespace vectron::worker

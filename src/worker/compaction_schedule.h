@@ -8,9 +8,8 @@
 namespace vectron::worker {
 
 // Decides when a replica is due for compaction, which removes garbage (deleted and overwritten
-// data). A compaction may rewrite the whole replica, so it runs promptly only if it would free a
-// lot of space or if the node's memory is full. Otherwise it runs after a delay that grows with the
-// replica's size. Not thread-safe.
+// data). A compaction may rewrite the whole replica, so it runs only if it would free a good part
+// of it, if the node's memory is full, or to meet the operator's deadline. Not thread-safe.
 class CompactionSchedule {
  public:
   struct ReplicaStats {

@@ -8,7 +8,7 @@ namespace {
 // Simulates a replica with a million live vectors and `deleted` deleted vectors (its garbage).
 // Returns the number of seconds until a compaction is due, or -1 if none is due within a day.
 int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memory_full = false,
-                    uint64_t store_bytes = 1 << 30, Duration delay_max = std::chrono::minutes(5)) {
+                    uint64_t store_bytes = 1 << 30, Duration delay_max = Duration::max()) {
   CompactionSchedule schedule;
   CompactionSchedule::ReplicaStats replica{
       {.vector_count = deleted}, 1'000'000, store_bytes, is_memory_full};
@@ -31,15 +31,14 @@ TEST(CompactionSchedule, CompactsSoonAtHighGarbageRatioEvenIfDeletesContinue) {
 
 TEST(CompactionSchedule, CompactsAnyAmountOfGarbageWithinTheMaximumDelay) {
   for (const uint64_t deleted : {1, 10'000, 111'111}) {
-    EXPECT_EQ(SecondsUntilDue(deleted, 1, false, uint64_t{100} << 30), 300);
+    EXPECT_EQ(SecondsUntilDue(deleted, 1, false, uint64_t{100} << 30, std::chrono::minutes(5)),
+              300);
   }
   EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 30, std::chrono::seconds(5)), 5);
 }
 
-TEST(CompactionSchedule, DelaysCompactionAfterOneDeleteUnlessMemoryIsFull) {
-  // The delay is one second per MiB of the store's size, and at least a minute.
-  EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 20), 60);
-  EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 30, std::chrono::hours(1)), 1024);
+TEST(CompactionSchedule, LeavesLittleGarbageAloneUnlessMemoryIsFull) {
+  EXPECT_EQ(SecondsUntilDue(1, 1), -1);
   EXPECT_EQ(SecondsUntilDue(1, 0, /*is_memory_full=*/true), 1);
 }
 

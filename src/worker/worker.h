@@ -67,7 +67,7 @@ struct WorkerOptions {
   uint64_t disk_reserve_bytes = 512ull << 20;
 
   // Maximum time between deleting data and scheduling a compaction of its replica.
-  std::chrono::seconds compaction_delay_max{300};
+  Duration compaction_delay_max = Duration::max();
 
   // The share of one core that RecallMonitor may use, from 0 (off) to 100.
   int recall_cpu_percent = 1;
