@@ -52,10 +52,9 @@ class GeneratedVectors final : public VectorSource {
     }
   }
 
-  vectron::StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t,
-                               std::span<float> vector) const override {
-    if (label.has_value()) Generate(*label, vector);
-    return label.has_value();
+  vectron::StatusOr<bool> Read(uint64_t label, uint64_t, std::span<float> vector) const override {
+    Generate(label, vector);
+    return true;
   }
 
  private:

@@ -25,12 +25,12 @@ constexpr size_t kDiskCount = 3000;  // More vectors than fit in the index's cac
 // Stands in for the on-disk store from which the index reads full-precision vectors. Like the real
 // store, it cannot return a deleted vector.
 struct FakeVectorSource final : VectorSource {
-  StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
+  StatusOr<bool> Read(uint64_t label, uint64_t fingerprint,
                       std::span<float> vector) const override {
     ++read_count;
     VECTRON_RETURN_IF_ERROR(error);
-    if (label.has_value() && label == unreadable_label) return Internal("I/O error");
-    const auto it = label.has_value() ? vectors.find(*label) : vectors.end();
+    if (label == unreadable_label) return Internal("I/O error");
+    const auto it = vectors.find(label);
     if (it == vectors.end() || Fingerprint(it->second) != fingerprint) return false;
     std::copy(it->second.begin(), it->second.end(), vector.begin());
     return true;

@@ -115,9 +115,21 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
       environment_(std::move(environment)),
       applier_(std::make_unique<Applier>(options_, &writes_)),
       directory_(std::move(directory)),
-      flushes_(environment_.background, [this] { return Flush(), false; }),
-      saves_(environment_.background, [this] { return SaveDueIndexes(), false; }),
-      quantiles_(environment_.background, [this] { return UpdateHashQuantiles(), false; }),
+      flushes_(environment_.background,
+               [this] {
+                 Flush();
+                 return false;
+               }),
+      saves_(environment_.background,
+             [this] {
+               SaveDueIndexes();
+               return false;
+             }),
+      quantiles_(environment_.background,
+                 [this] {
+                   UpdateHashQuantiles();
+                   return false;
+                 }),
       indexer_(
           environment_.foreground != nullptr ? environment_.foreground : environment_.background,
           [this] { return DoIndexerWork(*state()); }) {}

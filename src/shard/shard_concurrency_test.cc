@@ -154,9 +154,9 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
   EXPECT_EQ(unsorted_count, 0u);
 }
 
-// Get must see all log entries up to StoreAppliedIndex() and none after MaxVisibleIndex(). A search
-// that returns only ids and scores must see no entry after StoreAppliedIndex().
-TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
+// A read sees all entries that were applied before it began, and none that are applied after it
+// ends.
+TEST_F(ShardConcurrencyTest, ReadsAreBoundedByAppliedIndex) {
   Start();
   // Each write moves point 0 to a position that encodes the write's log index.
   const auto next_points = [&] {
@@ -172,15 +172,15 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
     SearchQuery query;
     query.vector = Vector(0);
     const auto found = shard_->Search(query, {});
-    const LogIndex stored = shard_->StoreAppliedIndex();
+    const LogIndex stored = shard_->AppliedIndex();
     if (!found.ok() || found->empty()) return;
     too_new_count += index_of(found->front().score) > stored ? 1 : 0;
     ++read_count;
   });
   Spawn("get", [&] {
-    const LogIndex stored = shard_->StoreAppliedIndex();
+    const LogIndex stored = shard_->AppliedIndex();
     const auto found = shard_->Get(std::vector<PointId>{PointId(uint64_t{0})}, {.vectors = true});
-    const LogIndex seen = shard_->MaxVisibleIndex();
+    const LogIndex seen = shard_->AppliedIndex();
     if (!found.ok() || found->empty()) return;
     const LogIndex index = index_of(found->front().vectors[0].values[0]);
     too_new_count += index > seen ? 1 : 0;
@@ -191,7 +191,6 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   StopAll();
   EXPECT_EQ(too_new_count, 0u);
   EXPECT_EQ(stale_count, 0u);
-  EXPECT_EQ(shard_->MaxVisibleIndex(), last());
 }
 
 // Reads wait for payload index builds. A build must therefore not run on the background pool, whose
@@ -214,12 +213,7 @@ TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   ASSERT_TRUE(background_.TrySubmit([&] {
     while (is_busy) pause();
   }));
-  const FilterRef filter = JsonFilter(R"({"must_not":[{"is_empty":{"key":"colour"}}]})");
-  for (int i = 0; i < 10'000 && !shard_->HasPayloadIndexes(filter); ++i) {
-    shard_->SyncPayloadIndexes(filter);
-    pause();
-  }
-  EXPECT_TRUE(shard_->HasPayloadIndexes(filter));
+  Declare({.payload = {{"colour", {.type = PayloadType::kKeyword}}}});
   is_busy = false;
   Kill();  // the shard must be destroyed before the pool
 }

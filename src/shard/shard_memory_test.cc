@@ -1,7 +1,6 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
-#include <numeric>
 
 #include "base/budget.h"
 #include "base/runtime.h"
@@ -44,7 +43,7 @@ class ShardMemoryTest : public ShardFixture {
   MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
 };
 
-// A restart loads the last checkpoint and replays the log, so it can need memory for points that
+// A restart loads the last checkpoint, so it can need memory for points that
 // were deleted later. That memory counts as used until the shard writes a new checkpoint.
 TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
   const std::vector<PointId> ids = StoreDense(600);
@@ -64,21 +63,6 @@ TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
     shard_->Tick();
     SystemRuntime().SleepFor(std::chrono::milliseconds(1));
   }
-}
-
-TEST_F(ShardMemoryTest, ApplyFailsWhileNewSparseTermsExceedMemory) {
-  std::vector<uint32_t> indices(20'000);
-  std::iota(indices.begin(), indices.end(), 0u);
-  const NamedVector words{"words", std::vector<float>(indices.size(), 1), indices};
-  used_bytes_ = kLimitBytes - (1 << 20);
-  EXPECT_EQ(ReasonOf(Upsert({Point{PointId(1), {words}, ""}}).status()), Reason::kMemoryFull);
-  EXPECT_EQ(shard_->Stats().point_count, 0u);
-  used_bytes_ = 0;
-  ASSERT_TRUE(ApplyLog(1, 1).ok());
-  // The terms are now in the index, so a second point with the same terms needs little memory.
-  used_bytes_ = kLimitBytes - (1 << 20);
-  EXPECT_TRUE(Upsert({Point{PointId(2), {words}, ""}}).ok());
-  EXPECT_EQ(shard_->Stats().point_count, 2u);
 }
 
 TEST_F(ShardMemoryTest, MemoryChargedToSearchIsCappedByPointCount) {

@@ -490,7 +490,7 @@ TEST_F(ShardTest, EmptyEntriesAdvanceAppliedIndex) {
   MakeDurable();
   log_.resize(5);
   ASSERT_TRUE(ApplyLog(4, 5).ok());
-  MakeDurable();  // The data is unchanged, so this only advances the checkpoint's log index.
+  MakeDurable();
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(5));
   Kill();
   Start();

@@ -108,10 +108,9 @@ class CountingSource final : public VectorSource {
  public:
   explicit CountingSource(const Vectors& vectors) : vectors_(vectors) {}
 
-  StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t,
-                      std::span<float> vector) const override {
+  StatusOr<bool> Read(uint64_t label, uint64_t, std::span<float> vector) const override {
     ++read_count;
-    std::copy(vectors_[*label].begin(), vectors_[*label].end(), vector.begin());
+    std::copy(vectors_[label].begin(), vectors_[label].end(), vector.begin());
     return true;
   }
 

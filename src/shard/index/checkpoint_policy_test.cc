@@ -47,10 +47,9 @@ class CheckpointPolicyTest : public ::testing::Test {
   IndexCounts index_;
 };
 
-TEST_F(CheckpointPolicyTest, EmptyIndexIsCheckpointedOnlyOnRequest) {
+TEST_F(CheckpointPolicyTest, EmptyIndexIsNotCheckpointed) {
   EXPECT_EQ(SecondsUntilDue(1000), 0);
-  policy_.Request();
-  EXPECT_TRUE(TickAndCheckDue());  // The Raft log cannot be truncated without a checkpoint.
+  EXPECT_FALSE(policy_.IsWorthwhile(index_));
 }
 
 TEST_F(CheckpointPolicyTest, SmallIndexWaitsForInterval) {
@@ -63,7 +62,7 @@ TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
   for (int i = 0; i < 20; ++i) {
     Put(50'000);
     IndexVectors(10'000);
-    if (i == 15) policy_.Request();
+
     ASSERT_FALSE(TickAndCheckDue()) << i;
   }
   while (index_.unindexed_vector_count > 10'000) {
@@ -73,13 +72,13 @@ TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
   IndexVectors(10'000);
   ASSERT_TRUE(TickAndCheckDue());
   WriteCheckpoint();
-  EXPECT_TRUE(policy_.IsUnchanged(index_));
+  EXPECT_FALSE(policy_.IsWorthwhile(index_));
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
 
 TEST_F(CheckpointPolicyTest, StalledBacklogDelaysCheckpointOnlyUntilTimeout) {
   Put(1'000'000);
-  policy_.Request();
+  now_ += kOptions.interval;
   ASSERT_EQ(SecondsUntilDue(300), 101);
   WriteCheckpoint();
   // The newly indexed vectors justify another checkpoint. It is due as soon as indexing finishes,
@@ -88,17 +87,17 @@ TEST_F(CheckpointPolicyTest, StalledBacklogDelaysCheckpointOnlyUntilTimeout) {
     IndexVectors(100'000);
     ASSERT_FALSE(TickAndCheckDue());
   }
-  EXPECT_FALSE(policy_.IsUnchanged(index_));
+  EXPECT_TRUE(policy_.IsWorthwhile(index_));
   IndexVectors(100'000);
   ASSERT_TRUE(TickAndCheckDue());
   WriteCheckpoint();
-  EXPECT_TRUE(policy_.IsUnchanged(index_));
+  EXPECT_FALSE(policy_.IsWorthwhile(index_));
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
 
 TEST_F(CheckpointPolicyTest, ShrinkingBacklogExtendsWaitUpToLimit) {
   Put(1'000'000);
-  policy_.Request();
+  now_ += kOptions.interval;
   ASSERT_FALSE(TickAndCheckDue());
   int waited = 0;
   do {
@@ -111,16 +110,15 @@ TEST_F(CheckpointPolicyTest, ShrinkingBacklogExtendsWaitUpToLimit) {
 TEST_F(CheckpointPolicyTest, FewNewlyIndexedVectorsDoNotTriggerCheckpoint) {
   Put(1'000'000);
   IndexVectors(985'000);
-  policy_.Request();
+
   TickAndCheckDue();
   WriteCheckpoint();
   IndexVectors(15'000);
   EXPECT_EQ(SecondsUntilDue(1000), 0);
-  EXPECT_TRUE(policy_.IsUnchanged(index_));
-  policy_.AdvanceCheckpoint(now_);
-  EXPECT_TRUE(policy_.IsUnchanged(index_));
-  Put(1);
-  EXPECT_FALSE(policy_.IsUnchanged(index_));
+  EXPECT_FALSE(policy_.IsWorthwhile(index_));
+  Put(1'000);
+  IndexVectors(1'000);
+  EXPECT_TRUE(policy_.IsWorthwhile(index_));
 }
 
 TEST_F(CheckpointPolicyTest, NextCheckpointWaitsUntilEnoughVectorsHaveChanged) {
@@ -135,18 +133,6 @@ TEST_F(CheckpointPolicyTest, NextCheckpointWaitsUntilEnoughVectorsHaveChanged) {
   }
   Put(1000);
   IndexVectors(1000);
-  EXPECT_TRUE(TickAndCheckDue());
-}
-
-TEST_F(CheckpointPolicyTest, RequestBypassesInterval) {
-  Put(100'000);
-  IndexVectors(100'000);
-  ASSERT_TRUE(TickAndCheckDue());
-  WriteCheckpoint();
-  Put(50'000);
-  IndexVectors(50'000);
-  EXPECT_FALSE(TickAndCheckDue());
-  policy_.Request();
   EXPECT_TRUE(TickAndCheckDue());
 }
 

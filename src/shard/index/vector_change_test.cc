@@ -16,6 +16,7 @@
 #include "model/testing/json_filter.h"
 #include "shard/apply/command.h"
 #include "shard/recovery/compaction.h"
+#include "shard/recovery/integrity.h"
 #include "shard/recovery/snapshot_store.h"
 #include "shard/testing/shard_fixture.h"
 
@@ -61,7 +62,7 @@ class VectorChangeTest : public ShardFixture {
     return hits.ok() ? static_cast<int>(hits->size()) : -1;
   }
   void ExpectHashIsValid() const {
-    EXPECT_TRUE(shard_->ComputeStateHash().value() == shard_->CurrentStateHash());
+    EXPECT_EQ(VerifyContents(*shard_->state(), [] { return OkStatus(); }), OkStatus());
   }
 
   std::vector<VectorConfig> desired_;
@@ -96,7 +97,7 @@ TEST_F(VectorChangeTest, RecreatedFieldStartsEmpty) {
   Start();
   check();
   EXPECT_TRUE(shard_->CurrentStateHash() == hash);
-  // SaveSnapshot flushes the point store, so the store is then newer than the index checkpoint.
+
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
   Kill();
   Start();
@@ -246,11 +247,11 @@ TEST_F(VectorChangeTest, IndexRebuildKeepsConcurrentWrites) {
   desired_[0].index.set_m(4);
   desired_[0].quantization = Quantization::kNone;
   desired_[0].on_disk = true;
-  EXPECT_EQ(shard_->CountVectorsToRebuild(desired_), 500u);
+  shard_->Declare({.vectors = desired_});
   const Deadline deadline = SystemRuntime().Now() + std::chrono::seconds(60);
-  for (int i = 0; shard_->CountVectorsToRebuild(desired_) > 0; i = (i + 1) % 500) {
+  for (int i = 0; shard_->descriptor()->vectors != desired_; i = (i + 1) % 500) {
     ASSERT_TRUE(SystemRuntime().Now() < deadline);
-    shard_->SyncVectorIndexes(desired_);
+    shard_->Tick();
     ASSERT_TRUE(Append(EncodeCommand(DeletePoints{{IdOf(i)}})).ok());
     ASSERT_EQ(HitCount("a"), 499);
     ASSERT_TRUE(Put(i, i + 1, {"a"}));

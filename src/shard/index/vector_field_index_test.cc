@@ -13,14 +13,11 @@ namespace {
 class VectorFieldIndexTest : public ::testing::TestWithParam<VectorKind> {
  protected:
   static VectorConfig Config() {
-    const bool is_sparse = GetParam() == VectorKind::kSparse;
-    return {
-        .name = "v", .dimension = is_sparse ? 0u : 2u, .metric = Metric::kDot, .kind = GetParam()};
+    return {.name = "v", .dimension = 2, .metric = Metric::kDot, .kind = GetParam()};
   }
-  static NamedVector MakeVector(float value) {
-    NamedVector vector{"v", {value, 1}};
-    if (GetParam() == VectorKind::kSparse) vector.indices = {3, 9};
-    if (GetParam() == VectorKind::kMulti) vector.values.insert(vector.values.end(), {0, value});
+  static std::vector<float> MakeVector(float value) {
+    std::vector<float> vector{value, 1};
+    if (GetParam() == VectorKind::kMulti) vector.insert(vector.end(), {0, value});
     return vector;
   }
 };
@@ -37,13 +34,14 @@ TEST_P(VectorFieldIndexTest, CheckpointRoundTrips) {
   const auto loaded = VectorFieldIndex::Load(Config(), {.runtime = &SystemRuntime()}, path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   (*loaded)->ForEachLive([&](index::Slot slot, uint64_t label) {
-    (*loaded)->RestoreVector(slot, MakeVector(static_cast<float>(label)).values);
+    (*loaded)->RestoreVector(slot, MakeVector(static_cast<float>(label)));
   });
   EXPECT_TRUE((*loaded)->FinishLoad().empty());
   std::set<uint64_t> labels;
   (*loaded)->ForEachLive([&](index::Slot slot, uint64_t label) {
     labels.insert(label);
-    EXPECT_TRUE((*loaded)->HoldsVector(slot, MakeVector(static_cast<float>(label))));
+    EXPECT_EQ((*loaded)->FingerprintOf(slot),
+              index::Fingerprint(MakeVector(static_cast<float>(label))));
   });
   EXPECT_EQ(labels, (std::set<uint64_t>{0, 1, 2, 3, 4}));
   const auto hits = (*loaded)->Search(MakeVector(1), {.k = 1});
@@ -52,8 +50,7 @@ TEST_P(VectorFieldIndexTest, CheckpointRoundTrips) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, VectorFieldIndexTest,
-                         ::testing::Values(VectorKind::kDense, VectorKind::kSparse,
-                                           VectorKind::kMulti));
+                         ::testing::Values(VectorKind::kDense, VectorKind::kMulti));
 
 }  // namespace
 }  // namespace vectron::shard

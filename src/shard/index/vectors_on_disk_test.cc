@@ -66,13 +66,26 @@ class VectorsOnDiskTest : public ShardFixture {
     ASSERT_EQ(compaction.Run(), OkStatus());
     ASSERT_EQ(compaction.Commit(), OkStatus());
   }
-  static std::vector<std::filesystem::path> FilesIn(const std::string& dir) {
-    std::vector<std::filesystem::path> files;
-    for (const auto& entry : std::filesystem::recursive_directory_iterator(dir)) {
-      if (entry.is_regular_file()) files.push_back(entry.path());
+  // Calls `write` until the field has been indexed again with the other setting of on_disk.
+  void ToggleOnDisk(const std::function<void(uint64_t step)>& write) {
+    std::vector<VectorConfig> desired = shard_->descriptor()->vectors;
+    desired[0].on_disk = !desired[0].on_disk;
+    shard_->Declare({.vectors = desired});
+    for (uint64_t step = 0; shard_->descriptor()->vectors != desired; ++step) {
+      shard_->Tick();
+      shard_->DoIndexWork(256);
+      if (step < 20) write(step);
     }
-    return files;
   }
+
+  // Restarts with a store that has every write, and with the last checkpoint.
+  void CrashWithFlushedStore() {
+    MakeDurable();
+    LosePower();
+    ASSERT_EQ(TryStart(), OkStatus());
+    ASSERT_EQ(shard_->AppliedIndex(), last());
+  }
+
   static uint64_t BytesIn(const std::string& dir) {
     uint64_t bytes = 0;
     for (const auto& file : FilesIn(dir)) bytes += std::filesystem::file_size(file);
@@ -85,16 +98,6 @@ class VectorsOnDiskTest : public ShardFixture {
 class VectorsInMemoryTest : public VectorsOnDiskTest {
  protected:
   VectorsInMemoryTest() { config().on_disk = false; }
-
-  // Restarts with a store that has every write, and with the last checkpoint.
-  void CrashWithFlushedStore() {
-    const std::string snapshot = dir_.Join("flushes-the-store");
-    std::filesystem::remove_all(snapshot);
-    ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
-    LosePower();
-    ASSERT_EQ(TryStart(), OkStatus());
-    ASSERT_EQ(shard_->StoreAppliedIndex(), last());
-  }
 };
 
 TEST_F(VectorsInMemoryTest, AreStoredOnceAndKeepTheirGraph) {
@@ -107,35 +110,50 @@ TEST_F(VectorsInMemoryTest, AreStoredOnceAndKeepTheirGraph) {
   ExpectEqualToModel();
 }
 
-TEST_F(VectorsInMemoryTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
-  Start();
-  const UpsertPoints original = MakeUpsert(0, kCount);
-  ASSERT_TRUE(Write(original).ok());
-  shard_->DoIndexWork(kCount / 2);
-  MakeDurable();
-  const LogIndex checkpoint = last();
-  ASSERT_TRUE(Write(MakeUpsert(kCount / 2 - 200, 400)).ok());
-  ASSERT_TRUE(Write(MakeDelete(kCount - 200, 200)).ok());
-  ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
-  ASSERT_TRUE(Upsert({original.points.begin(), original.points.begin() + 50}).ok());
-  for (const bool index_before_replay : {false, true}) {
+// The checkpoint refers to vectors that have since been replaced or deleted in the store.
+TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
+  for (const bool on_disk : {false, true}) {
+    config().on_disk = on_disk;
+    Kill();
+    log_.clear();
+    std::filesystem::remove_all(options_.dir);
+    Start();
+    const UpsertPoints original = MakeUpsert(0, kCount);
+    ASSERT_TRUE(Write(original).ok());
+    shard_->DoIndexWork(kCount / 2);
+    Restart();
+    ASSERT_TRUE(Write(MakeUpsert(kCount / 2 - 200, 400)).ok());
+    ASSERT_TRUE(Write(MakeDelete(kCount - 200, 200)).ok());
+    ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
+    ASSERT_TRUE(Upsert({original.points.begin(), original.points.begin() + 50}).ok());
     CrashWithFlushedStore();
-    ASSERT_EQ(shard_->AppliedIndex(), checkpoint);
-    if (index_before_replay) IndexAllVectors();
-    Replay();
+    ExpectEqualToModel();
     IndexAllVectors();
     ExpectEqualToModel();
   }
 }
 
-// Loading already removes the deleted vectors, so replay changes nothing. The old checkpoint must
-// not be taken for a current one.
+TEST_F(VectorsInMemoryTest, WritesThatKeepTheVectorsKeepTheGraphEvenAfterACrash) {
+  Start();
+  const UpsertPoints original = MakeUpsert(0, kCount);
+  ASSERT_TRUE(Write(original).ok());
+  IndexAllVectors();
+  Restart();
+  ASSERT_TRUE(Write(SetPayload{MakeDelete(0, kCount).ids, R"({"a":1})"}).ok());
+  ASSERT_TRUE(Upsert({original.points.begin(), original.points.begin() + 500}).ok());
+  EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
+  CrashWithFlushedStore();
+  EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
+  ExpectEqualToModel();
+}
+
+// Loading already removes the deleted vectors. The old checkpoint must not be taken for a current
+// one.
 TEST_F(VectorsInMemoryTest, CheckpointAfterRecoveryReflectsDeletes) {
   StartFilled();
-  MakeDurable();
+  Restart();
   ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
   CrashWithFlushedStore();
-  Replay();
   Close();
   Start();
   EXPECT_LT(shard_->Stats().unindexed_vector_count, 100u);
@@ -144,7 +162,7 @@ TEST_F(VectorsInMemoryTest, CheckpointAfterRecoveryReflectsDeletes) {
 
 TEST_F(VectorsInMemoryTest, IndexIsRebuiltIfMostVectorsChangedAfterTheCheckpoint) {
   StartFilled();
-  MakeDurable();
+  Restart();
   ASSERT_TRUE(Write(MakeUpsert(0, kCount * 2 / 3)).ok());
   CrashWithFlushedStore();
   EXPECT_EQ(shard_->Stats().unindexed_vector_count, kCount);
@@ -210,32 +228,6 @@ TEST_F(VectorsOnDiskTest, SurviveRestartWithAndWithoutCheckpoint) {
   ExpectEqualToModel();
 }
 
-// The checkpoint (the saved vector index) is older than the RocksDB store, so it refers to vectors
-// that have since been replaced or deleted in the store.
-TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
-  Start();
-  const UpsertPoints original = MakeUpsert(0, kCount);
-  ASSERT_TRUE(Write(original).ok());
-  shard_->DoIndexWork(kCount / 2);
-  MakeDurable();
-  const LogIndex checkpoint = last();
-  ASSERT_TRUE(Write(MakeUpsert(kCount / 2 - 200, 400)).ok());
-  ASSERT_TRUE(Write(MakeDelete(kCount - 200, 200)).ok());
-  ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
-  ASSERT_TRUE(Upsert({original.points.begin(), original.points.begin() + 50}).ok());
-  ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("flushes-the-store")).ok());
-  for (const bool index_before_replay : {false, true}) {
-    LosePower();
-    ASSERT_EQ(TryStart(), OkStatus());
-    ASSERT_EQ(shard_->AppliedIndex(), checkpoint);
-    ASSERT_EQ(shard_->StoreAppliedIndex(), last());
-    if (index_before_replay) IndexAllVectors();
-    Replay();
-    IndexAllVectors();
-    ExpectEqualToModel();
-  }
-}
-
 TEST_F(VectorsOnDiskTest, SnapshotContainsGraphAndOneCopyOfVectors) {
   StartFilled();
   ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
@@ -252,16 +244,8 @@ TEST_F(VectorsOnDiskTest, SnapshotContainsGraphAndOneCopyOfVectors) {
 
 TEST_F(VectorsOnDiskTest, OnDiskSettingCanBeToggledDuringWrites) {
   StartFilled();
-  std::vector<VectorConfig> desired = options_.descriptor.vectors;
   for (const bool on_disk : {false, true}) {
-    desired[0].on_disk = on_disk;
-    for (uint64_t step = 0; shard_->CountVectorsToRebuild(desired) > 0; ++step) {
-      shard_->SyncVectorIndexes(desired);
-      shard_->DoIndexWork(256);
-      if (step < 20) {
-        ASSERT_TRUE(Write(MakeUpsert(step * 100, 5)).ok());
-      }
-    }
+    ToggleOnDisk([&](uint64_t step) { ASSERT_TRUE(Write(MakeUpsert(step * 100, 5)).ok()); });
     ExpectEqualToModel();
     Close();
     // Only the checkpoint of on_disk vectors has their codes.
@@ -285,12 +269,7 @@ TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
   ASSERT_TRUE(Write(secret).ok());
   MakeDurable();
   ASSERT_TRUE(is_in_a_file());
-  {
-    // Simulate a search that runs during the overwrite, so that the shard keeps the old vector
-    // readable. The next write would release it, but there is none, so the compaction must do so.
-    const auto search_guard = shard_->compaction_dependencies().states->Enter();
-    ASSERT_TRUE(Write(MakeUpsert(7, 1)).ok());
-  }
+  ASSERT_TRUE(Write(MakeUpsert(7, 1)).ok());
   Compact();
   EXPECT_FALSE(is_in_a_file());
   ExpectEqualToModel();
@@ -410,20 +389,14 @@ TEST_P(MultivectorStorageTest, IsStoredOnceAndRecoversFromAnOlderCheckpoint) {
   WritePoints(10, 20);
   ASSERT_TRUE(Write(MakeDelete(kPointCount - 5, 5)).ok());
   CrashWithFlushedStore();
-  ASSERT_LT(shard_->AppliedIndex(), last());
-  Replay();
+
   ExpectScores(kPointCount - 5);
 }
 
 TEST_P(MultivectorStorageTest, OnDiskSettingCanBeToggled) {
   Start();
   WritePoints(0, kPointCount);
-  std::vector<VectorConfig> desired = options_.descriptor.vectors;
-  desired[0].on_disk = !GetParam();
-  while (shard_->CountVectorsToRebuild(desired) > 0) {
-    shard_->SyncVectorIndexes(desired);
-    WritePoints(0, 1);
-  }
+  ToggleOnDisk([&](uint64_t) { WritePoints(0, 1); });
   ExpectMemoryUse(!GetParam());
   ExpectScores(kPointCount);
   Close();

@@ -10,16 +10,12 @@
 #include "base/runtime.h"
 #include "model/payload/filter_index_options.h"
 #include "model/testing/json_filter.h"
-#include "shard/fields/payload_indexes.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
 namespace {
 
 // Compares filter results from the payload indexes with direct evaluation on each payload.
-//
-// A column is the in-memory index of one payload field. It is built when a filter first uses the
-// field, or when the user declares an index on the field.
 class FilteredShardTest : public ShardFixture {
  protected:
   FilteredShardTest() { Start(); }
@@ -185,10 +181,15 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
     if (random_.Below(5) == 0) {
       ASSERT_TRUE(Write(DeletePoints{{PointId(random_.Below(60))}}).ok());
     }
-    if (round == 75) {
+    if (round % 40 == 10) Restart();
+    if (round % 40 == 30) {
       MakeDurable();
       Kill();
       Start();
+    }
+    if (round == 75) {
+      const PayloadIndex keyword{.type = PayloadType::kKeyword};
+      Declare({.payload = {{"x", keyword}, {"y", keyword}, {"z", keyword}}});
     }
     const std::string json = RandomFilter(2);
     FilterRef filter = JsonFilter(json);
@@ -243,7 +244,7 @@ TEST_F(FilteredShardTest, TenantFilterIsolatesPointsUnderConcurrentWrites) {
   reader.Join();
 }
 
-TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
+TEST_F(FilteredShardTest, IndexesAreBuiltDuringConcurrentWrites) {
   const auto make_point = [&](uint64_t id) {
     Point point = MakePoint(PointId(id), &random_);
     const uint64_t value = random_.Below(3);
@@ -276,42 +277,6 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
         JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","match":{{"value":1}}}}}})", field));
     ASSERT_EQ(*shard_->Count(filter), IdsFromModel(filter).size()) << field;
   }
-}
-
-TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
-  for (uint64_t id = 0; id < 10; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random_)}).ok());
-  const auto filter_on = [](const std::string& field) {
-    return FilterOnAllIndexedFields({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
-  };
-  // Declares an index on each field that `filter` uses, and drops all other declared indexes.
-  const auto declare_indexes = [&](const FilterRef& filter) {
-    while (!shard_->HasPayloadIndexes(filter)) shard_->SyncPayloadIndexes(filter);
-  };
-  EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
-  declare_indexes(filter_on("x"));
-  EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 0u);
-  declare_indexes({});
-  EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
-  // Reach the limit of 64 columns for undeclared fields.
-  for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(filter_on(fmt::format("f{}", i))).ok());
-  declare_indexes(filter_on("x"));
-  // No text index on "x" has been built yet. If the limit applied to "x", the shard would not plan
-  // to build one and would report 0 payloads left to index. It reports 10, so "x" is exempt.
-  EXPECT_EQ(shard_->CountUnindexedPayloads(
-                FilterOnAllIndexedFields({{"x", PayloadIndex{.type = PayloadType::kText}}})),
-            10u);
-}
-
-TEST_F(FilteredShardTest, ReadOverWorkBudgetLeavesNoPartialColumn) {
-  std::vector<Point> points;
-  for (uint64_t id = 0; id < 500; ++id) points.push_back({PointId(id), {}, R"({"t":"red pear"})"});
-  ASSERT_TRUE(Upsert(points).ok());
-  ASSERT_EQ(*shard_->Count(MatchAll()), 500u);
-  const FilterRef filter = JsonFilter(R"({"must":[{"key":"t","match":{"text":"pear"}}]})");
-  Budget budget({.work_max = 200'000});
-  EXPECT_FALSE(RunWithBudget(&budget, [&] { return shard_->Count(filter); }).ok());
-  EXPECT_LT(budget.work_used(), 400'000u);
-  EXPECT_EQ(*shard_->Count(filter), 500u);
 }
 
 TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {

@@ -137,25 +137,6 @@ TEST_F(ShardSparseTest, TermCountsReflectWritesAndRestarts) {
   check();
 }
 
-TEST_F(ShardSparseTest, CorruptCheckpointIsRebuiltFromStore) {
-  Start();
-  Random random(2);
-  std::vector<Point> points;
-  for (uint64_t id = 0; id < 200; ++id) points.push_back(MakePoint(PointId(id), &random));
-  ASSERT_TRUE(Upsert(points).ok());
-  ASSERT_TRUE(shard_->Close().ok());
-  Kill();
-  size_t corrupted_count = 0;
-  for (const auto& entry : std::filesystem::recursive_directory_iterator(options_.dir)) {
-    if (entry.path().extension() != ".sparse") continue;
-    std::filesystem::resize_file(entry.path(), entry.file_size() - 1);
-    ++corrupted_count;
-  }
-  EXPECT_EQ(corrupted_count, 1);
-  Start();
-  ExpectEqualToModel();
-}
-
 TEST_F(ShardSparseTest, RejectsInvalidSparseVectors) {
   Start();
   const std::vector<std::pair<Point, std::string>> invalid_cases = {

@@ -32,27 +32,7 @@ class ShardRecoveryTest : public ShardFixture {
     }
   }
 
-  void FlipByte(const fs::path& path, size_t offset) const {
-    // Modify a copy, because the file may have other hard links.
-    fs::copy_file(path, path.string() + ".copy");
-    fs::rename(path.string() + ".copy", path);
-    std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
-    file.seekg(static_cast<std::streamoff>(offset));
-    const char byte = static_cast<char>(file.get());
-    file.seekp(static_cast<std::streamoff>(offset));
-    file.put(static_cast<char>(byte ^ 0x40));
-    ASSERT_TRUE(file.good()) << path;
-  }
-
-  uint64_t UnindexedCount() const { return shard_->Stats().unindexed_vector_count; }
-
-  std::vector<fs::path> FilesWithSuffix(const std::string& dir, const std::string& suffix) const {
-    std::vector<fs::path> found;
-    for (const auto& entry : fs::recursive_directory_iterator(dir)) {
-      if (entry.path().string().ends_with(suffix)) found.push_back(entry.path());
-    }
-    return found;
-  }
+  uint64_t UnindexedCount() const { return shard_->UnindexedVectorCount(); }
 };
 
 // The main recovery test: after a process crash or power loss at any point in a random workload,
@@ -118,7 +98,7 @@ TEST_F(ShardRecoveryTest, AClosedShardHasNothingToReplay) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, NothingIsDurableBeforeItIsFlushedAndCheckpointed) {
+TEST_F(ShardRecoveryTest, NothingIsDurableBeforeItIsFlushed) {
   Random random(2);
   Start();
   WriteMany(10, &random);
@@ -129,56 +109,27 @@ TEST_F(ShardRecoveryTest, NothingIsDurableBeforeItIsFlushedAndCheckpointed) {
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(10));
 }
 
-// After the restart, the store contains 30 log entries but the index checkpoint only 10.
-TEST_F(ShardRecoveryTest, ReadsFailUntilVectorIndexHasCaughtUpWithStore) {
+TEST_F(ShardRecoveryTest, IndexesCatchUpFromTheStoreWithoutTheLog) {
   Random random(3);
-  options_.checkpoint_changed_min = 1'000'000;  // prevents a second checkpoint
   Start();
   WriteMany(10, &random);
-  MakeDurable();
+  Restart();
   WriteMany(20, &random);
-  shard_->RequestFlush();  // flushes the store
-  background_.Stop();
-  Kill();
-  ASSERT_EQ(TryStart(), OkStatus());
-  EXPECT_EQ(shard_->AppliedIndex(), LogIndex(10));
-  EXPECT_EQ(shard_->ServeableIndex(), LogIndex(30));
-  EXPECT_FALSE(shard_->Serveable());
-  SearchQuery query;
-  query.vector.assign(8, 0);
-  EXPECT_EQ(ReasonOf(shard_->Search(query, {}).status()), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(shard_->Scroll({}, {}).status()), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(shard_->Get(std::vector<PointId>{PointId(1)}, {}).status()),
-            Reason::kUnavailable);
-  ASSERT_TRUE(ApplyLog(11, 29).ok());
-  EXPECT_FALSE(shard_->Serveable());
-  ASSERT_TRUE(ApplyLog(30, 30).ok());
-  ExpectEqualToModel();
-}
-
-TEST_F(ShardRecoveryTest, IndexIsRebuiltFromStoreIfCheckpointIsSmallAndFarBehind) {
-  Random random(8);
-  options_.checkpoint_changed_min = 1'000'000;
-  Start();
-  WriteMany(1, &random);
   MakeDurable();
-  WriteMany(60, &random);
-  shard_->RequestFlush();
-  background_.Stop();
-  Kill();
+  LosePower();
   ASSERT_EQ(TryStart(), OkStatus());
   EXPECT_EQ(shard_->AppliedIndex(), last());
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, CorruptIndexCheckpointIsRebuiltFromStore) {
+TEST_F(ShardRecoveryTest, CorruptIndexFilesAreRebuiltFromStore) {
   Random random(4);
   Start();
   WriteMany(60, &random);
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
-  for (const char* name : {".hnsw", "ids", "MANIFEST"}) {
-    const auto files = FilesWithSuffix(StateDir() + "/index", name);
+  for (const char* name : {".vectors", ".postings", "MANIFEST"}) {
+    const auto files = FilesIn(StateDir() + "/index", name);
     ASSERT_FALSE(files.empty()) << name;
     for (const fs::path& file : files) FlipByte(file, fs::file_size(file) / 2);
     ASSERT_EQ(TryStart(), OkStatus()) << name;
@@ -208,24 +159,24 @@ TEST_F(ShardRecoveryTest, OpenReportsCorruptStoreFileByName) {
     EXPECT_THAT(ErrorText(status), HasSubstr(file.string()));
   };
   const std::string store = StateDir() + "/store";
-  for (const fs::path& table : FilesWithSuffix(store, ".sst")) {
+  for (const fs::path& table : FilesIn(store, ".sst")) {
     const uint64_t size = fs::file_size(table);
     FlipByte(table, size - 5);
     expect_rejected(table);
     FlipByte(table, size - 5);
   }
-  for (const fs::path& blob : FilesWithSuffix(store, ".blob")) {
+  for (const fs::path& blob : FilesIn(store, ".blob")) {
     const uint64_t size = fs::file_size(blob);
     fs::resize_file(blob, size + 1);
     expect_rejected(blob);
     fs::resize_file(blob, size);
   }
   // The shard's metadata is near the start of one of the SST files.
-  for (const fs::path& table : FilesWithSuffix(store, ".sst")) FlipByte(table, 3);
+  for (const fs::path& table : FilesIn(store, ".sst")) FlipByte(table, 3);
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(ErrorText(status), HasSubstr(store));
-  for (const fs::path& table : FilesWithSuffix(store, ".sst")) FlipByte(table, 3);
+  for (const fs::path& table : FilesIn(store, ".sst")) FlipByte(table, 3);
   Start();
   ExpectEqualToModel();
 }
@@ -236,7 +187,7 @@ TEST_F(ShardRecoveryTest, OpenNamesTheFileOfACorruptVector) {
   ASSERT_TRUE(Upsert({{PointId(1), {{"", std::vector<float>(100, 0.1f)}}, ""}}).ok());
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
-  const fs::path blob = FilesWithSuffix(StateDir() + "/store", ".blob").front();
+  const fs::path blob = FilesIn(StateDir() + "/store", ".blob").front();
   FlipByte(blob, 30 + 200);
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
@@ -260,7 +211,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   EXPECT_TRUE(scrub_all().ok());
   Kill();
   Start();
-  const fs::path blob = FilesWithSuffix(StateDir() + "/store", ".blob").front();
+  const fs::path blob = FilesIn(StateDir() + "/store", ".blob").front();
   FlipByte(blob, 30 + 200);  // in the first record, which follows the 30-byte file header
   SearchQuery query;
   query.vector.assign(100, 0);
@@ -306,7 +257,7 @@ TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
   // Corrupt the vector of point 0.
-  FlipByte(FilesWithSuffix(StateDir() + "/store", ".blob").front(), 30 + 200);
+  FlipByte(FilesIn(StateDir() + "/store", ".blob").front(), 30 + 200);
   Start();
   const auto get = [&](uint64_t id) {
     return shard_->Get(std::vector<PointId>{PointId(id)}, kSelectAll).status();
@@ -326,7 +277,7 @@ TEST_F(ShardRecoveryTest, SnapshotIsFullyVerifiedBeforeInstall) {
   Start();
   WriteMany(40, &random);
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
-  FlipByte(FilesWithSuffix(dir_.Join("snapshot"), ".blob").front(), 30 + 200);
+  FlipByte(FilesIn(dir_.Join("snapshot"), ".blob").front(), 30 + 200);
   const Status status = shard_->RestoreSnapshot(dir_.Join("snapshot"));
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(ErrorText(status), HasSubstr("at offset 30"));
@@ -478,7 +429,7 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   Point point = MakePoint(PointId(1), &random);
   EXPECT_EQ(ReasonOf(Write(UpsertPoints{{point}}, session).status()), Reason::kDiskFull);
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(30));
-  EXPECT_EQ(shard_->MaxVisibleIndex(), LogIndex(30));
+
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(20));
   EXPECT_TRUE(shard_->Scroll({}, kSelectAll).ok());
 
@@ -547,7 +498,7 @@ TEST_F(ShardRecoveryTest, FailedRestoreLeavesShardUnchanged) {
   EXPECT_FALSE(shard_->RestoreSnapshot(dir_.Join("nothing")).ok());
   ExpectEqualToModel();
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
-  for (const fs::path& file : FilesWithSuffix(dir_.Join("snapshot"), ".sst")) {
+  for (const fs::path& file : FilesIn(dir_.Join("snapshot"), ".sst")) {
     FlipByte(file, fs::file_size(file) - 5);
   }
   const Status status = shard_->RestoreSnapshot(dir_.Join("snapshot"));
@@ -568,11 +519,10 @@ TEST_F(ShardRecoveryTest, AnInterruptedRestoreOrCheckpointIsCleanedUp) {
   Kill();
   fs::create_directories(options_.dir + "/state-2/store");
   std::ofstream(options_.dir + "/state-2/store/CURRENT") << "half";
-  fs::create_directories(state + "/index/unfinished");
-  std::ofstream(state + "/index/unfinished/0.hnsw") << "half";
+  std::ofstream(state + "/index/000999.vectors") << "half";
   Start();
   EXPECT_FALSE(fs::exists(options_.dir + "/state-2"));
-  EXPECT_FALSE(fs::exists(state + "/index/unfinished"));
+  EXPECT_FALSE(fs::exists(state + "/index/000999.vectors"));
   ExpectEqualToModel();
 }
 
@@ -585,7 +535,7 @@ TEST_F(ShardRecoveryTest, CheckpointWaitsForVectorsToBeIndexed) {
   shard_->RequestFlush();
   shard_->Tick();
   background_.Stop();
-  EXPECT_EQ(shard_->DurableIndex(), LogIndex(0));
+  EXPECT_THAT(FilesIn(StateDir(), ".vectors"), ::testing::IsEmpty());
   // Skipping the checkpoint loses no data.
   Kill();
   Start();
@@ -600,14 +550,15 @@ TEST_F(ShardRecoveryTest, NewlyIndexedVectorsTriggerCheckpoint) {
   WriteMany(60, &random);
   const uint64_t unindexed_vector_count = UnindexedCount();
   ASSERT_GT(unindexed_vector_count, 10u);
-  MakeDurable();
-  Kill();
-  Start();
+  Restart();
   EXPECT_EQ(UnindexedCount(), unindexed_vector_count);
   IndexAllVectors();
   // No vector has changed, but many were inserted into the graph.
-  shard_->Tick();
-  background_.Stop();
+  const auto before = FilesIn(StateDir(), ".vectors");
+  ASSERT_TRUE(Eventually([&] {
+    shard_->Tick();
+    return !fs::exists(before.front()) && !fs::exists(before.back());
+  }));
   Kill();
   Start();
   EXPECT_EQ(UnindexedCount(), 0u);
@@ -625,23 +576,6 @@ TEST_F(ShardRecoveryTest, ClosePersistsGraphChangesSinceCheckpoint) {
   Start();
   EXPECT_EQ(UnindexedCount(), 0u);
   ExpectEqualToModel();
-}
-
-TEST_F(ShardRecoveryTest, SmallChangeTriggersNoCheckpointAndOnlyLatestCheckpointIsKept) {
-  Random random(11);
-  options_.checkpoint_changed_min = 10;
-  options_.checkpoint_changed_fraction = 0.5;
-  Start();
-  WriteMany(40, &random);
-  MakeDurable();
-  WriteMany(1, &random);
-  ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random)}).ok());
-  for (int i = 0; i < 20; ++i) shard_->RequestFlush();
-  background_.Stop();
-  EXPECT_EQ(shard_->DurableIndex(), LogIndex(40));
-  ASSERT_TRUE(shard_->Close().ok());
-  EXPECT_EQ(shard_->DurableIndex(), LogIndex(42));
-  EXPECT_EQ(FilesWithSuffix(StateDir() + "/index", "MANIFEST").size(), 1u);
 }
 
 }  // namespace

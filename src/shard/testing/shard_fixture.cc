@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <filesystem>
+#include <fstream>
 #include <optional>
 #include <set>
 #include <utility>
@@ -10,10 +11,12 @@
 
 #include "base/mutex.h"
 #include "base/runtime.h"
+#include "base/testing/eventually.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/testing/json_filter.h"
 #include "shard/apply/command.h"
+#include "shard/recovery/integrity.h"
 
 namespace vectron::shard {
 namespace {
@@ -258,6 +261,20 @@ void ShardFixture::Replay() {
   EXPECT_TRUE(shard_->Serveable());
 }
 
+void ShardFixture::Restart() {
+  ASSERT_EQ(shard_->Close(), OkStatus());
+  Kill();
+  Start();
+}
+
+void ShardFixture::Declare(const DeclaredIndexes& declared) {
+  shard_->Declare(declared);
+  ASSERT_TRUE(Eventually([&] {
+    if (!shard_->IsWarm()) shard_->Tick();
+    return shard_->IsWarm();
+  }));
+}
+
 void ShardFixture::LosePower() {
   disk_.CutPower();
   shard_.reset();
@@ -346,10 +363,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
         << record.id.ToString();
     ++expected;
   }
-  const StateHash incremental_hash = shard.CurrentStateHash();
-  const StatusOr<StateHash> computed = shard.ComputeStateHash();
-  ASSERT_TRUE(computed.ok()) << computed.status();
-  EXPECT_EQ(incremental_hash, *computed);
+  EXPECT_EQ(VerifyContents(*shard.state(), [] { return OkStatus(); }), OkStatus());
 
   // Check the index: an exact search must find the same points at the right distances.
   SearchQuery query;
@@ -486,6 +500,30 @@ WriteOp ShardFixture::RandomWrite(Random* random) const {
       return op;
     }
   }
+}
+
+std::vector<std::filesystem::path> ShardFixture::FilesIn(const std::string& dir,
+                                                         std::string_view suffix) {
+  std::vector<std::filesystem::path> files;
+  std::error_code is_missing;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(dir, is_missing)) {
+    if (entry.is_regular_file() && entry.path().string().ends_with(suffix))
+      files.push_back(entry.path());
+  }
+  std::sort(files.begin(), files.end());
+  return files;
+}
+
+void ShardFixture::FlipByte(const std::filesystem::path& path, size_t offset) {
+  // Modify a copy, because the file may have other hard links.
+  std::filesystem::copy_file(path, path.string() + ".copy");
+  std::filesystem::rename(path.string() + ".copy", path);
+  std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
+  file.seekg(static_cast<std::streamoff>(offset));
+  const char byte = static_cast<char>(file.get());
+  file.seekp(static_cast<std::streamoff>(offset));
+  file.put(static_cast<char>(byte ^ 0x40));
+  ASSERT_TRUE(file.good()) << path;
 }
 
 std::string ShardFixture::StateDir() const {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <filesystem>
 #include <map>
 #include <memory>
 #include <set>
@@ -55,6 +56,10 @@ class ShardFixture : public ::testing::Test {
   // Simulates a power loss. Like Kill, but file data that was not synced is also lost.
   void LosePower();
   void Replay();
+  // Closes the shard, which saves its indexes, and opens it again.
+  void Restart();
+  // Declares the indexes, and waits until reads use them.
+  void Declare(const DeclaredIndexes& declared);
 
   // Appends the write to the log and applies it to the shard and the model.
   StatusOr<uint64_t> Write(const WriteOp& op, const WriteSession& session = {});
@@ -81,6 +86,10 @@ class ShardFixture : public ::testing::Test {
   // Returns a random write of any type, on a small range of ids.
   WriteOp RandomWrite(Random* random) const;
   std::string StateDir() const;
+  // Returns the files in `dir` and below whose names end with `suffix`, in order.
+  static std::vector<std::filesystem::path> FilesIn(const std::string& dir,
+                                                    std::string_view suffix = "");
+  static void FlipByte(const std::filesystem::path& path, size_t offset);
   ShardEnvironment Environment();
 
   testing::TempDir dir_;
