@@ -301,7 +301,8 @@ Status Serve(const server::ServeConfig& config) {
   // --data-dir is set. It writes its pid and listen addresses to ports.json there.
   std::unique_ptr<server::DataDir> dir;
   if (!server::IsStatelessGateway(config) || config.data_dir != server::ServeConfig().data_dir) {
-    VECTRON_ASSIGN_OR_RETURN(dir, server::DataDir::Open(config.data_dir));
+    VECTRON_ASSIGN_OR_RETURN(
+        dir, server::DataDir::Open(config.data_dir, config.cluster_version_max > 1));
   }
   for (;;) {
     const StatusOr<bool> must_restart = RunNode(config, dir.get(), &signals);

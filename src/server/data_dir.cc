@@ -30,7 +30,8 @@ namespace {
 namespace fs = std::filesystem;
 
 // Covers every file in the directory. Format 1 was written by builds before the first release.
-constexpr int kFormatVersion = 2;
+constexpr int kFormatVersion = 3;
+constexpr int kFormatOfVersion1 = 2;
 constexpr std::string_view kFormatPrefix = "vectron data, format ";
 
 Status SystemError(const std::string& path, std::string_view what, int error) {
@@ -65,7 +66,7 @@ StatusOr<int> TakeLock(const std::string& dir) {
   return fd;
 }
 
-Status CheckFormat(const std::string& dir) {
+StatusOr<int> ReadFormat(const std::string& dir) {
   const std::string path = dir + "/FORMAT";
   VECTRON_ASSIGN_OR_RETURN(const auto text, ReadWholeFile(path));
   std::string_view rest = text.has_value() ? *text : std::string_view();
@@ -85,7 +86,7 @@ Status CheckFormat(const std::string& dir) {
                                  "of vectron; this version supports formats up to {}",
                                  path, version, kFormatVersion));
   }
-  if (version < kFormatVersion) {
+  if (version < kFormatOfVersion1) {
     return MakeError(
         Reason::kIncompatibleFormat,
         fmt::format(
@@ -94,7 +95,19 @@ Status CheckFormat(const std::string& dir) {
             "import them into a new data directory",
             path, version));
   }
-  return OkStatus();
+  return version;
+}
+
+// Changes the one digit in place, because the file's inode identifies the directory
+// (membership/address_file.cc). Each shard converts itself when it is opened.
+Status RaiseFormat(const std::string& path) {
+  const int fd = open(path.c_str(), O_WRONLY | O_CLOEXEC);
+  if (fd < 0) return SystemError(path, "cannot open", errno);
+  const char digit = '0' + kFormatVersion;
+  const bool is_written = pwrite(fd, &digit, 1, kFormatPrefix.size()) == 1 && fsync(fd) == 0;
+  const int error = errno;
+  close(fd);
+  return is_written ? OkStatus() : SystemError(path, "cannot write", error);
 }
 
 // Whether a file system, Git or a file manager puts a file with this name into empty directories.
@@ -140,7 +153,9 @@ Status CheckOrWriteFormat(const std::string& dir) {
   const std::string path = dir + "/FORMAT";
   const StatusOr<bool> is_new = IsUninitialized(dir);
   if (!is_new.value_or(false)) {
-    Status status = is_new.ok() ? CheckFormat(dir) : is_new.status();
+    const StatusOr<int> format = is_new.ok() ? ReadFormat(dir) : is_new.status();
+    if (format.value_or(0) == kFormatOfVersion1) return RaiseFormat(path);
+    Status status = format.status();
     // An identity that this version can read shows that the directory is in this version's format.
     if (ReasonOf(status) != Reason::kCorruption || !LoadIdentity(dir).ok()) {
       return status;
@@ -158,15 +173,22 @@ Status CheckOrWriteFormat(const std::string& dir) {
 
 }  // namespace
 
-StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
+StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, bool may_convert) {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
   std::error_code error;
   const std::string absolute = fs::canonical(path, error);
   if (error) return SystemError(path, "cannot open the data directory", error.value());
   // Locking writes to the directory. One in another format or with unrelated files must stay
   // untouched.
-  Status format = CheckFormat(absolute);
-  if (ReasonOf(format) == Reason::kIncompatibleFormat) return format;
+  const StatusOr<int> format = ReadFormat(absolute);
+  if (ReasonOf(format.status()) == Reason::kIncompatibleFormat) return format.status();
+  if (!may_convert && format.value_or(0) == kFormatOfVersion1) {
+    return MakeError(Reason::kIncompatibleFormat,
+                     fmt::format("{}: version 1.0 wrote this data directory, and could not open it "
+                                 "after this version has; to upgrade without a way back, take a "
+                                 "backup and remove --cluster-version-max",
+                                 absolute));
+  }
   Status contents = IsUninitialized(absolute).status();
   if (ReasonOf(contents) == Reason::kInvalidArgument) return contents;
   VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));

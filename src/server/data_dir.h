@@ -18,7 +18,7 @@ namespace vectron::server {
 //   ports.json  pid and addresses of the running process; rewritten at every start
 //   raft/       the log shared by all Raft groups
 //   placement/  the placement driver's state
-//   shards/     one directory per replica, with its store and index checkpoints
+//   shards/     one directory per replica, with its store and indexes
 //   backups/    the default location for backups
 //   shards-transfers/  temporary files of backups and restores
 //
@@ -28,7 +28,10 @@ class DataDir {
   // Creates the directory if it is missing and locks it. Fails if another process holds the lock
   // (see IsDataDirInUse). Other errors: INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the
   // directory holds something other than Vectron data. Restores a damaged FORMAT file.
-  static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path);
+  //
+  // Version 1.0 can no longer open a directory that this version has opened. If that is not
+  // acceptable, clear `may_convert`, and its directories are refused.
+  static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path, bool may_convert = true);
   ~DataDir();
   DataDir(const DataDir&) = delete;
   DataDir& operator=(const DataDir&) = delete;

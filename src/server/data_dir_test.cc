@@ -43,14 +43,14 @@ TEST_F(DataDirTest, SecondOpenFailsAndNamesTheLockHolder) {
 
 TEST_F(DataDirTest, RejectsNewerAndMalformedFormats) {
   ASSERT_TRUE(OpenStatus().ok());
-  Write("FORMAT", "vectron data, format 3\n");
+  Write("FORMAT", "vectron data, format 4\n");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kIncompatibleFormat);
   for (const char* text : {"", "vectron data, format ", "vectron data, format 1x\n",
                            "vectron data, format 0\n", "something else\n"}) {
     Write("FORMAT", text);
     EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kCorruption) << text;
   }
-  Write("FORMAT", "vectron data, format 2\n");
+  Write("FORMAT", "vectron data, format 3\n");
   EXPECT_TRUE(OpenStatus().ok());
 }
 

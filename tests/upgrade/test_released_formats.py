@@ -64,7 +64,15 @@ def test_points_are_intact(server):
     server.client("admin", "verify")
 
 
-def test_no_index_had_to_be_rebuilt(server):
+def test_a_node_that_is_held_back_does_not_convert_its_directory(run, tmp_path):
+    shutil.unpack_archive(fixture.FIXTURES / "1.0.0.tar.xz", tmp_path)
+    before = (tmp_path / "data/FORMAT").read_text()
+    refused = run("serve", "--data-dir", tmp_path / "data", "--cluster-version-max=1")
+    assert refused.returncode == 4 and "without a way back" in refused.stderr
+    assert (tmp_path / "data/FORMAT").read_text() == before
+
+
+def test_no_graph_had_to_be_rebuilt(server):
     """A rebuild would hide an unreadable checkpoint, and is slow for a large shard."""
     assert "rebuilding the index" not in server.log()
 
