@@ -2,31 +2,62 @@
 
 #include <algorithm>
 #include <bit>
+#include <functional>
 #include <utility>
+
+#include "base/check.h"
 
 namespace vectron::index {
 
-Roaring MakeBitmap(std::vector<uint32_t> values) {
-  if (values.empty()) return {};
-  const auto [min, max] = std::minmax_element(values.begin(), values.end());
+namespace {
+
+// Sorts values that are not in order, and removes duplicates.
+void SortUnique(std::vector<uint32_t>* values) {
+  const auto [min, max] = std::minmax_element(values->begin(), values->end());
   const uint32_t first = *min;
   const size_t word_count = (*max - first) / 64 + 1;
   // Unless the values are sparse, setting their bits and reading them back is the faster sort.
   constexpr size_t kWordsPerValueMax = 16;
-  if (word_count > values.size() * kWordsPerValueMax) {
-    std::sort(values.begin(), values.end());
-  } else if (!std::is_sorted(values.begin(), values.end())) {
-    std::vector<uint64_t> words(word_count);
-    for (const uint32_t value : values)
-      words[(value - first) / 64] |= uint64_t{1} << ((value - first) % 64);
-    size_t count = 0;
-    for (size_t i = 0; i < word_count; ++i) {
-      for (uint64_t bits = words[i]; bits != 0; bits &= bits - 1)
-        values[count++] = first + static_cast<uint32_t>(64 * i + std::countr_zero(bits));
-    }
-    values.resize(count);
+  if (word_count > values->size() * kWordsPerValueMax) {
+    std::sort(values->begin(), values->end());
+    values->erase(std::unique(values->begin(), values->end()), values->end());
+    return;
   }
-  return Roaring(values.size(), values.data());
+  std::vector<uint64_t> words(word_count);
+  for (const uint32_t value : *values)
+    words[(value - first) / 64] |= uint64_t{1} << ((value - first) % 64);
+  size_t count = 0;
+  for (size_t i = 0; i < word_count; ++i) {
+    for (uint64_t bits = words[i]; bits != 0; bits &= bits - 1)
+      (*values)[count++] = first + static_cast<uint32_t>(64 * i + std::countr_zero(bits));
+  }
+  values->resize(count);
+}
+
+}  // namespace
+
+// Fills whole containers, which is several times as fast as Roaring's addMany.
+Roaring MakeBitmap(std::vector<uint32_t> values) {
+  if (std::adjacent_find(values.begin(), values.end(), std::greater_equal<>()) != values.end())
+    SortUnique(&values);
+  Roaring bitmap;
+  for (auto begin = values.begin(); begin != values.end();) {
+    const auto end = std::upper_bound(begin, values.end(), *begin | 0xffff);
+    const auto count = static_cast<int32_t>(end - begin);
+    array_container_t* const array = array_container_create_given_capacity(count);
+    VECTRON_CHECK(array != nullptr);
+    std::transform(begin, end, array->array, [](uint32_t v) { return static_cast<uint16_t>(v); });
+    array->cardinality = count;
+    void* container = array;
+    if (count > DEFAULT_MAX_SIZE) {
+      container = bitset_container_from_array(array);
+      array_container_free(array);
+    }
+    ra_append(&bitmap.roaring.high_low_container, static_cast<uint16_t>(*begin >> 16), container,
+              count > DEFAULT_MAX_SIZE ? BITSET_CONTAINER_TYPE_CODE : ARRAY_CONTAINER_TYPE_CODE);
+    begin = end;
+  }
+  return bitmap;
 }
 
 NumberSet::NumberSet(uint32_t range, Roaring lows) {
@@ -102,6 +133,13 @@ void NumberSet::Cursor::Seek(Number number) {
       !roaring_move_uint32_iterator_equalorlarger(&lows_, LowOf(number))) {
     Start(std::next(range_));
   }
+}
+
+std::span<uint32_t> NumberSet::Cursor::Read(std::span<uint32_t> buffer) {
+  const uint32_t count =
+      roaring_read_uint32_iterator(&lows_, buffer.data(), static_cast<uint32_t>(buffer.size()));
+  if (!lows_.has_value) Start(std::next(range_));
+  return buffer.first(count);
 }
 
 void NumberSet::Cursor::Start(Range range) {

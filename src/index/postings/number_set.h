@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <roaring/roaring.hh>
+#include <span>
 #include <vector>
 
 namespace vectron::index {
@@ -63,6 +64,9 @@ class NumberSet {
     void Next() {
       if (!roaring_advance_uint32_iterator(&lows_)) Start(std::next(range_));
     }
+    // Moves past as many numbers of the current range as fit into `buffer`, and returns their low
+    // halves. This is much faster than Next.
+    std::span<uint32_t> Read(std::span<uint32_t> buffer);
 
    private:
     using Range = std::map<uint32_t, Roaring>::const_iterator;

@@ -26,6 +26,24 @@ std::set<Number> Members(const NumberSet& numbers) {
 
 constexpr Number kSecondRange = Number{1} << 32;
 
+TEST(NumberSetTest, HoldsUnsortedNumbersOfAnyDensity) {
+  Random random(3);
+  for (const uint64_t span : {100ull, 100'000ull, 10'000'000'000ull}) {
+    std::vector<Number> numbers(20'000);
+    for (Number& number : numbers) number = random.Below(span);
+    NumberSet set = NumberSet::Of(numbers);
+    set.Optimize();
+    std::vector<Number> read;
+    std::array<uint32_t, 77> buffer;
+    for (NumberSet::Cursor it(&set); it.valid();) {
+      const uint32_t range = RangeOf(it.number());
+      for (const uint32_t low : it.Read(buffer)) read.push_back(NumberAt(range, low));
+    }
+    const std::set<Number> expected(numbers.begin(), numbers.end());
+    EXPECT_EQ(read, std::vector<Number>(expected.begin(), expected.end()));
+  }
+}
+
 TEST(LiveNumbersTest, EveryVersionKeepsItsMembers) {
   Random random(1);
   std::vector<std::pair<LiveNumbers, std::set<Number>>> versions;

@@ -1,6 +1,7 @@
 #include "shard/index/slot_map.h"
 
 #include <algorithm>
+#include <array>
 #include <mutex>
 #include <shared_mutex>
 #include <utility>
@@ -49,24 +50,27 @@ index::Slot SlotMap::Take(index::Number number) {
 }
 
 Roaring SlotMap::SlotsOf(const index::NumberSet& numbers) const {
-  std::vector<index::Slot> slots;
-  slots.reserve(numbers.size());
-  ChargeWork(slots.capacity() * work::kStep);
-  // The lock is taken once for this many numbers.
-  constexpr size_t kNumbersPerLock = 4'096;
+  std::vector<index::Slot> slots(numbers.size());
+  ChargeWork(slots.size() * work::kStep);
+  size_t count = 0;
+  std::array<uint32_t, 1'024> buffer;  // The lock is taken once for this many numbers.
   for (index::NumberSet::Cursor it(&numbers); it.valid();) {
+    const uint32_t range = index::RangeOf(it.number());
+    const std::span<const uint32_t> lows = it.Read(buffer);
     const std::shared_lock lock(mutex_);
-    auto chunk = chunks_.end();
-    for (size_t i = 0; i < kNumbersPerLock && it.valid(); ++i, it.Next()) {
-      if (chunk == chunks_.end() || chunk->first != it.number() / kChunkNumbers)
-        chunk = chunks_.find(it.number() / kChunkNumbers);
-      if (chunk == chunks_.end()) continue;
-      const std::vector<index::Slot>& chunk_slots = chunk->second.slots;
-      const size_t position = chunk->second.Find(it.number() % kChunkNumbers);
-      if (position < chunk_slots.size() && chunk_slots[position] != index::kNoSlot)
-        slots.push_back(chunk_slots[position]);
+    for (auto low = lows.begin(); low != lows.end();) {
+      const auto end = std::upper_bound(low, lows.end(), *low | (kChunkNumbers - 1));
+      const auto chunk = chunks_.find(index::NumberAt(range, *low) / kChunkNumbers);
+      for (; chunk != chunks_.end() && low != end; ++low) {
+        const size_t position = chunk->second.Find(*low % kChunkNumbers);
+        if (position == chunk->second.slots.size()) continue;
+        slots[count] = chunk->second.slots[position];
+        count += slots[count] != index::kNoSlot ? 1 : 0;
+      }
+      low = end;
     }
   }
+  slots.resize(count);
   return index::MakeBitmap(std::move(slots));
 }
 

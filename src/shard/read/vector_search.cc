@@ -139,7 +139,7 @@ void VectorSearch::RestrictToSelected(const DenseIndex& index, index::SearchOpti
   options->exact |= is_tenant && count <= kExactMatchesPerEf * options->ef;
   // Listing the slots takes time in proportion to the matches. If there are many, it is faster for
   // the graph search to test each node that it visits. A tenant's scan must not visit all nodes.
-  constexpr uint64_t kListedFractionDivisor = 4;
+  constexpr uint64_t kListedFractionDivisor = 3;
   if (count * kListedFractionDivisor > context_.view().state.hash.point_count &&
       !index.config().is_multi() && !(is_tenant && options->exact)) {
     options->filter = [this, vectors = &index.vectors()](index::Slot slot) {
