@@ -21,7 +21,7 @@ using Role = IndexSet::Role;
 constexpr size_t kStepPointsMax = 2'048;
 constexpr size_t kStepBytesMax = 2 << 20;
 // Writes wait while an index catches up with at most this many last numbers.
-constexpr uint64_t kLastNumbersMax = 4'096;
+constexpr uint64_t kLastNumbersMax = 8'192;
 constexpr uint64_t kProgressLogNumbers = 1 << 18;
 // DoIndexerWork gives other shards a turn after this long.
 constexpr std::chrono::milliseconds kIndexerSlice{200};
@@ -79,18 +79,21 @@ Status ReadStep(ShardState& state, const ReadView& view, std::vector<IndexPtr>* 
   return state.indexes.EndBatch(end, nullptr, *view.live, indexes);
 }
 
-// Makes claimed indexes current, unless they are far behind.
-Status JoinIfNear(ShardState& state, std::vector<IndexPtr>* indexes) {
+// Does one step, and makes the claimed `indexes` current if it has reached the end. So writes wait
+// only for the points that they have added during that step, however large the others are.
+Status StepAndJoin(ShardState& state, std::vector<IndexPtr>* indexes) {
+  ReadViewPtr view = state.view();
   const auto lag = [&] {
-    const Number end = state.view()->live->end();
     uint64_t count = 0;
-    for (const IndexPtr& index : *indexes) count = std::max(count, end - index->cursor);
+    for (const IndexPtr& index : *indexes)
+      count = std::max(count, view->live->end() - index->cursor);
     return count;
   };
-  if (indexes->empty() || lag() > kLastNumbersMax) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(ReadStep(state, *view, indexes));
+  if (indexes->empty() || lag() > 0) return OkStatus();
   MutexLock lock(state.apply_mutex);
-  if (lag() > 2 * kLastNumbersMax) return OkStatus();
-  const ReadViewPtr view = state.view();
+  view = state.view();
+  if (lag() > kLastNumbersMax) return OkStatus();
   while (lag() > 0) VECTRON_RETURN_IF_ERROR(ReadStep(state, *view, indexes));
   for (const IndexPtr& index : *indexes) {
     index->DropDead(*view->live);
@@ -133,9 +136,7 @@ StatusOr<bool> CatchUpStep(ShardState& state, std::vector<Member> behind) {
     fits.ok() ? indexes.push_back(member->index) : state.indexes.Replace(member->index, fits);
   }
   if (indexes.empty()) return false;
-  Status status = ReadStep(state, *state.view(), &indexes);
-  if (status.ok()) status = JoinIfNear(state, &indexes);
-  VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(status));
+  VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(StepAndJoin(state, &indexes)));
   return !indexes.empty();
 }
 
