@@ -228,3 +228,11 @@ def test_the_last_of_two_duplicate_keys_counts(shared_server):
                 "points"
             ]
             assert [each["payload"] for each in points] == [{"g": {"lat": 50}}] * (lat == 50)
+
+
+def test_nested_filter_whose_paths_are_too_long_for_an_index(shared_server):
+    outer, inner = "a" * 600, "b" * 600
+    points = Collection(shared_server, [1, 2])
+    points.call("/points/payload", {"points": [1], "payload": {outer: [{inner: 7}]}})
+    nested = {"key": outer, "filter": {"must": {"key": inner, "match": {"value": 7}}}}
+    assert points.scroll(filter={"must": {"nested": nested}}) == [1]

@@ -121,6 +121,8 @@ IndexPtr IndexSet::Request(const IndexDefinition& definition, std::string_view t
     tenant_count += !tenant.empty() && member.requested_by == tenant ? 1 : 0;
   }
   if (count >= kAutomaticMax || tenant_count >= kAutomaticPerTenantMax) return nullptr;
+  // The paths of a nested condition can be too long together.
+  if (!IsValidDefinition(definition, schema_)) return nullptr;
   IndexPtr index = MakeIndex({definition});
   std::vector<Member> members = *members_;
   members.push_back({index, Role::kAutomatic, std::string(tenant)});
