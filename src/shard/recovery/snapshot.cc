@@ -9,6 +9,7 @@
 #include "base/atomic_file.h"
 #include "base/logging.h"
 #include "shard/index/indexer.h"
+#include "storage/file.h"
 #include "storage/file_scrub.h"
 #include "storage/files.h"
 
@@ -25,6 +26,18 @@ bool IsMutableFile(const std::string& name) {
                       [&](std::string_view suffix) { return name.ends_with(suffix); });
 }
 
+// A receiver rebuilds an index whose files are damaged, but a file that cannot be read would make
+// every transfer fail.
+Status ReadThrough(const std::string& path) {
+  VECTRON_ASSIGN_OR_RETURN(const storage::File file, storage::File::OpenForReading(path));
+  std::string buffer(256 << 10, '\0');
+  for (uint64_t offset = 0;;) {
+    VECTRON_ASSIGN_OR_RETURN(const size_t count, file.ReadAt(offset, buffer));
+    if (count == 0) return OkStatus();
+    offset += count;
+  }
+}
+
 }  // namespace
 
 StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, SnapshotUse use) {
@@ -36,7 +49,12 @@ StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, Sna
   // Listed before the store is copied, so that they are not ahead of it.
   std::vector<SavedIndex> indexes = state.indexes.context().directory.saved();
   std::erase_if(indexes, [use](const SavedIndex& index) {
-    return use == SnapshotUse::kBackup && index.definition.kind() != IndexDefinition::DENSE;
+    if (use == SnapshotUse::kBackup && index.definition.kind() != IndexDefinition::DENSE)
+      return true;
+    Status status;
+    for (const IndexFilePtr& file : index.files) status.Update(ReadThrough(file->path()));
+    if (!status.ok()) VECTRON_LOG_WARN("leaving out an index: {}", status.ToString());
+    return !status.ok();
   });
   // Flush without the lock first, so that writes wait only while the newest ones are flushed.
   VECTRON_RETURN_IF_ERROR(state.database().Flush());
