@@ -49,14 +49,19 @@ Status Compaction::Begin() {
 }
 
 Status Compaction::PurgeIndexes() {
-  // The files of an index that is behind have garbage too.
+  // An index that is behind has garbage too, unless it is yet to start, as for lack of memory.
   std::vector<std::string> keys;
-  for (const IndexSet::Members members = state_->indexes.members(); const auto& member : *members)
-    keys.push_back(member.index->key());
+  for (const IndexSet::Members members = state_->indexes.members(); const auto& member : *members) {
+    const Index& index = *member.index;
+    if (index.cursor > 1 || !index.saved().files.empty()) keys.push_back(index.key());
+  }
   VECTRON_RETURN_IF_ERROR(CatchUp(*state_, keys));
   const IndexSet::Members members = state_->indexes.members();
   for (const IndexSet::Member& member : *members) {
-    if (garbage_.vector_count == 0 || member.index->postings() != nullptr) continue;
+    if (garbage_.vector_count == 0 || member.index->postings() != nullptr ||
+        std::find(keys.begin(), keys.end(), member.index->key()) == keys.end()) {
+      continue;
+    }
     if (!member.index->is_current) return MakeError(Reason::kUnavailable, "an index has changed");
     auto& index = static_cast<DenseIndex&>(*member.index);
     VECTRON_RETURN_IF_ERROR(RemoveDeletedVectors(index));
@@ -139,6 +144,14 @@ Status Compaction::ForgetDeletedIndexFiles() {
   for (const std::vector<SavedIndex>& indexes : {directory.saved(), state_->indexes.Saved()}) {
     for (const SavedIndex& index : indexes) {
       for (const IndexFilePtr& file : index.files) unused.erase(file->name());
+    }
+  }
+  // No manifest lists a file that follows a segment in memory.
+  for (const IndexSet::Members members = state_->indexes.members(); const auto& member : *members) {
+    const index::PostingsPtr postings = member.index->postings();
+    if (postings == nullptr) continue;
+    for (const index::SegmentPtr& segment : postings->segments()) {
+      if (segment->file() != nullptr) unused.erase(segment->file()->name());
     }
   }
   std::erase_if(old_index_files_, [&](const std::string& name) { return !unused.contains(name); });
