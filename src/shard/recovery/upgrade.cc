@@ -28,6 +28,7 @@ Status KeepVersion1Checkpoint(const Schema& schema, const std::string& dir) {
 
   std::vector<SavedIndex> indexes;
   for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    if (schema.vector(field_number).is_sparse()) continue;  // A backup's postings are untrusted.
     const uint64_t added_at = schema.field_state(field_number).changed_at_index;
     const std::string name =
         fmt::format("{}{}.{}", field_number, added_at == 0 ? "" : fmt::format("-{}", added_at),
