@@ -99,9 +99,9 @@ StatusOr<std::vector<SavedIndex>> IndexDirectory::Open(uint64_t end) {
   for (const std::string& name : unused)
     VECTRON_RETURN_IF_ERROR(storage::RemoveTree(path_ + "/" + name));
   // No listed name may come to mean another file, and a manifest that is ahead must not come back.
-  const bool is_exact = ReadWholeFile(ManifestPath(path_)).value_or(std::nullopt) ==
-                        (indexes.empty() ? std::nullopt : std::optional(EncodeManifest(indexes)));
-  if (!is_exact) VECTRON_RETURN_IF_ERROR(Save(indexes));
+  const std::optional<std::string> file = ReadWholeFile(ManifestPath(path_)).value_or(std::nullopt);
+  if (file.value_or(EncodeManifest({})) != EncodeManifest(indexes))
+    VECTRON_RETURN_IF_ERROR(Save(indexes));
   if (!unused.empty()) VECTRON_RETURN_IF_ERROR(storage::SyncDirectory(path_));
   MutexLock lock(mutex_);
   return saved_ = std::move(indexes);
