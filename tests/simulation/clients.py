@@ -7,6 +7,7 @@ import json
 import math
 import statistics
 import subprocess
+import typing
 
 from metadata_workload import ALIAS, MetadataWorkload
 
@@ -118,6 +119,18 @@ class Version:
     until: float = math.inf
 
 
+@dataclasses.dataclass
+class Filter:
+    """A condition on one payload field, and the same as a test of its value."""
+
+    condition: dict
+    test: typing.Callable
+
+    def passes(self, point):
+        key = self.condition["key"]
+        return point is not None and key in point["payload"] and self.test(point["payload"][key])
+
+
 class Documents:
     """Inserts and changes many points. Checks filtered counts, scrolls and searches.
 
@@ -128,8 +141,11 @@ class Documents:
     PATH = f"/collections/{NAME}"
     DIMENSION = 8
     # In so sparse a graph, a few hundred points are enough for a search to depend on good links.
-    SETTINGS = (("hnsw_config", {"m": 4, "ef_construct": 48}),)
+    SETTINGS = (("hnsw_config", {"m": 4, "ef_construct": 48}), ("sparse_vectors", {"terms": {}}))
     COLORS = ("red", "green", "blue")
+    # None is part of another, so a word matches the same texts with a text index and without.
+    WORDS = ("oak", "elm", "fir", "yew", "ash", "pine")
+    INDEXES = (("color", "keyword"), ("edits", "integer"), ("text", "text"))
     LIMIT = 5  # of a search
     # The parameters of searches. If the beam is wider than the graph, the result is exact.
     EXACT = (("exact", True),)
@@ -145,15 +161,16 @@ class Documents:
         self._certain = []  # the points that exist, and have no write with an unknown outcome
         changes = [self._delete, self._delete_by_filter, self._update_vectors]
         changes += [self._set_payload, self._overwrite_payload, self._clear_payload]
-        frequent = [self.insert, self._count, self._search] * 3 + changes
-        self.operations = frequent * 2 + [self._index, self.read_all]  # like those of Registers
+        frequent = [self.insert, self._count, self._search] * 3 + [self._search_terms, self._index]
+        self.operations = (frequent + changes) * 2 + [self.read_all]  # like those of Registers
         self.operations += [self._insert_batch] * cluster.has_small_thresholds
 
     def insert(self, node, count=6):
         points = []
         for _ in range(count):
-            payload = {"color": self._rng.choice(self.COLORS), "edits": 0}
-            points.append({"id": len(self._versions), "vector": self._vector(), "payload": payload})
+            payload = self._payload() | {"edits": 0}
+            vectors = {"": self._vector(), "terms": self._terms()}
+            points.append({"id": len(self._versions), "vector": vectors, "payload": payload})
             self._versions.append([Version(None, 0)])
         changes = {point["id"]: point for point in points}
         body = {"points": points, "update_mode": self._rng.choice(["upsert", "insert_only"])}
@@ -171,6 +188,10 @@ class Documents:
         if found:
             raise Failure(f"a scroll returned points that nobody wrote: {found}")
         return True
+
+    def check_postings(self, node):
+        """Checks each payload index and the sparse one. Returns whether `node` has answered."""
+        return all(self._count(node, each) for each in self._filters()) and self._search_terms(node)
 
     def check_graphs(self, node):
         """Checks the recall of the graphs that `node` searches. Returns whether it searched them.
@@ -195,28 +216,45 @@ class Documents:
     def _vector(self):
         return [self._rng.randrange(1_000) for _ in range(self.DIMENSION)]
 
+    def _terms(self):
+        indices = sorted(self._rng.sample(range(16), 3))
+        return {"indices": indices, "values": [self._rng.randint(1, 999) for _ in indices]}
+
+    def _payload(self):
+        text = " ".join(self._rng.sample(self.WORDS, 2))
+        return {"color": self._rng.choice(self.COLORS), "text": text}
+
+    def _filters(self):
+        """Returns a Filter for each field."""
+        color, word = self._rng.choice(self.COLORS), self._rng.choice(self.WORDS)
+        time = self._rng.randint(0, self._world.now)
+        return [
+            Filter({"key": "color", "match": {"value": color}}, lambda value: value == color),
+            Filter({"key": "edits", "range": {"lte": time}}, lambda value: value <= time),
+            Filter({"key": "text", "match": {"text": word}}, lambda value: word in value),
+        ]
+
     def _delete(self, node):
         return self._change(node, "POST", "/delete", lambda ids: {"points": ids}, lambda _: None)
 
     def _delete_by_filter(self, node):
-        color = self._rng.choice(self.COLORS)
-        match = {"key": "color", "match": {"value": color}}
+        match = self._rng.choice(self._filters())
         return self._change(
             node,
             "POST",
             "/delete",
-            lambda ids: {"filter": {"must": [{"has_id": ids}, match]}},
-            lambda point: None if _has(point, color) else point,
+            lambda ids: {"filter": {"must": [{"has_id": ids}, match.condition]}},
+            lambda point: None if match.passes(point) else point,
         )
 
     def _update_vectors(self, node):
-        new = {"vector": self._vector()}
+        new = self._rng.choice([{"": self._vector()}, {"terms": self._terms()}])
         return self._change(
             node,
             "PUT",
             "/vectors",
-            lambda ids: {"points": [{"id": point_id, **new} for point_id in ids]},
-            lambda point: point | new,
+            lambda ids: {"points": [{"id": point_id, "vector": new} for point_id in ids]},
+            lambda point: point | {"vector": point["vector"] | new},
         )
 
     def _set_payload(self, node):
@@ -224,7 +262,7 @@ class Documents:
         return self._change_payload(node, "POST", "", {"payload": new}, lambda old: old | new)
 
     def _overwrite_payload(self, node):
-        new = {"color": self._rng.choice(self.COLORS)}
+        new = self._payload()
         return self._change_payload(node, "PUT", "", {"payload": new}, lambda _: new)
 
     def _clear_payload(self, node):
@@ -273,54 +311,92 @@ class Documents:
             for versions in self._versions
         ]
 
-    def _count(self, node):
-        color = self._rng.choice(self.COLORS)
-        body = {"exact": True, "filter": {"must": [{"key": "color", "match": {"value": color}}]}}
+    def _count(self, node, match=None):
+        match = match or self._rng.choice(self._filters())
+        body = {"exact": True, "filter": {"must": [match.condition]}}
         response = self._cluster.request(node, "POST", f"{self.PATH}/points/count", body)
         if response.status == 200:
-            matches = [
-                [_has(p, color) for p in states] for states in self._possible_states(response)
-            ]
-            least, most = sum(map(all, matches)), sum(map(any, matches))
+            passes = [list(map(match.passes, states)) for states in self._possible_states(response)]
+            least, most = sum(map(all, passes)), sum(map(any, passes))
             if not least <= (count := response.body["result"]["count"]) <= most:
-                raise Failure(f"counted {count} {color} points, not {least} to {most}")
+                raise Failure(f"counted {count} points for {body}, not {least} to {most}")
         return response.status == 200
 
     def _search(self, node):
         """Searches for the vector of a recently written point."""
-        query = self._rng.choice(self._certain[-6:])["vector"] if self._certain else self._vector()
+        recent = self._certain[-6:]
+        query = self._rng.choice(recent)["vector"][""] if recent else self._vector()
         params = self._rng.choice([self.EXACT, self.WIDE, self.NARROW])
-        plans, _ = self._query(node, query, params, self._rng.choice([None, None, "red"]))
+        plans, _ = self._query(node, query, params, self._maybe_filter())
         return plans is not None
 
-    def _query(self, node, query, params, color=None):
+    def _maybe_filter(self):
+        return self._rng.choice([None, None, self._rng.choice(self._filters())])
+
+    def _query(self, node, query, params, match=None):
         """Checks a search, and returns its set of plans and its recall. Both are None on an error."""
-        body = {"query": query, "limit": self.LIMIT, "params": dict(params), "explain": True}
-        if color:
-            body["filter"] = {"must": [{"key": "color", "match": {"value": color}}]}
-        response = self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)
+        body = {"query": query, "params": dict(params), "explain": True}
+        response = self._send_query(node, body, match)
         if response.status != 200:
             return None, None
         hits = [(hit["id"], hit["score"]) for hit in response.body["result"]["points"]]
-        distances = {
-            point_id: [
-                math.dist(query, p["vector"]) if p and (not color or _has(p, color)) else math.inf
-                for p in states
-            ]
-            for point_id, states in enumerate(self._possible_states(response))
-        }
+        distances = self._distances(response, match, lambda vectors: math.dist(query, vectors[""]))
         if problem := _check_hits(hits, distances, self.LIMIT, is_exact=params != self.NARROW):
             raise Failure(f"the search {body} found {hits}, but {problem}")
         bound = max(heapq.nsmallest(self.LIMIT, map(max, distances.values())), default=math.inf)
         recall = sum(score < bound + TOLERANCE for _, score in hits) / self.LIMIT
         return {each["plan"] for each in response.body["explanations"]}, recall
 
+    def _search_terms(self, node):
+        query, match = self._terms(), self._maybe_filter()
+        weights = dict(zip(query["indices"], query["values"]))
+
+        def distance(vectors):
+            terms = zip(vectors["terms"]["indices"], vectors["terms"]["values"])
+            return -sum(weights.get(term, 0) * value for term, value in terms) or math.inf
+
+        body = {"query": query, "using": "terms"}
+        response = self._send_query(node, body, match)
+        if response.status == 200:
+            hits = [(hit["id"], -hit["score"]) for hit in response.body["result"]["points"]]
+            distances = self._distances(response, match, distance)
+            if problem := _check_hits(hits, distances, self.LIMIT, is_exact=True):
+                raise Failure(f"the search {body} found {hits}, but {problem}")
+        return response.status == 200
+
+    def _send_query(self, node, body, match):
+        """Adds the limit and the Filter `match`, which may be None, to `body`."""
+        body["limit"] = self.LIMIT
+        if match:
+            body["filter"] = {"must": [match.condition]}
+        return self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)
+
+    def _distances(self, search, match, distance):
+        """Returns each point's possible distances. That of a point which is no hit is infinite."""
+        return {
+            point_id: [
+                distance(p["vector"]) if p and (not match or match.passes(p)) else math.inf
+                for p in states
+            ]
+            for point_id, states in enumerate(self._possible_states(search))
+        }
+
     def _index(self, node):
         """Adds or drops a payload index, which must not change any result."""
+        name, schema = self._rng.choice(self.INDEXES)
         if self._rng.random() < 0.7:
-            body = {"field_name": "color", "field_schema": "keyword"}
+            body = {"field_name": name, "field_schema": schema}
             return self._cluster.request(node, "PUT", f"{self.PATH}/index", body).status == 200
-        return self._cluster.request(node, "DELETE", f"{self.PATH}/index/color").status == 200
+        return self._cluster.request(node, "DELETE", f"{self.PATH}/index/{name}").status == 200
+
+    def declare_indexes(self, node):
+        """Declares each payload index with a probability of a half. Returns whether that worked."""
+        bodies = [{"field_name": name, "field_schema": schema} for name, schema in self.INDEXES]
+        return all(
+            self._cluster.request(node, "PUT", f"{self.PATH}/index", body).status == 200
+            for body in bodies
+            if self._rng.random() < 0.5
+        )
 
 
 def _check_hits(hits, distances, limit, is_exact):
@@ -338,10 +414,6 @@ def _check_hits(hits, distances, limit, is_exact):
         if point_id not in found and max(possible) < farthest:
             return f"point {point_id} is nearer"
     return None
-
-
-def _has(point, color):
-    return point is not None and point["payload"].get("color") == color
 
 
 class IdSets:

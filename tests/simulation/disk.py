@@ -23,6 +23,7 @@ class Disk:
         self.write_failure_rate = 0  # of writes and syncs
         self.read_failure_period = 0  # one in this many reads fails
         self.lies_about = None  # syncs of the files in this subdirectory do nothing
+        self.on_index_sync = []  # functions to call once, as a sync in an index directory begins
         self._world = world
         self._sync_time = world.rng.choice([MS // 10, 5 * MS, 30 * MS])
         self._dirty = {}  # inode -> (descriptor, list of Undo)
@@ -40,6 +41,8 @@ class Disk:
 
     def sync(self, path, inode, *_):
         latency = int((0.5 + self._world.rng.random()) * self._sync_time * self.slowdown)
+        if self.on_index_sync and "index" in os.readlink(path).split("/")[-2:]:
+            self.on_index_sync.pop()()
         if self._fails():
             return errno.EIO, latency
         if inode not in self._dirty:

@@ -16,7 +16,7 @@ SWITCH_LOG = "switching to the new shards"
 # Vectron promises to survive these on one node at a time, so they hit only one, the victim.
 DESTRUCTIVE = ["corrupt_file", "failing_reads", "failing_writes", "lost_syncs", "wipe"]
 # Every run has one of these, because most bugs need a change of leader or a restart.
-BASIC = ["crash", "moving_partition", "power_loss"]
+BASIC = ["crash", "crash_during_index_write", "moving_partition", "power_loss"]
 
 
 class Faults:
@@ -55,6 +55,18 @@ class Faults:
         # A torn log on one node and a destroyed log on another need an operator (ADR 13).
         nodes = [self._victim] if self.is_destructive else self._some_nodes()
         self._restart(nodes, Node.lose_power)
+
+    def crash_during_index_write(self):
+        """Stops a node at one of the syncs of an index's file, its directory or its manifest."""
+        node = self._victim if self.is_destructive else self._cluster.any_node()
+        for _ in range(self._rng.randint(1, 6)):
+            self._world.wait(2 * SECOND, node.disk.on_index_sync.append)
+            if node.disk.on_index_sync:  # There was none.
+                node.disk.on_index_sync.pop()
+                break
+        else:
+            self._world.log("fault", f"{node.name} is writing an index")
+        self._restart([node], self._rng.choice([Node.kill, Node.lose_power]))
 
     def long_outage(self):
         """Lasts until the placement driver replaces the node's replicas."""

@@ -97,14 +97,16 @@ BUGS = {
         ),
     ],
     "keep_old_vector_in_index": [
-        Edit(
-            "shard/shard.cc",
-            "if (change.vectors_changed) return",
-            "if (change.vectors_changed && (!BUG || !index.Contains(change.id))) return",
-        ),
+        Edit("shard/index/dense_index.cc", "point.vectors == nullptr", "(BUG || OLD)"),
     ],
-    "keep_deleted_point_in_payload_index": [
-        Edit("shard/shard.cc", "payload_indexes.Remove(change.id);", "if (!BUG) OLD"),
+    "adopt_slot_of_other_vector": [
+        Edit("shard/index/dense_index.cc", "(after - 1)->first == fingerprint", "(BUG || OLD)"),
+    ],
+    "match_dead_postings": [
+        Edit("shard/read/filter_evaluator.cc", ": candidates & found)", ": BUG ? found OLD"),
+    ],
+    "resume_postings_too_late": [
+        Edit("shard/index/postings_index.cc", "saved.cursor = segment->end()", "OLD + BUG"),
     ],
     "apply_depends_on_clock": [
         Edit(
@@ -113,7 +115,9 @@ BUGS = {
             "if (!BUG || std::chrono::steady_clock::now().time_since_epoch().count() % 23 != 0) OLD",
         ),
     ],
-    "read_sealed_shard": [unless_bug("shard/shard.cc", "state.is_sealed) return SealedError(")],
+    "read_sealed_shard": [
+        unless_bug("shard/shard.cc", "view->state.resharding.handover().is_sealed()"),
+    ],
     "serve_after_first_source": [
         Edit("shard/apply/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
     ],

@@ -21,6 +21,7 @@ def run(cluster, check_history):
     workloads = [registers, documents, *[chunks] * has_tenants]
     for workload in workloads:
         _create_collection(cluster, workload)
+    world.wait_until("the payload indexes", lambda: documents.declare_indexes(cluster.any_node()))
     if cluster.has_small_thresholds:
         world.wait_until(
             "the first points", lambda: documents.insert(cluster.any_node(), INITIAL_POINT_COUNT)
@@ -142,6 +143,9 @@ def _await_recovery(cluster, workloads, id_sets):
             lambda node=node: (
                 documents.insert(node) and all(workload.read_all(node) for workload in workloads)
             ),
+        )
+        cluster.world.wait_until(
+            f"{node.name} to search postings", lambda node=node: documents.check_postings(node)
         )
         if cluster.has_small_thresholds:
             cluster.world.wait_until(
