@@ -6,7 +6,7 @@ import struct
 import subprocess
 
 STORE = "shards/*/state-*/store"
-INDEX = "shards/*/state-*/index/*"
+INDEX = "shards/*/state-*/index"
 
 # Every kind of file in a data directory, as a glob pattern.
 FILE_KINDS = {
@@ -32,8 +32,8 @@ FILE_KINDS = {
     "store_identity": f"{STORE}/IDENTITY",
     "store_options": f"{STORE}/OPTIONS-*",
     "index_manifest": f"{INDEX}/MANIFEST",
-    "index": f"{INDEX}/*.hnsw",
-    "index_ids": f"{INDEX}/ids",
+    "index_vectors": f"{INDEX}/*.vectors",
+    "index_postings": f"{INDEX}/*.postings",
 }
 DAMAGES = ("flipped", "truncated", "zeroed", "deleted", "unreadable")
 

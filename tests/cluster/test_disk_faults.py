@@ -28,6 +28,7 @@ SAMPLE = [
     ("follower", "catalog", "flipped"),
     ("single", "log", "flipped"),
     ("single", "table", "flipped"),
+    ("single", "index_postings", "flipped"),
     ("single", "catalog", "deleted"),
     ("single", "identity", "deleted"),
     ("single", "store_identity", "unreadable"),
@@ -94,18 +95,24 @@ class Scenario:
     def fill_store(self):
         """Writes points, and leaves them only in the stores by truncating the Raft logs."""
         first = self.cluster.nodes[0]
+        index = {"field_name": "i", "field_schema": "integer"}
+        request(first, "PUT", "/collections/c/index", index)
         self.write(first, STORED_COUNT + 1)
         request(first, "POST", f"{POINTS}/delete", {"points": [0]})
         self.ids.remove(0)
         first.client("admin", "compact", "--collection", "c")
 
     def read(self, node):
-        """Returns the numbers of all points, after checking their content."""
+        """Returns the numbers of all points, after checking their content and the indexes."""
         body = {"limit": 10_000, "with_payload": True, "with_vector": True}
         points = request(node, "POST", f"{POINTS}/scroll", body)["points"]
         for found in points:
             expected = point(found["payload"]["i"])
             assert {key: found[key] for key in expected} == expected
+        search = {"query": point(0)["vector"], "params": {"exact": True}}
+        for query in (search, {"filter": {"must": [{"key": "i", "range": {"gte": 0}}]}}):
+            hits = request(node, "POST", f"{POINTS}/query", {**query, "limit": 10_000})["points"]
+            assert {hit["id"] for hit in hits} == {found["id"] for found in points}
         return {found["payload"]["i"] for found in points}
 
     def make_leader(self, node):
@@ -185,6 +192,23 @@ def test_damaged_file_is_repaired_from_peers(make_scenario, role, kind, damage):
     victim.kill9()
     victim.spawn()
     scenario.check_repaired(victim)
+    assert not (kind.startswith("index") and (victim.data_dir / "quarantine").exists())
+
+
+@pytest.mark.parametrize("kind", ["index_vectors", "index_postings"])
+def test_unreadable_index_stops_neither_backups_nor_snapshots(make_scenario, run, kind):
+    scenario = make_scenario(1)
+    (node,) = scenario.cluster.nodes
+    scenario.fill_store()
+    node.restart()
+    damage_file(files_of_kind(node.data_dir, kind)[0], "unreadable", scenario.disks[node])
+    assert run("backup", "create", "first", "--url", node.http_url).returncode == 0
+    other = scenario.cluster.add()
+    request(node, "PATCH", "/collections/c", {"params": {"replication_factor": 2}})
+    scenario.cluster.wait_healthy(replica_count=2)
+    scenario.make_leader(other)
+    assert scenario.read(other) == scenario.ids
+    assert "leaving out an index" in node.log()
 
 
 def test_log_damaged_after_an_interrupted_first_start_is_replaced(make_scenario):
@@ -225,6 +249,8 @@ def test_single_node_recovers_or_is_salvaged(make_scenario, run, kind, damage):
     complaint = start_and_verify(node)
     if complaint is None:
         assert scenario.read(node) == scenario.ids
+        if kind.startswith("index") and (kind, damage) != ("index_manifest", "deleted"):
+            assert path.name in node.log(), "the damage was not noticed"
         return
     assert kind not in REDUNDANT_KINDS, complaint
     node.kill9()
