@@ -99,7 +99,7 @@ def test_the_stored_graphs_are_searched(archive, source, binary, tmp_path):
                 bound = sorted(distances.values())[4]
                 found_count += sum(distances[id] <= bound for id in query(server, PRODUCTS, **body))
             assert found_count >= 95
-        test_no_index_had_to_be_rebuilt(server)
+        test_no_graph_had_to_be_rebuilt(server)
 
 
 def test_other_vector_indexes(server):
