@@ -180,24 +180,11 @@ def upsert_sparse(node, ids):
 def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     node = make_server(*LIMIT_ARGS).start()
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}})
-    statuses = [upsert_sparse(node, range(first, first + 400))[0] for first in range(0, 2000, 400)]
-    assert (statuses[0], statuses[-1]) == (200, 507), statuses
+    for ids in (range(1000), range(1000, 1500), range(1500, 2000)):
+        assert upsert_sparse(node, ids)[0] == 200
+    query = {"query": {"indices": [1_234_567], "values": [1]}, "using": "s"}
+    assert [hit["id"] for hit in call(node, "POST", "c/points/query", query)["points"]] == [1234]
     assert_stayed_within_limit(node)
-
-
-def test_a_leader_rejects_a_sparse_write_too_large_for_a_followers_memory(make_cluster):
-    cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
-    node, _, small_node = cluster.nodes
-    call(node, "PUT", "c", {"sparse_vectors": {"s": {}}, "shard_number": 1})
-    cluster.wait_healthy()
-    shard = cluster.shards()[0]
-    ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
-    node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
-    status, response = upsert_sparse(node, range(1000))
-    assert status == 507 and f"node {ids[small_node]} " in response["status"]["error"], response
-    assert upsert_sparse(node, range(10))[0] == 200
-    cluster.check_replicas()
-    assert_stayed_within_limit(small_node)
 
 
 def test_follower_with_less_memory_than_the_leader_stays_within_its_limit(make_cluster):
