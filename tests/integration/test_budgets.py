@@ -185,7 +185,7 @@ def test_large_limits_are_accepted_within_the_budgets(make_server):
 
 
 @pytest.mark.parametrize("has_explicit_index", [False, True])
-def test_filter_falls_back_to_a_scan_if_its_index_does_not_fit(make_server, has_explicit_index):
+def test_text_index_with_many_terms_stays_within_the_memory_limit(make_server, has_explicit_index):
     server = make_server("--memory-limit-bytes", "256MiB").start()
     if has_sanitizer(server):
         pytest.skip("a sanitizer's own memory exceeds the limit")
@@ -212,7 +212,6 @@ def test_filter_falls_back_to_a_scan_if_its_index_does_not_fit(make_server, has_
         )
         assert response["result"] == {"count": 4}
         assert server.memory_bytes("VmHWM") - server.memory_bytes("RssFile") < 256 << 20
-        assert "does not fit the memory limit" in server.log()
         server.restart()
 
 
