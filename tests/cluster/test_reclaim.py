@@ -180,8 +180,8 @@ def upsert_sparse(node, ids):
 def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     node = make_server(*LIMIT_ARGS).start()
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}})
-    for ids in (range(1000), range(1000, 1500), range(1500, 2000)):
-        assert upsert_sparse(node, ids)[0] == 200
+    for first in range(0, 2000, 400):
+        assert upsert_sparse(node, range(first, first + 400))[0] == 200
     query = {"query": {"indices": [1_234_567], "values": [1]}, "using": "s"}
     assert [hit["id"] for hit in call(node, "POST", "c/points/query", query)["points"]] == [1234]
     assert_stayed_within_limit(node)
