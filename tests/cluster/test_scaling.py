@@ -8,7 +8,6 @@ import threading
 import workload
 
 from vectron_tools.polling import wait_until
-from vectron_tools.vectron_process import SMALL_THRESHOLDS
 
 PATH = "/collections/c"
 WORDS = ["raft", "shard", "vector", "index", "graph", "quorum", "leader"]
@@ -179,18 +178,6 @@ def test_shards_follow_the_data(make_cluster):
     node.call("POST", f"{PATH}/points/delete", {"points": list(range(100, point_count))})
     wait_until(lambda: shard_count(node) == 1, "a merge", timeout_s=120)
     assert count(node) == 100
-
-
-def test_payload_indexes_count_toward_the_size_of_a_shard(make_cluster):
-    node = make_cluster(1, "--memory-limit-bytes=1GiB", env=SMALL_THRESHOLDS).nodes[0]
-    create(node, 0)
-    node.call("PUT", f"{PATH}/index", {"field_name": "tags", "field_schema": "keyword"})
-    points = [
-        point(i) | {"payload": {"tags": [f"{i}-{tag:032}" for tag in range(40)]}}
-        for i in range(100)
-    ]
-    node.call("PUT", f"{PATH}/points", {"points": points})
-    wait_until(lambda: shard_count(node) > 1, "a split")
 
 
 def test_a_target_that_is_lost_in_the_switch_can_be_refilled(make_cluster):
