@@ -9,6 +9,7 @@ vectron_library(vectron_storage
     file_scrub.cc
     files.cc
     open_file_allocator.cc
+    overlapped_reads.cc
     purge.cc
     quarantine.cc
     rocks_logger.cc
@@ -32,4 +33,5 @@ vectron_test(storage_test
     database_test.cc
     file_scrub_test.cc
     open_file_allocator_test.cc
+    overlapped_reads_test.cc
   DEPS vectron_storage vectron_storage_testing)

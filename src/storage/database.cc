@@ -21,6 +21,7 @@
 #include "storage/database_options.h"
 #include "storage/file_corruption.h"
 #include "storage/open_file_allocator.h"
+#include "storage/overlapped_reads.h"
 #include "storage/purge.h"
 #include "storage/rocks_status.h"
 
@@ -417,8 +418,19 @@ StatusOr<std::vector<bool>> Database::MultiGet(Family family,
   slices.reserve(keys.size());
   for (const std::string_view key : keys) slices.push_back(ToSlice(key));
   std::vector<rocksdb::Status> statuses(keys.size());
-  db_->MultiGet(ToRocks(options, snapshot), handle, keys.size(), slices.data(), values.data(),
-                statuses.data());
+  const auto get = [&] {
+    db_->MultiGet(ToRocks(options, snapshot), handle, keys.size(), slices.data(), values.data(),
+                  statuses.data());
+  };
+  if (keys.size() > 1) {
+    const DeferBlobReads defer;
+    get();
+  }
+  if (keys.size() == 1 ||
+      std::any_of(statuses.begin(), statuses.end(), DeferBlobReads::IsDeferred)) {
+    for (PinnedValue& value : values) value.Reset();
+    get();
+  }
   for (size_t i = 0; i < keys.size(); ++i) {
     if (!statuses[i].ok() && !statuses[i].IsNotFound()) return FromRocks(statuses[i]);
     found[i] = statuses[i].ok();

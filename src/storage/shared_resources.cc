@@ -11,6 +11,7 @@
 #endif
 
 #include "storage/open_file_allocator.h"
+#include "storage/overlapped_reads.h"
 
 namespace vectron::storage {
 namespace {
@@ -42,8 +43,8 @@ class SmallLogBuffers : public rocksdb::FileSystemWrapper {
 }  // namespace
 
 SharedResources::SharedResources(const Options& options)
-    : own_env_(rocksdb::NewCompositeEnv(std::make_shared<SmallLogBuffers>(
-          (options.env != nullptr ? options.env : rocksdb::Env::Default())->GetFileSystem()))),
+    : own_env_(rocksdb::NewCompositeEnv(std::make_shared<SmallLogBuffers>(WithDeferredBlobReads(
+          (options.env != nullptr ? options.env : rocksdb::Env::Default())->GetFileSystem())))),
       env_(own_env_.get()),
       open_files_(std::make_unique<OpenFileAllocator>(options.open_files_max)),
       block_cache_(rocksdb::NewLRUCache(options.block_cache_bytes)),
