@@ -2,6 +2,7 @@ vectron_library(vectron_base
   SOURCES
     atomic_file.cc
     budget.cc
+    cache_budget.cc
     cgroup.cc
     check.cc
     coverage_mark.cc
@@ -39,6 +40,7 @@ vectron_test(base_test
   SOURCES
     atomic_file_test.cc
     budget_test.cc
+    cache_budget_test.cc
     cgroup_test.cc
     collection_metrics_test.cc
     interruptible_sort_test.cc
